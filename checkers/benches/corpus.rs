@@ -1,4 +1,5 @@
-//! How long it takes to read and check published histories, if the corpus is available (see `tests/corpus.rs`).
+//! How long it takes to read and check published histories, if the corpus is available (see
+//! `tests/corpus.rs`).
 //!
 //! `TRIBUNAL_CORPUS=DIR cargo bench -p tribunal-checkers --bench corpus`.
 

@@ -1,5 +1,5 @@
-//! The time to check 100,000 transactions on lists at each level, as a multiple of the time at the default level.
-//! `cargo bench -p tribunal-checkers --bench levels`; the exit code is 1 if a multiple is above 2.
+//! The time to check 100,000 transactions on lists at each level, as a multiple of the time at the default
+//! level. `cargo bench -p tribunal-checkers --bench levels`; the exit code is 1 if a multiple is above 2.
 //!
 //! Each column is one history. Only the first is serializable, so the others show what the weak levels cost.
 

@@ -1,4 +1,5 @@
-//! The number of transactions that are checked in a second. `cargo bench -p tribunal-checkers --bench transactions`.
+//! The number of transactions that are checked in a second. `cargo bench -p tribunal-checkers --bench
+//! transactions`.
 //!
 //! `TRIBUNAL_TRANSACTIONS=10000000` adds a history of that length to the valid ones.
 
@@ -31,11 +32,9 @@ fn measure(c: &mut Criterion, case: &Case<'_>) {
         group.bench_with_input(BenchmarkId::from_parameter(size), &history, |b, history| {
             b.iter(|| {
                 let mut online = case.checker.online().expect("the checker works event by event");
-                black_box(history)
-                    .entries()
-                    .iter()
-                    .enumerate()
-                    .for_each(|(at, entry)| online.observe(at, entry));
+                for (at, entry) in black_box(history).entries().iter().enumerate() {
+                    online.observe(at, entry);
+                }
                 let report = online.finish(&Budget::new(Duration::from_secs(60), 8 << 30));
                 assert_eq!(report.verdict, case.verdict, "{}", report.summary);
             });
@@ -52,7 +51,8 @@ fn healthy(c: &mut Criterion) {
     let mut sizes = vec![10_000, 100_000, 1_000_000];
     let more = std::env::var("TRIBUNAL_TRANSACTIONS").ok().and_then(|text| text.parse().ok());
     sizes.extend(more.into_iter().collect::<Vec<usize>>());
-    let (database, verdict) = (Database::Strict, Verdict::Valid);
+    let database = Database::Strict;
+    let verdict = Verdict::Valid;
     let strict = Isolation::StrictSerializable;
     measure(
         c,
@@ -72,7 +72,8 @@ fn healthy(c: &mut Criterion) {
 }
 
 fn faulty(c: &mut Criterion) {
-    let (sizes, verdict) = (&[10_000, 100_000], Verdict::Invalid);
+    let sizes = &[10_000, 100_000];
+    let verdict = Verdict::Invalid;
     let strict = || lists(Isolation::StrictSerializable);
     let name = "lists, snapshot isolation checked as strict serializability";
     measure(c, &Case { name, sizes, database: Database::Snapshot, checker: strict(), verdict });

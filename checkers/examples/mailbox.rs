@@ -1,4 +1,5 @@
-//! Checks an object with operations of its own: a mailbox that may lose messages, but never repeats or reorders them.
+//! Checks an object with operations of its own: a mailbox that may lose messages, but never repeats or
+//! reorders them.
 //!
 //! `cargo run --example mailbox`
 

@@ -1,5 +1,5 @@
-//! Checks a log that another program wrote: one request per line, with client, start and end in microseconds, operation,
-//! key and value.
+//! Checks a log that another program wrote: one request per line, with client, start and end in microseconds,
+//! operation, key and value.
 //!
 //! `cargo run --example request_log < requests.log`
 

@@ -3,17 +3,19 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-/// The steps that one explanation may take. A step is about one move of a search, or one look at an operation or dependency.
+/// The steps that one explanation may take. A step is about one move of a search, or one look at an operation
+/// or dependency.
 const EXPLANATION_STEPS: usize = 4 << 20;
 
 thread_local! {
-    /// The steps that are left for the explanation on which this thread works; `None` if it works on none. `Budget` is released,
-    /// and cannot get a field for them.
+    /// The steps that are left for the explanation on which this thread works; `None` if it works on none.
+    /// `Budget` is released, and cannot get a field for them.
     static STEPS_LEFT: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// Time and memory limits of a check. A checker that reaches one of them returns the verdict `unknown`. The time begins
-/// when the budget is created: create one for each check, or use [`Checker::report`](crate::Checker::report).
+/// Time and memory limits of a check. A checker that reaches one of them returns the verdict `unknown`. The
+/// time begins when the budget is created: create one for each check, or use
+/// [`Checker::report`](crate::Checker::report).
 #[derive(Debug, Clone, Copy)]
 pub struct Budget {
     /// The time at which the check stops and returns `unknown`.
@@ -33,22 +35,22 @@ impl Budget {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// Returns a budget for a part of the check: `time` from now on and `bytes` bytes of memory, but with no later
-    /// deadline and no more memory than this budget.
+    /// Returns a budget for a part of the check: `time` from now on and `bytes` bytes of memory, but with no
+    /// later deadline and no more memory than this budget.
     #[must_use]
     pub fn at_most(&self, time: Duration, bytes: usize) -> Budget {
         Budget { deadline: self.deadline.min(after(time)), bytes: self.bytes.min(bytes) }
     }
 
-    /// Returns whether the deadline has passed, so that the check must stop. This reads the system clock, so call it
-    /// only every few thousand steps.
+    /// Returns whether the deadline has passed, so that the check must stop. This reads the system clock, so
+    /// call it only every few thousand steps.
     pub fn is_over(&self) -> bool {
         STEPS_LEFT.get() == Some(0) || Instant::now() >= self.deadline
     }
 
-    /// Does work that only improves the explanation of a verdict. Its budget is over after a fixed number of steps, so that the
-    /// result does not depend on the speed of the machine. A step of a user's own model can take any time, so it also ends
-    /// after a quarter of the time that is left.
+    /// Does work that only improves the explanation of a verdict. Its budget is over after a fixed number of
+    /// steps, so that the result does not depend on the speed of the machine. A step of a user's own model
+    /// can take any time, so it also ends after a quarter of the time that is left.
     pub(crate) fn for_explanation<T>(&self, work: impl FnOnce(&Budget) -> T) -> T {
         struct Restore(Option<usize>);
         impl Drop for Restore {
@@ -72,7 +74,8 @@ pub(crate) fn counts_steps() -> bool {
     STEPS_LEFT.get().is_some()
 }
 
-/// Returns the instant at which `time` has passed from now on, or one in the distant future if no clock gets that far.
+/// Returns the instant at which `time` has passed from now on, or one in the distant future if no clock gets
+/// that far.
 fn after(time: Duration) -> Instant {
     const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
     let now = Instant::now();

@@ -10,14 +10,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// Replaces each event of an operation that a checker does not get. It has no meaning for any checker.
 pub(crate) const LEFT_OUT: Event = Event::Noticed { moment: AwaitedEvent::Started, node: NodeId(0) };
 
-/// A checker: it decides whether a history, the recorded operations and faults of a run, satisfies one consistency
-/// model or other guarantee.
+/// A checker: it decides whether a history, the recorded operations and faults of a run, satisfies one
+/// consistency model or other guarantee.
 pub trait Checker: Send + Sync {
     /// Returns the checker's name in reports, such as `linearizable`.
     fn name(&self) -> &'static str;
 
-    /// Checks a history and returns the verdict with its reasons. Must not panic on a well-formed history. Must return
-    /// soon after `budget` is used up, with the verdict unknown.
+    /// Checks a history and returns the verdict with its reasons. Must not panic on a well-formed history.
+    /// Must return soon after `budget` is used up, with the verdict unknown.
     fn check(&self, history: &History, budget: &Budget) -> Report;
 
     /// Checks a history within a minute and 2 GiB of memory, and returns the verdict with its reasons.
@@ -25,22 +25,22 @@ pub trait Checker: Send + Sync {
         self.check(history, &Budget::default())
     }
 
-    /// Returns whether the checker can find violations before a run is over, so that the run can be stopped early. If so,
-    /// an anomaly that [`Checker::is_final`] accepts remains a violation whatever events follow, as long as they meet the
-    /// preconditions of the checker, such as unique values.
+    /// Returns whether the checker can find violations before a run is over, so that the run can be stopped
+    /// early. If so, an anomaly that [`Checker::is_final`] accepts remains a violation whatever events
+    /// follow, as long as they meet the preconditions of the checker, such as unique values.
     fn supports_online(&self) -> bool {
         false
     }
 
-    /// Returns whether an anomaly of this name, such as `lost element`, remains a violation whatever events follow; false
-    /// if a later event may explain it. Only used if [`Checker::supports_online`] returns true. In a run that ended
-    /// early, [`check_all`] reports the other anomalies as unknown.
+    /// Returns whether an anomaly of this name, such as `lost element`, remains a violation whatever events
+    /// follow; false if a later event may explain it. Only used if [`Checker::supports_online`] returns true.
+    /// In a run that ended early, [`check_all`] reports the other anomalies as unknown.
     fn is_final(&self, _anomaly: &str) -> bool {
         true
     }
 
-    /// Starts a check that reads the history event by event and keeps only what it needs. Returns `None` if this
-    /// checker needs the whole history; [`online`] works with every checker.
+    /// Starts a check that reads the history event by event and keeps only what it needs. Returns `None` if
+    /// this checker needs the whole history; [`online`] works with every checker.
     fn online(&self) -> Option<Box<dyn OnlineChecker + '_>> {
         None
     }
@@ -65,11 +65,11 @@ pub trait Checker: Send + Sync {
     }
 }
 
-/// A check in progress that receives a history event by event, during a run or while a file is read. What it keeps
-/// may be much smaller than the history.
+/// A check in progress that receives a history event by event, during a run or while a file is read. What it
+/// keeps may be much smaller than the history.
 pub trait OnlineChecker {
-    /// Processes the next event. `index` is its position in the history, from 0. Events must come in order and without
-    /// gaps, from a well-formed history (see [`History::push`]).
+    /// Processes the next event. `index` is its position in the history, from 0. Events must come in order
+    /// and without gaps, from a well-formed history (see [`History::push`]).
     fn observe(&mut self, index: usize, entry: &TimedEvent);
 
     /// Returns whether the check ignores all operations, so that their events need not be passed to it.
@@ -77,8 +77,9 @@ pub trait OnlineChecker {
         false
     }
 
-    /// Returns a one-line reason if the events so far are a violation whatever events follow, or `None` if no such
-    /// violation is known (see [`Checker::supports_online`]). May take as long as a full check of those events.
+    /// Returns a one-line reason if the events so far are a violation whatever events follow, or `None` if no
+    /// such violation is known (see [`Checker::supports_online`]). May take as long as a full check of those
+    /// events.
     fn violation(&mut self, _: &Budget) -> Option<String> {
         None
     }
@@ -87,15 +88,17 @@ pub trait OnlineChecker {
     fn finish(self: Box<Self>, budget: &Budget) -> Report;
 }
 
-/// Starts a check that reads the history event by event, with any checker. If `Checker::online` returns `None`, the
-/// history is collected and checked at the end. The check does not get the [`IdInfo`](history::IdInfo) of a file: read the
-/// files of other tools with a [`CheckerSet`](crate::CheckerSet).
+/// Starts a check that reads the history event by event, with any checker. If `Checker::online` returns
+/// `None`, the history is collected and checked at the end. The check does not get the
+/// [`IdInfo`](history::IdInfo) of a file: read the files of other tools with a
+/// [`CheckerSet`](crate::CheckerSet).
 pub fn online<'c>(checker: &'c dyn Checker) -> Box<dyn OnlineChecker + 'c> {
     old_methods::start(checker)
         .unwrap_or_else(|| Box::new(BufferedChecker { checker, history: History::new(), malformed: None }))
 }
 
-/// An online check for a checker that needs the whole history: it collects the events and checks them at the end.
+/// An online check for a checker that needs the whole history: it collects the events and checks them at the
+/// end.
 struct BufferedChecker<'c> {
     checker: &'c dyn Checker,
     history: History,
@@ -123,8 +126,8 @@ impl OnlineChecker for BufferedChecker<'_> {
     }
 }
 
-/// Returns one line with the names of the checker and of the first anomaly in its report that remains a violation
-/// whatever events follow. Returns `None` if there is no such anomaly.
+/// Returns one line with the names of the checker and of the first anomaly in its report that remains a
+/// violation whatever events follow. Returns `None` if there is no such anomaly.
 pub(crate) fn violation(checker: &dyn Checker, report: Report) -> Option<String> {
     if !old_methods::supports_online(checker) || report.verdict != Verdict::Invalid {
         return None;
@@ -144,8 +147,9 @@ pub(crate) struct SelectiveChecker<'c> {
 }
 
 impl<'c> SelectiveChecker<'c> {
-    /// Creates an online check for a checker that uses no operations. It keeps only the events for which `matters`
-    /// returns true. `matters` must return false for the invocations, timestamps and completions of calls.
+    /// Creates an online check for a checker that uses no operations. It keeps only the events for which
+    /// `matters` returns true. `matters` must return false for the invocations, timestamps and completions of
+    /// calls.
     pub fn new(checker: &'c dyn Checker, matters: fn(&Event) -> bool) -> SelectiveChecker<'c> {
         SelectiveChecker { checker, is_relevant: matters, history: History::new(), indexes: Vec::new() }
     }
@@ -171,9 +175,10 @@ impl OnlineChecker for SelectiveChecker<'_> {
     }
 }
 
-/// Runs one checker after the other on the history, and returns their reports in the same order. All share the deadline
-/// of `budget`, but each may use all of its memory. If a checker panics, its report is `unknown` and contains the panic
-/// message. If the history is that of a run that ended early, anomalies that its rest might have cleared make a report `unknown`.
+/// Runs one checker after the other on the history, and returns their reports in the same order. All share
+/// the deadline of `budget`, but each may use all of its memory. If a checker panics, its report is `unknown`
+/// and contains the panic message. If the history is that of a run that ended early, anomalies that its rest
+/// might have cleared make a report `unknown`.
 pub fn check_all(checkers: &[&dyn Checker], history: &History, budget: &Budget) -> Vec<Report> {
     let is_early = early_end::ended_early(history);
     let one = |checker: &&dyn Checker| {

@@ -6,8 +6,8 @@ use crate::checker::old_methods;
 use crate::{Budget, Checker, OnlineChecker, Report};
 use history::{Call, Event, History, IdInfo, MopResult, Outcome, Reply, TimedEvent};
 
-/// Several checkers that read one history together, event by event, such as while a file is read. Those that need the
-/// whole history share one copy of it.
+/// Several checkers that read one history together, event by event, such as while a file is read. Those that
+/// need the whole history share one copy of it.
 pub struct CheckerSet<'c> {
     members: Vec<Member<'c>>,
     whole: Option<SharedHistory>,
@@ -36,8 +36,8 @@ struct SharedHistory {
 }
 
 impl<'c> CheckerSet<'c> {
-    /// Starts a check with each checker. `bytes` is the memory budget of all; the shared copy of the history, if one is
-    /// needed, may take two thirds of it.
+    /// Starts a check with each checker. `bytes` is the memory budget of all; the shared copy of the history,
+    /// if one is needed, may take two thirds of it.
     pub fn new(checkers: &[&'c dyn Checker], bytes: usize) -> CheckerSet<'c> {
         let member = |checker: &&'c dyn Checker| {
             let online = old_methods::start(*checker);
@@ -46,8 +46,11 @@ impl<'c> CheckerSet<'c> {
         };
         let members: Vec<Member<'c>> = checkers.iter().map(member).collect();
         let needs_copy = members.iter().any(|member| member.online.is_none());
-        let whole =
-            needs_copy.then(|| SharedHistory { history: History::new(), bytes: 0, incomplete_reason: None });
+        let whole = if needs_copy {
+            Some(SharedHistory { history: History::new(), bytes: 0, incomplete_reason: None })
+        } else {
+            None
+        };
         CheckerSet { members, whole, limit: bytes / 3 * 2, ending: Ending::default() }
     }
 
@@ -75,24 +78,26 @@ impl<'c> CheckerSet<'c> {
         }
     }
 
-    /// Sets what is known about the processes and values besides the events, as [`History::set_id_info`] does. The reader of
-    /// a file knows that only after the last event. Checkers that do not need the whole history do not get it.
+    /// Sets what is known about the processes and values besides the events, as [`History::set_id_info`]
+    /// does. The reader of a file knows that only after the last event. Checkers that do not need the whole
+    /// history do not get it.
     pub fn set_id_info(&mut self, id_info: IdInfo) {
         if let Some(whole) = &mut self.whole {
             whole.history.set_id_info(id_info);
         }
     }
 
-    /// Ends all checks within `budget`, from which the memory of the copy of the history is subtracted. Returns the
-    /// reports in the order of the checkers, and that copy: `None` if no checker needed one, or if the history was too
-    /// large or malformed.
+    /// Ends all checks within `budget`, from which the memory of the copy of the history is subtracted.
+    /// Returns the reports in the order of the checkers, and that copy: `None` if no checker needed one, or
+    /// if the history was too large or malformed.
     pub fn finish(self, budget: &Budget) -> (Vec<Report>, Option<History>) {
         let whole = self.whole;
         // The checkers cannot use the memory that the history takes.
         let kept = whole.as_ref().map_or(0, |whole| whole.bytes);
         let budget = Budget { bytes: budget.bytes.saturating_sub(kept), ..*budget };
         let report = |member: Member<'_>| {
-            let (checker, report) = (member.checker, member.check(whole.as_ref(), &budget));
+            let checker = member.checker;
+            let report = member.check(whole.as_ref(), &budget);
             if self.ending.is_early() { early_end::proven(checker, report) } else { report }
         };
         let reports = self.members.into_iter().map(report).collect();
@@ -123,7 +128,8 @@ impl SharedHistory {
         }
         self.bytes += weight(&entry.event);
         if self.bytes > limit {
-            let (events, limit) = (self.history.len(), limit >> 20);
+            let events = self.history.len();
+            let limit = limit >> 20;
             self.incomplete_reason = Some(format!(
                 "the history is too large: {events} events fill the {limit} MiB that it may take, which is \
                  two thirds of the memory budget (--memory-budget)"
@@ -161,11 +167,9 @@ mod tests {
     fn checked(script: &str, checkers: &[&dyn Checker], bytes: usize) -> Vec<Report> {
         let mut checkers = CheckerSet::new(checkers, bytes);
         let history = text::parse(script).unwrap();
-        history
-            .entries()
-            .iter()
-            .enumerate()
-            .for_each(|(index, entry)| checkers.observe(index, entry.clone()));
+        for (index, entry) in history.entries().iter().enumerate() {
+            checkers.observe(index, entry.clone());
+        }
         checkers.finish(&Budget { bytes, ..Budget::default() }).0
     }
 
@@ -198,11 +202,9 @@ mod tests {
         history.push(Time(3), Event::Violated(Box::new(violation))).unwrap();
         let each: [&dyn Checker; 2] = [&Invariants, &UnexpectedExits];
         let mut checkers = CheckerSet::new(&each, 1 << 20);
-        history
-            .entries()
-            .iter()
-            .enumerate()
-            .for_each(|(index, entry)| checkers.observe(index, entry.clone()));
+        for (index, entry) in history.entries().iter().enumerate() {
+            checkers.observe(index, entry.clone());
+        }
         assert!(checkers.whole.is_none());
         let alone = each.map(|checker| checker.check(&history, &Budget::default()));
         assert_eq!(alone.clone().map(|report| report.anomalies[0].events[0]), [2, 1]);

@@ -186,7 +186,7 @@ mod tests {
         }
 
         fn objection(&mut self, _: &Budget) -> Option<String> {
-            (self.0 > 1).then(|| "there were two calls".to_owned())
+            if self.0 > 1 { Some("there were two calls".to_owned()) } else { None }
         }
 
         fn close(self: Box<Self>, _: &Budget) -> Report {
@@ -196,13 +196,18 @@ mod tests {
 
     #[test]
     fn a_checker_with_the_old_methods_still_reads_a_history_event_by_event() {
-        let (history, budget) = (text::parse("A:w1; A:w2").unwrap(), Budget::default());
+        let history = text::parse("A:w1; A:w2").unwrap();
+        let budget = Budget::default();
         let mut check = online(&OneCall);
-        history.entries().iter().enumerate().for_each(|(index, entry)| check.observe(index, entry));
+        for (index, entry) in history.entries().iter().enumerate() {
+            check.observe(index, entry);
+        }
         assert_eq!(check.violation(&budget).as_deref(), Some("there were two calls"));
         assert_eq!(check.finish(&budget).summary, "2 calls");
         let mut panel = Panel::new(&[&OneCall], 1 << 20);
-        history.entries().iter().enumerate().for_each(|(index, entry)| panel.hear(index, entry.clone()));
+        for (index, entry) in history.entries().iter().enumerate() {
+            panel.hear(index, entry.clone());
+        }
         let reports = panel.close(&budget).0;
         assert_eq!((reports[0].verdict, reports[0].summary.as_str()), (Verdict::Unknown, "2 calls"));
     }

@@ -1,9 +1,9 @@
 //! The time span in which each fault was in force.
 //!
-//! The events of two faults may interleave. The exit of a node that received SIGTERM may be reported after the
-//! repair that starts it again, and a new fault may be injected while an older one of its kind is being repaired. So
-//! the order of the results does not matter: a fault is ended by a repair or a replacement that was *requested* after
-//! it, and only for the nodes and links that this names.
+//! The events of two faults may interleave. The exit of a node that received SIGTERM may be reported after
+//! the repair that starts it again, and a new fault may be injected while an older one of its kind is being
+//! repaired. So the order of the results does not matter: a fault is ended by a repair or a replacement that
+//! was *requested* after it, and only for the nodes and links that this names.
 
 use history::internal::Kind;
 use history::{
@@ -12,25 +12,27 @@ use history::{
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A fault that was requested during a run, with the events that requested, confirmed and ended it, as event indexes.
+/// A fault that was requested during a run, with the events that requested, confirmed and ended it, as event
+/// indexes.
 #[derive(Debug, Clone)]
 pub struct FaultSpan<'h> {
     /// What was injected. Never a repair.
     pub fault: &'h Fault,
-    /// The event that requested the fault; if the fault was skipped before it was requested, the event that reports
-    /// this.
+    /// The event that requested the fault; if the fault was skipped before it was requested, the event that
+    /// reports this.
     pub requested_at: usize,
-    /// The event that reports whether the fault was injected, and that result; `None` if the history ends before.
+    /// The event that reports whether the fault was injected, and that result; `None` if the history ends
+    /// before.
     pub result: Option<(usize, &'h Injection)>,
-    /// The repair, or the fault of the same kind that replaced this one: the event that requested it, and the event
-    /// that reported it done. `None` if this fault was neither repaired nor replaced.
+    /// The repair, or the fault of the same kind that replaced this one: the event that requested it, and the
+    /// event that reported it done. `None` if this fault was neither repaired nor replaced.
     pub ended: Option<(usize, usize)>,
     /// The nodes and links that were neither repaired nor replaced. A node is a link to itself.
     remaining: BTreeSet<Link>,
 }
 
-/// Returns every fault of a history with its beginning and end, in the order in which their results were reported; those
-/// without a result come last.
+/// Returns every fault of a history with its beginning and end, in the order in which their results were
+/// reported; those without a result come last.
 pub fn fault_spans(history: &History) -> Vec<FaultSpan<'_>> {
     let orders = fault_requests(history);
     let faults = (0..orders.len()).filter(|at| !orders[*at].fault.is_repair());
@@ -46,9 +48,9 @@ fn with_end<'h>(order: &FaultSpan<'h>, later: &[FaultSpan<'h>]) -> FaultSpan<'h>
     span
 }
 
-/// Returns when the nodes have had time to recover: `grace` after the final phase began and everything was repaired,
-/// and not before the last effect of a fault is over. [`Time::NEVER`] if a fault was not repaired, `None` if there
-/// was no final phase.
+/// Returns when the nodes have had time to recover: `grace` after the final phase began and everything was
+/// repaired, and not before the last effect of a fault is over. [`Time::NEVER`] if a fault was not repaired,
+/// `None` if there was no final phase.
 pub(crate) fn settled(history: &History, grace: Duration) -> Option<Time> {
     let begin = history.began(history::Phase::Final)?;
     let spans = fault_spans(history);
@@ -57,7 +59,8 @@ pub(crate) fn settled(history: &History, grace: Duration) -> Option<Time> {
     Some(times.fold(begin + grace, Time::max))
 }
 
-/// Returns every requested fault and repair with its result, in the order of the requests, and without their ends.
+/// Returns every requested fault and repair with its result, in the order of the requests, and without their
+/// ends.
 pub(crate) fn fault_requests(history: &History) -> Vec<FaultSpan<'_>> {
     let mut orders: Vec<FaultSpan<'_>> = Vec::new();
     let mut open: Vec<usize> = Vec::new();
@@ -77,8 +80,8 @@ pub(crate) fn fault_requests(history: &History) -> Vec<FaultSpan<'_>> {
             Event::Injected { fault, result } => {
                 // A fault of the user is skipped at once, while an equal one is still in progress.
                 let is_last = Kind::of(fault).is_own() && matches!(**result, Injection::Skipped(_));
-                let (result, is_equal) =
-                    (Some((index, result.as_ref())), |at: &usize| orders[*at].fault == fault.as_ref());
+                let result = Some((index, result.as_ref()));
+                let is_equal = |at: &usize| orders[*at].fault == fault.as_ref();
                 match if is_last { open.iter().rposition(is_equal) } else { open.iter().position(is_equal) } {
                     Some(at) => orders[open.remove(at)].result = result,
                     None => orders.push(order(fault.as_ref(), result)),
@@ -113,8 +116,8 @@ pub(crate) enum ExitCause {
     MemoryLimit,
 }
 
-/// Returns the nodes that may exit unexpectedly because of this fault, and why. Returns `None` if the fault is no such
-/// cause.
+/// Returns the nodes that may exit unexpectedly because of this fault, and why. Returns `None` if the fault
+/// is no such cause.
 pub(crate) fn expected_exits(fault: &Fault) -> Option<(ExitCause, &[NodeId])> {
     match fault {
         Fault::Sicken { nodes, illness } if illness.is_failure() => Some((ExitCause::FailingDisk, nodes)),
@@ -149,16 +152,17 @@ impl<'h> FaultSpan<'h> {
         self.remaining.iter().filter(|link| link.from == link.to).map(|link| link.from)
     }
 
-    /// Returns the time from which on the fault was certainly repaired or replaced; [`Time::NEVER`] if it was not.
+    /// Returns the time from which on the fault was certainly repaired or replaced; [`Time::NEVER`] if it was
+    /// not.
     pub fn repaired_at(&self, history: &History) -> Time {
         let Some((_, ended)) = self.ended else { return Time::NEVER };
         let last = self.result.map_or(ended, |(reported, _)| reported.max(ended));
         history.entries()[last].time
     }
 
-    /// Returns the time from which on the fault had no more effect. This may be after its repair: a request that a slow
-    /// disk or link began to delay before still takes that delay. [`Time::NEVER`] if the fault was neither repaired nor
-    /// replaced.
+    /// Returns the time from which on the fault had no more effect. This may be after its repair: a request
+    /// that a slow disk or link began to delay before still takes that delay. [`Time::NEVER`] if the fault
+    /// was neither repaired nor replaced.
     pub fn effects_end(&self, history: &History) -> Time {
         let delay = match self.fault {
             Fault::Sicken { illness: DiskFault::SlowSyncs { delay_ms }, .. } => u64::from(*delay_ms),
@@ -168,8 +172,8 @@ impl<'h> FaultSpan<'h> {
         self.repaired_at(history) + Duration::from_millis(delay)
     }
 
-    /// Removes the nodes and links that `later`, which was requested after this fault, has repaired or replaced.
-    /// Returns the event that reports it if nothing is left.
+    /// Removes the nodes and links that `later`, which was requested after this fault, has repaired or
+    /// replaced. Returns the event that reports it if nothing is left.
     fn subtract(&mut self, later: &FaultSpan<'h>) -> Option<usize> {
         let (reported, result) = later.result?;
         let done = match result {
@@ -202,7 +206,7 @@ impl<'h> FaultSpan<'h> {
             other => parts(other),
         };
         self.remaining.retain(|part| !everywhere && !repaired_parts.contains(part));
-        self.remaining.is_empty().then_some(reported)
+        if self.remaining.is_empty() { Some(reported) } else { None }
     }
 }
 
@@ -293,8 +297,10 @@ mod tests {
 
     #[test]
     fn a_fault_of_the_user_is_ended_only_by_its_own_repair() {
-        let (own, other) = (Fault::own("compact", nodes(&[1])), Fault::own_repair("backup"));
-        let (damage, repair) = (Fault::Repair { kind: FaultKind::Damage }, own.repair());
+        let own = Fault::own("compact", nodes(&[1]));
+        let other = Fault::own_repair("backup");
+        let damage = Fault::Repair { kind: FaultKind::Damage };
+        let repair = own.repair();
         let made = |fault| [(fault, None), (fault, Some(installed()))];
         let all = history(&[made(&own), made(&damage), made(&other), made(&repair)].concat());
         assert_eq!(fault_spans(&all)[0].ended, Some((6, 7)));

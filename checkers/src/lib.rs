@@ -1,7 +1,7 @@
 //! # Checkers: from a history to a verdict
 //!
-//! A checker reads a history and decides whether it is allowed by a consistency model or another guarantee. It does
-//! no input or output and depends on no clock, node, workload or fault mechanism.
+//! A checker reads a history and decides whether it is allowed by a consistency model or another guarantee.
+//! It does no input or output and depends on no clock, node, workload or fault mechanism.
 //!
 //! ```
 //! # use tribunal_checkers as checkers;
@@ -24,14 +24,15 @@
 //!
 //! # Checking your own program
 //!
-//! In a test, a [`history::Recorder`] records what several threads do. `tests/concurrent_map.rs` checks a map this way.
-//! [`history::History::of_operations`] takes operations that any program logged with their start and end, as
-//! `examples/request_log.rs` does. The feature `formats` adds the readers for the histories of Jepsen and other tools.
+//! In a test, a [`history::Recorder`] records what several threads do. `tests/concurrent_map.rs` checks a map
+//! this way. [`history::History::of_operations`] takes operations that any program logged with their start
+//! and end, as `examples/request_log.rs` does. The feature `formats` adds the readers for the histories of
+//! Jepsen and other tools.
 //!
 //! # Your own operations
 //!
-//! A [`Specification`] says what an object does if it serves one call at a time. Inputs, outputs and states can have
-//! any type, and several results may be allowed. `examples/mailbox.rs` checks such an object.
+//! A [`Specification`] says what an object does if it serves one call at a time. Inputs, outputs and states
+//! can have any type, and several results may be allowed. `examples/mailbox.rs` checks such an object.
 //!
 //! ```
 //! # use tribunal_checkers as checkers;
@@ -56,8 +57,8 @@
 //!
 //! # What a valid verdict means
 //!
-//! It means that the history shows no violation, which does not prove the system correct. A checker can miss violations
-//! for these reasons:
+//! It means that the history shows no violation, which does not prove the system correct. A checker can miss
+//! violations for these reasons:
 //! * failed operations are ignored, unless the reason of the failure contains a value;
 //! * the recorded time of an operation is longer than the real one;
 //! * writes that were never read restrict little;
@@ -140,8 +141,8 @@ pub mod internal {
     pub use crate::run::log_pattern::forbidden_line;
     pub use crate::run::unexpected_exits::{FAILED_SECOND_START, message_of_exit};
 
-    /// Returns the checker of a model in the catalogue, at its default level. A crate that built a generic checker itself would compile
-    /// the whole search again.
+    /// Returns the checker of a model in the catalogue, at its default level. A crate that built a generic
+    /// checker itself would compile the whole search again.
     ///
     /// # Panics
     /// If the catalogue has no such model.

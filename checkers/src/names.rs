@@ -3,8 +3,8 @@
 pub(crate) use history::typed::name as normalize;
 use strsim::osa_distance as distance;
 
-/// Returns the known name that is closest to a misspelt one, as the end of a sentence: ` (did you mean "lock"?)`.
-/// Empty if none is close.
+/// Returns the known name that is closest to a misspelt one, as the end of a sentence:
+/// ` (did you mean "lock"?)`. Empty if none is close.
 pub(crate) fn did_you_mean<'n>(name: &str, known: impl IntoIterator<Item = &'n str>) -> String {
     let name = normalize(name);
     let near = known.into_iter().map(|other| (distance(&name, other), other));

@@ -1,5 +1,5 @@
-//! Runs work on several threads. Each call starts its own threads instead of using a pool: a checker with a time
-//! budget must not wait for the work of others.
+//! Runs work on several threads. Each call starts its own threads instead of using a pool: a checker with a
+//! time budget must not wait for the work of others.
 
 use history::naming;
 use std::panic::resume_unwind;
@@ -12,8 +12,8 @@ pub(crate) fn available_threads() -> usize {
     *ALL.get_or_init(|| available_parallelism().map_or(1, usize::from))
 }
 
-/// Calls `work` once on each of `threads` threads, with the number of the thread (from 0), and returns the results in
-/// the order of these numbers.
+/// Calls `work` once on each of `threads` threads, with the number of the thread (from 0), and returns the
+/// results in the order of these numbers.
 pub(crate) fn each<T: Send>(threads: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
     let work = &work;
     // Explanations built on these threads use the same names and numbers.
@@ -30,13 +30,15 @@ pub(crate) fn each<T: Send>(threads: usize, work: impl Fn(usize) -> T + Sync) ->
     })
 }
 
-/// The largest number of items that a thread takes from a list at once. From a short list it takes one at a time.
+/// The largest number of items that a thread takes from a list at once. From a short list it takes one at a
+/// time.
 const MAX_BATCH: usize = 16;
 
 /// How often each thread takes a batch, if the list is long enough.
 const BATCHES: usize = 64;
 
-/// Calls `work` for each item of a list, on `threads` threads, and returns the results in the order of the list.
+/// Calls `work` for each item of a list, on `threads` threads, and returns the results in the order of the
+/// list.
 pub(crate) fn parallel_map<T: Send, R: Send>(
     threads: usize,
     list: Vec<T>,

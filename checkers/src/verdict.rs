@@ -5,8 +5,8 @@ use history::{History, Key};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The result of a check. Verdicts combine to the worst one, in the order invalid, unknown, valid: an unknown result
-/// never passes, and a violation is never masked.
+/// The result of a check. Verdicts combine to the worst one, in the order invalid, unknown, valid: an unknown
+/// result never passes, and a violation is never masked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
@@ -44,8 +44,8 @@ pub struct Anomaly {
     pub story: String,
     /// The events that are the evidence, as positions in the history from 0, ascending.
     pub events: Vec<usize>,
-    /// The cycles of dependent transactions, if the anomaly consists of such cycles; else empty. If there are several,
-    /// every possible order of the writes leads to at least one of them.
+    /// The cycles of dependent transactions, if the anomaly consists of such cycles; else empty. If there are
+    /// several, every possible order of the writes leads to at least one of them.
     #[serde(skip)]
     pub circles: Vec<Vec<CycleStep>>,
 }
@@ -58,20 +58,20 @@ impl Verdict {
 }
 
 impl Report {
-    /// Creates a report with the verdict valid. `checker` is the name of the checker, `summary` says in one line what was
-    /// checked.
+    /// Creates a report with the verdict valid. `checker` is the name of the checker, `summary` says in one
+    /// line what was checked.
     pub fn valid(checker: &str, summary: impl Into<String>) -> Report {
         Report::new(checker, Verdict::Valid, summary)
     }
 
-    /// Creates a report with the verdict unknown. `checker` is the name of the checker, `summary` says in one line why it
-    /// could not decide.
+    /// Creates a report with the verdict unknown. `checker` is the name of the checker, `summary` says in one
+    /// line why it could not decide.
     pub fn unknown(checker: &str, summary: impl Into<String>) -> Report {
         Report::new(checker, Verdict::Unknown, summary)
     }
 
-    /// Creates a report with the verdict invalid. `checker` is the name of the checker, `summary` names the violations in
-    /// one line, and `anomalies` explains each.
+    /// Creates a report with the verdict invalid. `checker` is the name of the checker, `summary` names the
+    /// violations in one line, and `anomalies` explains each.
     ///
     /// # Panics
     /// If `anomalies` is empty: a violation needs evidence.
@@ -80,8 +80,8 @@ impl Report {
         Report { anomalies, ..Report::new(checker, Verdict::Invalid, summary) }
     }
 
-    /// Returns an invalid report if there are anomalies, else an unknown one if there is an `unknown_reason`, else a
-    /// valid one with the argument `valid` as its summary.
+    /// Returns an invalid report if there are anomalies, else an unknown one if there is an `unknown_reason`,
+    /// else a valid one with the argument `valid` as its summary.
     pub(crate) fn conclude(
         checker: &str,
         anomalies: Vec<Anomaly>,
@@ -105,8 +105,8 @@ impl Report {
         Report::invalid(checker, summary.join(", "), anomalies)
     }
 
-    /// Adds the completions of all calls with an invocation among the events of an anomaly, for checkers that list only
-    /// invocations.
+    /// Adds the completions of all calls with an invocation among the events of an anomaly, for checkers that
+    /// list only invocations.
     #[must_use]
     pub(crate) fn with_results(mut self, history: &History) -> Report {
         for events in self.anomalies.iter_mut().map(|anomaly| &mut anomaly.events) {
@@ -119,8 +119,8 @@ impl Report {
         self
     }
 
-    /// Adds a measured value to the report, such as `operations` with 5499. `value` is shown as it is, so it must contain
-    /// its unit.
+    /// Adds a measured value to the report, such as `operations` with 5499. `value` is shown as it is, so it
+    /// must contain its unit.
     #[must_use]
     pub fn measure(mut self, name: &str, value: impl fmt::Display) -> Report {
         self.measures.push((name.to_owned(), value.to_string()));
@@ -128,14 +128,15 @@ impl Report {
     }
 
     fn new(checker: &str, verdict: Verdict, summary: impl Into<String>) -> Report {
-        let (checker, summary) = (checker.to_owned(), summary.into());
+        let checker = checker.to_owned();
+        let summary = summary.into();
         Report { checker, verdict, summary, anomalies: Vec::new(), measures: Vec::new() }
     }
 }
 
 impl Anomaly {
-    /// Creates an anomaly without cycles. `events` may be in any order and contain duplicates. In unit tests this panics
-    /// if no rule is known for the name, so that none is forgotten.
+    /// Creates an anomaly without cycles. `events` may be in any order and contain duplicates. In unit tests
+    /// this panics if no rule is known for the name, so that none is forgotten.
     pub(crate) fn new(
         name: &str,
         key: impl Into<Option<Key>>,
@@ -155,7 +156,10 @@ impl fmt::Display for Report {
     /// Writes the verdict with its reason, and then the explanation of each anomaly on a line of its own.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.verdict, self.summary)?;
-        self.anomalies.iter().try_for_each(|anomaly| write!(f, "\n{}: {}", anomaly.name, anomaly.story))
+        for anomaly in self.anomalies.iter() {
+            write!(f, "\n{}: {}", anomaly.name, anomaly.story)?;
+        }
+        Ok(())
     }
 }
 

@@ -9,14 +9,18 @@ use tribunal_checkers::{Checker, Linearizable, Verdict};
 
 /// Lets four threads read and write a map at once. If it `caches`, each thread remembers what it has read.
 fn record(caches: bool) -> History {
-    let (map, recorder) = (RwLock::new(BTreeMap::new()), Recorder::new());
+    let map = RwLock::new(BTreeMap::new());
+    let recorder = Recorder::new();
     thread::scope(|scope| {
         for seed in 0..4 {
-            let (mut client, mut rng, map) = (recorder.client(), Rng::new(seed), &map);
+            let mut client = recorder.client();
+            let mut rng = Rng::new(seed);
+            let map = &map;
             scope.spawn(move || {
                 let mut cache = BTreeMap::new();
                 for number in 0..500 {
-                    let (key, value) = (Key(rng.below(3)), Value((seed * 1000 + number) as i64));
+                    let key = Key(rng.below(3));
+                    let value = Value((seed * 1000 + number) as i64);
                     if rng.coin(0.5) {
                         client.call(Call::Write { key, value }, || {
                             map.write().unwrap().insert(key, value);

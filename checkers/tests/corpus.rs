@@ -1,8 +1,8 @@
 //! Recorded histories with known verdicts: each check must return what the manifest says.
 //!
-//! The histories in `tests/histories` are always checked. The corpus, which contains published histories of Jepsen,
-//! Knossos, Porcupine, Elle, PolySI and others, is not part of the repository. `corpus.tsv` lists its files, and
-//! `scripts/corpus` downloads them.
+//! The histories in `tests/histories` are always checked. The corpus, which contains published histories of
+//! Jepsen, Knossos, Porcupine, Elle, PolySI and others, is not part of the repository. `corpus.tsv` lists its
+//! files, and `scripts/corpus` downloads them.
 
 use history::formats::{self, Format, Options};
 use history::{Call, Event, Key, Mop, MopResult, Outcome, Reply, Rng, Sequence, TimedEvent, Value, jsonl};
@@ -16,7 +16,8 @@ use tribunal_checkers::{self as checkers, Budget, Verdict, catalog};
 /// The number of histories in `tests/histories`.
 const OWN_HISTORIES: usize = 20;
 
-/// Histories that the manifest calls valid, but without a read that could show a violation: their verdict is unknown.
+/// Histories that the manifest calls valid, but without a read that could show a violation: their verdict is
+/// unknown.
 const VACUOUS: &[&str] =
     &["jepsen-rs/ex_history.edn", "polysi/fig7/20_100_15_10000_0_uniform/hist-00000/history.bincode"];
 
@@ -66,7 +67,9 @@ fn rows(folder: &Path, manifest: &str) -> Vec<Row> {
     let row = |line: &str| {
         let fields: Vec<&str> = line.split('\t').collect();
         let [name, _, model, expected] = fields[..4] else { unreachable!() };
-        let (name, model, expected) = (name.to_owned(), model.to_owned(), expected.to_owned());
+        let name = name.to_owned();
+        let model = model.to_owned();
+        let expected = expected.to_owned();
         Row { path: folder.join(&name), name, model, expected }
     };
     manifest.lines().skip(1).map(row).collect()
@@ -118,7 +121,8 @@ fn check_settings(row: &Row) -> CheckSettings {
         other if other.starts_with("rw-register") => ("rw-register", plain),
         other => panic!("no model for {other}"),
     };
-    let (valid, invalid) = (Some(Verdict::Valid), Some(Verdict::Invalid));
+    let valid = Some(Verdict::Valid);
+    let invalid = Some(Verdict::Invalid);
     let levels = match row.expected.as_str() {
         _ if VACUOUS.contains(&row.name.as_str()) => vec![(None, Some(Verdict::Unknown))],
         "?" => vec![(None, None)],
@@ -152,11 +156,13 @@ fn histories_of_the_repository_have_the_expected_verdicts() {
 #[ignore = "real: needs the corpus of published histories"]
 fn histories_of_the_corpus_have_the_expected_verdicts() {
     let rows = corpus_rows();
-    check(&rows).iter().for_each(|(what, count)| println!("{count:5}  {what}"));
+    for (what, count) in check(&rows).iter() {
+        println!("{count:5}  {what}");
+    }
 }
 
-/// Checks every history, and panics if a verdict differs from the manifest. Returns how many were checked of each
-/// kind.
+/// Checks every history, and panics if a verdict differs from the manifest. Returns how many were checked of
+/// each kind.
 fn check(rows: &[Row]) -> BTreeMap<String, usize> {
     let mut wrong = Vec::new();
     let mut checked: BTreeMap<String, usize> = BTreeMap::new();
@@ -177,7 +183,9 @@ fn check(rows: &[Row]) -> BTreeMap<String, usize> {
         let mut online: Vec<_> = checkers.iter().map(|(checker, ..)| checkers::online(&**checker)).collect();
         let mut index = 0;
         scan(row, &terms.options, |entry| {
-            online.iter_mut().for_each(|checker| checker.observe(index, &entry));
+            for checker in online.iter_mut() {
+                checker.observe(index, &entry);
+            }
             index += 1;
         });
         for (checker, (_, level, expected)) in online.into_iter().zip(&checkers) {
@@ -209,7 +217,8 @@ fn access(entries: &[TimedEvent], at: usize) -> Access {
         panic!("event {at} invokes no transaction");
     };
     let Outcome::Ok(Reply::Txn(gots)) = outcome else { panic!("event {at} did not succeed") };
-    let (mut reads, mut writes) = (Vec::new(), Vec::new());
+    let mut reads = Vec::new();
+    let mut writes = Vec::new();
     for (mop, got) in mops.iter().zip(gots) {
         match (mop, got) {
             (Mop::Write { key, value }, _) => writes.push((*key, *value)),
@@ -220,8 +229,8 @@ fn access(entries: &[TimedEvent], at: usize) -> Access {
     (reads, writes)
 }
 
-/// Proves the cycles of `WRITE_SKEW` without a checker: each transaction read the initial value of a register that
-/// the next one wrote, or wrote a value that the next one read. So none of them can have been the first.
+/// Proves the cycles of `WRITE_SKEW` without a checker: each transaction read the initial value of a register
+/// that the next one wrote, or wrote a value that the next one read. So none of them can have been the first.
 #[test]
 #[ignore = "real: needs the corpus of published histories"]
 fn histories_with_write_skew_contain_the_cycles_listed() {

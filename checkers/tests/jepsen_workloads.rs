@@ -12,7 +12,8 @@ use tribunal_checkers::{Budget, Checker, Log, Verdict};
 
 /// Reads a history as Jepsen writes it. Returns it with the guessed model and the names of the file.
 fn read(text: &str) -> (History, Guess, Arc<Naming>) {
-    let (mut history, mut guess) = (History::new(), Guess::default());
+    let mut history = History::new();
+    let mut guess = Guess::default();
     let read = formats::scan(Format::Edn, records(text).as_bytes(), &Options::default(), |line, entry| {
         guess.observe(&entry.event);
         history.push(entry.time, entry.event).map_err(|source| ReadError::Malformed { line, source })
@@ -161,8 +162,8 @@ fn kafka_with_rebalances() {
     assert_eq!(actual, Verdict::Invalid, "{why}");
 }
 
-/// Returns records for transactions such as `1 info [:send 0 [3 7]] [:poll]`, and other calls such as `1 ok assign [0]`. Each
-/// ends before the next begins.
+/// Returns records for transactions such as `1 info [:send 0 [3 7]] [:poll]`, and other calls such as
+/// `1 ok assign [0]`. Each ends before the next begins.
 fn log_calls(calls: &str) -> String {
     let records = |call: &str| {
         let [process, kind, rest] = call.trim().splitn(3, ' ').collect::<Vec<_>>()[..] else {
@@ -200,7 +201,8 @@ fn a_log_is_not_valid_until_its_acknowledged_messages_were_polled() {
         (format!("{seek} | 2 ok [:poll {{0 [[0 7] [1 8]]}}] | 2 ok [:poll {{1 []}}]"), "unknown"),
         (format!("{seek} | 2 ok [:poll {{}}]"), "unknown"),
         ("1 fail [:poll {1 [[0 9]]}] | 2 ok [:poll {0 [[0 7] [1 8]]}]".to_owned(), "unknown"),
-        // A consumer that crashed may have taken the first message, but not from one that reads from the beginning.
+        // A consumer that crashed may have taken the first message, but not from one that reads from the
+        // beginning.
         ("1 info [:poll] | 2 ok [:poll {0 [[1 8]] 1 [[0 9]]}]".to_owned(), "unknown"),
         ("1 info [:poll {}] | 2 ok [:poll {0 [[1 8]] 1 [[0 9]]}]".to_owned(), "lost write"),
         (format!("1 info [:poll] | {seek} | 2 ok [:poll {{0 [[1 8]] 1 [[0 9]]}}]"), "lost write"),
@@ -210,8 +212,8 @@ fn a_log_is_not_valid_until_its_acknowledged_messages_were_polled() {
 
 #[test]
 fn transactions_that_did_not_succeed_show_offsets_and_messages() {
-    let (sent, read) =
-        ("0 ok [:send 0 [0 7]] | 0 ok [:send 0 [2 8]] | ", " | 9 ok [:poll {0 [[0 7] [2 8]]}]");
+    let sent = "0 ok [:send 0 [0 7]] | 0 ok [:send 0 [2 8]] | ";
+    let read = " | 9 ok [:poll {0 [[0 7] [2 8]]}]";
     let proof = " | 2 ok [:poll {1 [[0 6]]}]";
     let cases = [
         // A send counts once a poll proves that its transaction has committed.
@@ -284,7 +286,9 @@ fn a_history_of_logs_keeps_its_verdict_when_it_is_written_again() {
         log_calls("0 ok [:send 0 [0 7]] | 1 fail [:poll {0 [[1 7]]}] [:poll] | 2 ok [:poll {0 [[0 7]]}]");
     for text in assignments().into_iter().map(|(text, _)| text).chain([unfinished]) {
         let mut edn = formats::Edn::new(Vec::new());
-        read(&text).0.entries().iter().for_each(|entry| edn.add(entry).unwrap());
+        for entry in read(&text).0.entries().iter() {
+            edn.add(entry).unwrap();
+        }
         let mut again = History::new();
         formats::scan(Format::Edn, &edn.finish().unwrap()[..], &Options::default(), |line, entry| {
             again.push(entry.time, entry.event).map_err(|source| ReadError::Malformed { line, source })
@@ -375,8 +379,9 @@ fn increments_may_return_the_new_sum() {
 #[test]
 fn monotonic_rows_of_cockroachdb() {
     let row = |value: i64, stamp: &str| format!("{{:val {value}, :sts {stamp}, :node 1, :tb 0}}");
-    let (first, early, late) =
-        (row(-1, "0N"), "14708334371234567890000000001N", "14708334371234567890000000002N");
+    let first = row(-1, "0N");
+    let early = "14708334371234567890000000001N";
+    let late = "14708334371234567890000000002N";
     // Both rows are added at the same time, but the second addition reads the row of the first.
     let start = format!(
         "0 invoke add 0\n1 invoke add 1\n1 ok add {first}\n0 ok add {}\n0 invoke read\n0 ok read ",
@@ -520,12 +525,13 @@ fn a_consumer_of_a_whole_stream_skips_no_message() {
     let start = "0 invoke publish 1\n0 ok publish 1\n0 invoke publish 2\n";
     let end = "3 ok publish 3\n1 invoke fetch\n1 ok fetch [1 2 3]\n2 invoke next-message\n2 ok next-message 1\n\
                2 invoke next-message\n2 ok next-message 3";
-    let (second, third) = ("0 ok publish 2\n", "3 invoke publish 3\n");
+    let second = "0 ok publish 2\n";
+    let third = "3 invoke publish 3\n";
     check("", &format!("{start}{third}{second}{end}"), &format!("{start}{second}{third}{end}"));
 }
 
-/// Returns whether some order of the messages that begins with `order` keeps real time, and leaves no hole for any consumer.
-/// `calls` has the positions of the invocation and of the acknowledgement of each message.
+/// Returns whether some order of the messages that begins with `order` keeps real time, and leaves no hole
+/// for any consumer. `calls` has the positions of the invocation and of the acknowledgement of each message.
 fn has_order_without_holes(order: &[usize], calls: &[(usize, usize)], consumers: &[Vec<usize>]) -> bool {
     let left: Vec<usize> = (0..calls.len()).filter(|message| !order.contains(message)).collect();
     if left.is_empty() {
@@ -540,7 +546,8 @@ fn has_order_without_holes(order: &[usize], calls: &[(usize, usize)], consumers:
 
 #[test]
 fn a_skipped_message_is_reported_only_if_no_order_of_the_stream_explains_it() {
-    let (mut rng, mut seen) = (Rng::new(28), [0; 2]);
+    let mut rng = Rng::new(28);
+    let mut seen = [0; 2];
     for round in 0..600 {
         let is_sequential = round % 3 == 0;
         let mut events: Vec<usize> = (0..10).map(|event| event / 2).collect();
@@ -548,7 +555,8 @@ fn a_skipped_message_is_reported_only_if_no_order_of_the_stream_explains_it() {
             let at = rng.below(9) as usize;
             events.swap(at, at + 1);
         }
-        let (mut text, mut calls) = (String::new(), [(usize::MAX, 0); 5]);
+        let mut text = String::new();
+        let mut calls = [(usize::MAX, 0); 5];
         for (at, message) in events.into_iter().enumerate() {
             calls[message] = (calls[message].0.min(at), at);
             let kind = if calls[message].0 == at { "invoke" } else { "ok" };
@@ -642,7 +650,8 @@ fn a_client_can_acquire_a_reentrant_lock_again_after_another_call_of_unknown_out
         [(0, "nil", Verdict::Valid), (5, "{:client \"a\"}", Verdict::Valid), (5, "nil", Verdict::Unknown)]
     {
         let again = format!("{}{unknown}{}", call(0, "acquire", name), call(next, "acquire", name));
-        let (release, other) = (call(next, "release", name), call(1, "acquire", "nil"));
+        let release = call(next, "release", name);
+        let other = call(1, "acquire", "nil");
         let (found, why) = verdict(&format!("{again}{release}{release}{other}"), "lock reentrant");
         assert_eq!(found, expected, "{name}: {why}");
         for (model, text) in [("lock reentrant", format!("{again}{release}{other}")), ("lock", again)] {

@@ -1,5 +1,5 @@
-//! The throughput and latency of a real cluster of five local processes without faults, with clients at full speed.
-//! The recording is included.
+//! The throughput and latency of a real cluster of five local processes without faults, with clients at full
+//! speed. The recording is included.
 
 use checkers::{Availability, Budget, Checker, Report};
 use history::{Rng, jsonl};
@@ -26,10 +26,12 @@ fn measure(concurrency: u32, time: Duration) -> Report {
         finale: Duration::from_secs(10),
         healing: false,
     };
-    let (mut written, stop) = (Vec::new(), AtomicBool::new(false));
+    let mut written = Vec::new();
+    let stop = AtomicBool::new(false);
     let mut on_progress = |_: history::Time, _: &tribunal::tally::Tally| {};
     cluster::Cluster::start(&mut cluster).expect("it starts");
-    let (plan, rng) = (nemesis::Plan::default(), Rng::new(1));
+    let plan = nemesis::Plan::default();
+    let rng = Rng::new(1);
     let run = Run::new(&mut cluster, &mut workload, plan, config, &mut written, &mut on_progress, &stop, rng);
     let summary = run.expect("memory takes the header").run();
     assert_eq!(summary.end_reason, EndReason::Complete);

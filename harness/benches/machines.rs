@@ -1,8 +1,9 @@
-//! The time for deploying five nodes, and for injecting and repairing a partition, on each available target. It is
-//! measured until the evidence is complete, which includes a test packet over each link and the packet counters.
+//! The time for deploying five nodes, and for injecting and repairing a partition, on each available target.
+//! It is measured until the evidence is complete, which includes a test packet over each link and the packet
+//! counters.
 //!
-//! Containers need `TRIBUNAL_STATIC` (see docs/guides/install.md). Hosts need `TRIBUNAL_MACHINES`, a directory created by
-//! `scripts/ssh-machines up`. All targets need root.
+//! Containers need `TRIBUNAL_STATIC` (see docs/guides/install.md). Hosts need `TRIBUNAL_MACHINES`, a
+//! directory created by `scripts/ssh-machines up`. All targets need root.
 
 use cluster::{Cluster, ClusterEvent, System};
 use history::{Fault, FaultKind, Injection, Link, NodeId};
@@ -55,7 +56,9 @@ fn median_and_p99(mut times: Vec<Duration>) -> String {
 }
 
 fn measure(name: &str, prepare: impl Fn(PathBuf) -> Box<dyn Cluster>) {
-    let (mut deployed, mut cut, mut healed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut deployed = Vec::new();
+    let mut cut = Vec::new();
+    let mut healed = Vec::new();
     for _ in 0..DEPLOYMENTS {
         let home = tempfile::tempdir().expect("there is a temporary directory");
         let mut cluster = prepare(home.path().canonicalize().expect("it is there"));

@@ -1,5 +1,5 @@
-//! The throughput of the main loop, with a cluster that replies at once, an endless workload, and a history on a real
-//! disk. Elements are operations.
+//! The throughput of the main loop, with a cluster that replies at once, an endless workload, and a history
+//! on a real disk. Elements are operations.
 
 use cluster::{Abilities, Cluster, ClusterEvent, HarnessError};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
@@ -89,7 +89,8 @@ fn record(mut workload: Workload, time: Duration) -> (u64, u64) {
     let directory =
         tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("the target directory is writable");
     let sink = File::create(directory.path().join("history.jsonl")).expect("so is what is in it");
-    let (stop, mut on_progress) = (AtomicBool::new(false), |_: Time, _: &tribunal::tally::Tally| {});
+    let stop = AtomicBool::new(false);
+    let mut on_progress = |_: Time, _: &tribunal::tally::Tally| {};
     let rng = Rng::new(1);
     let run =
         Run::new(&mut cluster, &mut workload, Plan::default(), config, sink, &mut on_progress, &stop, rng);
@@ -132,7 +133,8 @@ fn runner(criterion: &mut Criterion) {
         group.sample_size(10).throughput(Throughput::Elements(1));
         group.bench_function(name, |bencher| {
             bencher.iter_custom(|operations| {
-                // The length of a run is set by time, not by operations, so the time of one operation is computed.
+                // The length of a run is set by time, not by operations, so the time of one operation is
+                // computed.
                 let (made, _) = record(make(), Duration::from_millis(300));
                 Duration::from_millis(300).mul_f64(operations as f64 / made as f64)
             });

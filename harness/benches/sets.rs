@@ -1,4 +1,5 @@
-//! The processor time that `tribunal check` needs for each byte of a set with many lost elements, relative to registers.
+//! The processor time that `tribunal check` needs for each byte of a set with many lost elements, relative to
+//! registers.
 //!
 //! It fails if a set costs more than [`LIMIT`] times as much.
 
@@ -15,7 +16,8 @@ fn edn(operations: impl Iterator<Item = (&'static str, String, String)>) -> Stri
     let mut text = String::new();
     for (number, (f, argument, result)) in operations.enumerate() {
         for (index, kind, value) in [(2 * number, "invoke", argument), (2 * number + 1, "ok", result)] {
-            let (process, time) = (number % 5, 1_000 * index);
+            let process = number % 5;
+            let time = 1_000 * index;
             let _ = writeln!(
                 text,
                 "{{:type :{kind}, :f :{f}, :value {value}, :process {process}, :time {time}, :index {index}}}"
@@ -53,7 +55,8 @@ fn cost(history: &str, model: &str, code: i32) -> f64 {
     let file = tempfile::Builder::new().suffix(".edn").tempfile().expect("there is a temporary directory");
     std::fs::write(&file, history).expect("the file is ours");
 
-    let (before, mut check) = (used(), Command::new(env!("CARGO_BIN_EXE_tribunal")));
+    let before = used();
+    let mut check = Command::new(env!("CARGO_BIN_EXE_tribunal"));
     let status = check.args(["check", "--model", model]).arg(file.path()).stdout(Stdio::null()).status();
     assert_eq!(status.expect("the program starts").code(), Some(code));
     (used() - before) as f64 / history.len() as f64

@@ -1,5 +1,5 @@
-//! The speed of the simulator: a five-node Raft cluster under every fault, with 50 operations per second. Elements
-//! are virtual seconds, then messages between nodes.
+//! The speed of the simulator: a five-node Raft cluster under every fault, with 50 operations per second.
+//! Elements are virtual seconds, then messages between nodes.
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use std::time::Duration;

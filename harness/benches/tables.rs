@@ -1,4 +1,5 @@
-//! Compares what `tribunal check` costs for each byte of a large table and of registers in EDN: `cargo bench --bench tables`.
+//! Compares what `tribunal check` costs for each byte of a large table and of registers in EDN:
+//! `cargo bench --bench tables`.
 //!
 //! All files have the same operations. The figures are processor time, so other processes hardly affect them.
 
@@ -63,7 +64,8 @@ const SHAPES: [Shape; 5] = [
         "durations.tsv",
         "start\tlatency_ms\tthread\toperation\tkey\tvalue\tsuccess\thost\n",
         |Operation { client, function, key, value, start }| {
-            let (seconds, part) = (1_900_000_000 + start / 1_000, start % 1_000);
+            let seconds = 1_900_000_000 + start / 1_000;
+            let part = start % 1_000;
             format!(
                 "{seconds}.{part:03}\t15.5\t{client}\t{function}\t{key}\t{value}\ttrue\tdb-{}\n",
                 client % 3
@@ -73,13 +75,15 @@ const SHAPES: [Shape; 5] = [
 ];
 
 fn date(milliseconds: u64) -> String {
-    let (seconds, part) = (milliseconds / 1_000, milliseconds % 1_000);
+    let seconds = milliseconds / 1_000;
+    let part = milliseconds % 1_000;
     format!("2031-04-05T08:{:02}:{:02}.{part:03}Z", seconds / 60, seconds % 60)
 }
 
 /// Returns a valid history, with 100 operations on each key.
 fn operations() -> Vec<Operation> {
-    let (mut rng, mut value) = (Rng::new(1), 0);
+    let mut rng = Rng::new(1);
+    let mut value = 0;
     let operation = |number: u64| {
         let is_write = number.is_multiple_of(100) || rng.coin(0.5);
         value = if is_write { number } else { value };
@@ -104,18 +108,18 @@ fn check(file: &Path) -> Result<f64, Box<dyn Error>> {
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let (directory, operations) = (tempfile::tempdir()?, operations());
+    let directory = tempfile::tempdir()?;
+    let operations = operations();
     let mut of_edn = None;
 
     println!("{:14} {:>8} {:>9} {:>9} {:>6}", "file", "MB", "seconds", "ns a byte", "ratio");
     for (name, header, write) in SHAPES {
-        let (file, text) = (
-            directory.path().join(name),
-            header.to_owned() + &String::from_iter(operations.iter().map(write)),
-        );
+        let file = directory.path().join(name);
+        let text = header.to_owned() + &operations.iter().map(write).collect::<String>();
         fs::write(&file, &text)?;
 
-        let (time, bytes) = (check(&file)?, text.len() as f64);
+        let time = check(&file)?;
+        let bytes = text.len() as f64;
         let ratio = time / bytes / *of_edn.get_or_insert(time / bytes);
         println!("{name:14} {:8.1} {:9.2} {:9.1} {ratio:6.1}", bytes / 1e6, time / 1e9, time / bytes);
     }

@@ -1,4 +1,5 @@
-//! Puts a protocol of one's own into the simulator, searches 1,000 seeds for its bug, and shrinks the run that shows it.
+//! Puts a protocol of one's own into the simulator, searches 1,000 seeds for its bug, and shrinks the run
+//! that shows it.
 #![cfg(test)]
 use std::{collections::BTreeMap, time::Duration};
 use tribunal::history::{Call, CallKind, FailReason, Key, NodeId, Outcome, Reply, Rng, Time, Value};

@@ -1,6 +1,7 @@
 //! Runs three processes of the reference node under partitions: `cargo test --example partitions`.
 //!
-//! `Test::new("etcd").on(Target::Netns)` tests etcd instead, and `Test::new("./kv.toml")` a system of your own.
+//! `Test::new("etcd").on(Target::Netns)` tests etcd instead, and `Test::new("./kv.toml")` a system of your
+//! own.
 #![cfg(test)]
 
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! # Tribunal
 //!
-//! Deploys a cluster, runs a workload against it while faults are injected, records the history and checks it. A [`Test`] is a
-//! value; the program `tribunal` makes one from its command line, and your `#[test]` can do the same:
+//! Deploys a cluster, runs a workload against it while faults are injected, records the history and checks
+//! it. A [`Test`] is a value; the program `tribunal` makes one from its command line, and your `#[test]` can
+//! do the same:
 //!
 //! ```
 //! use std::time::Duration;
@@ -27,10 +28,12 @@
 //! | bring operations, a client and rules of your own | [`Test::own_workload`], [`Test::own_client`] | `own_workload.rs` |
 //! | simulate a protocol of your own | [`Test::of_protocol`], [`Test::sweep`], [`RunResult::shrink`] | `own_protocol.rs` |
 //!
-//! Each run leaves the same directory and report page as the program. The library prints nothing and handles no signals.
+//! Each run leaves the same directory and report page as the program. The library prints nothing and handles
+//! no signals.
 //!
-//! Real nodes and simulated servers run under the program `tribunal` of the same version, which must be in `PATH` or in
-//! `TRIBUNAL_PROGRAM`. With `default-features = false` the crate builds without the command line and without SSH.
+//! Real nodes and simulated servers run under the program `tribunal` of the same version, which must be in
+//! `PATH` or in `TRIBUNAL_PROGRAM`. With `default-features = false` the crate builds without the command line
+//! and without SSH.
 
 // Much of the store and the reports is used only by commands.
 #![cfg_attr(not(feature = "cli"), allow(dead_code))]

@@ -11,7 +11,8 @@ const CALLS: u64 = 100_000;
 
 /// Operations on registers, one after the other.
 fn registers(rng: &mut Rng) -> (Call, Reply) {
-    let (key, value) = (Key(rng.below(10)), Value(rng.below(1_000_000) as i64));
+    let key = Key(rng.below(10));
+    let value = Value(rng.below(1_000_000) as i64);
     match rng.below(2) {
         0 => (Call::Read { key }, Reply::Read(Some(value))),
         _ => (Call::Write { key, value }, Reply::Done),
@@ -21,7 +22,8 @@ fn registers(rng: &mut Rng) -> (Call, Reply) {
 /// Transactions of four micro-operations on lists of five elements.
 fn lists(rng: &mut Rng) -> (Call, Reply) {
     let part = |rng: &mut Rng| {
-        let (key, value) = (Key(rng.below(10)), Value(rng.below(1_000_000) as i64));
+        let key = Key(rng.below(10));
+        let value = Value(rng.below(1_000_000) as i64);
         match rng.below(2) {
             0 => (Mop::Read { key }, MopResult::List(vec![value; 5])),
             _ => (Mop::Append { key, value }, MopResult::Done),
@@ -32,7 +34,8 @@ fn lists(rng: &mut Rng) -> (Call, Reply) {
 }
 
 fn history(call: fn(&mut Rng) -> (Call, Reply)) -> History {
-    let (mut history, mut rng) = (History::new(), Rng::new(1));
+    let mut history = History::new();
+    let mut rng = Rng::new(1);
     for at in 0..CALLS {
         let process = ProcessId((at % 20) as u32);
         let (call, reply) = call(&mut rng);
@@ -51,8 +54,8 @@ fn files(history: &History) -> [(Format, Vec<u8>); 2] {
         ours.add(entry.time, entry.event.clone()).expect("writing to memory succeeds");
         edn.add(entry).expect("writing to memory succeeds");
     }
-    let (ours, edn) =
-        (ours.finish().expect("writing to memory succeeds"), edn.finish().expect("memory takes it"));
+    let ours = ours.finish().expect("writing to memory succeeds");
+    let edn = edn.finish().expect("memory takes it");
     [(Format::Jsonl, ours), (Format::Edn, edn)]
 }
 

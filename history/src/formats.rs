@@ -1,8 +1,8 @@
 //! Readers for the history formats of other tools, and for the two formats of Tribunal.
 //!
-//! Every reader streams: it passes on one [`TimedEvent`] after the other and keeps only open calls, and the names of
-//! keys and values that are not integers. Only records that need a [`Mapping`] are read as a whole, by a [`Reader`].
-//! `docs/reference/other-histories.md` documents what is supported of each format.
+//! Every reader streams: it passes on one [`TimedEvent`] after the other and keeps only open calls, and the
+//! names of keys and values that are not integers. Only records that need a [`Mapping`] are read as a whole,
+//! by a [`Reader`]. `docs/reference/other-histories.md` documents what is supported of each format.
 
 mod foreign;
 mod forms;
@@ -53,11 +53,13 @@ pub enum Format {
     /// The EDN of Jepsen, Elle and Knossos: maps, tagged or not, in a vector or one after the other. Also the
     /// key-value histories of Porcupine.
     Edn,
-    /// The operations of Jepsen as JSON, as elle-cli reads them: an array of objects, or one object after the other.
+    /// The operations of Jepsen as JSON, as elle-cli reads them: an array of objects, or one object after the
+    /// other.
     Json,
     /// The log of a Jepsen test: `jepsen.log`, a copy of the console, or `history.txt`.
     Log,
-    /// dbcop's JSON, its text notation, and its binary format of 2019, which PolySI, Viper and others also use.
+    /// dbcop's JSON, its text notation, and its binary format of 2019, which PolySI, Viper and others also
+    /// use.
     Dbcop,
     /// The text format of Plume and IsoVista: `r(key,value,session,transaction)`.
     Plume,
@@ -70,8 +72,8 @@ pub enum Format {
 pub struct Options {
     /// The initial value of every register; `None` if registers start unwritten.
     pub initial: Option<i64>,
-    /// Whether a read that returned nil has an unknown result, as in Knossos, instead of finding a register unwritten, or a
-    /// list or a set empty.
+    /// Whether a read that returned nil has an unknown result, as in Knossos, instead of finding a register
+    /// unwritten, or a list or a set empty.
     pub nil_is_unknown: bool,
 }
 
@@ -80,8 +82,8 @@ pub struct Options {
 pub struct Scanned {
     /// The incomplete last line or record, if the file ends in one.
     pub torn: Option<Torn>,
-    /// The names that the file uses for keys, values and processes, which are numbers in the history. Checkers need their
-    /// [`Names::id_info`].
+    /// The names that the file uses for keys, values and processes, which are numbers in the history.
+    /// Checkers need their [`Names::id_info`].
     pub names: Names,
     /// The number of records that were left out because they belong to the nemesis, not to a client.
     pub skipped: u64,
@@ -118,14 +120,14 @@ impl Format {
         }
     }
 
-    /// Whether the format records when each call began and ended. The other formats only record sessions: their
-    /// transactions are read one session after the other, and the order between sessions means nothing.
+    /// Whether the format records when each call began and ended. The other formats only record sessions:
+    /// their transactions are read one session after the other, and the order between sessions means nothing.
     pub fn has_time(self) -> bool {
         !matches!(self, Format::Dbcop | Format::Plume | Format::Awdit)
     }
 
-    /// Returns the format of a file from its first bytes, if it can be detected. A few thousand bytes are enough.
-    /// Comments, blank lines and a byte order mark may precede the data.
+    /// Returns the format of a file from its first bytes, if it can be detected. A few thousand bytes are
+    /// enough. Comments, blank lines and a byte order mark may precede the data.
     pub fn detect(head: &[u8]) -> Option<Format> {
         let head = head.strip_prefix(encoding::BYTE_ORDER_MARK).unwrap_or(head);
         if dbcop::is_binary(head) {
@@ -156,13 +158,13 @@ impl Format {
             _ => {
                 let line = String::from_utf8_lossy(line);
                 let first = line.split(';').next().unwrap_or_default();
-                text::parse(first).is_ok().then_some(Format::Compact)
+                if text::parse(first).is_ok() { Some(Format::Compact) } else { None }
             }
         }
     }
 
-    /// Returns the error message for a file with these first bytes, whose format cannot be detected: what the file seems
-    /// to be, and what to do.
+    /// Returns the error message for a file with these first bytes, whose format cannot be detected: what the
+    /// file seems to be, and what to do.
     pub fn unknown(head: &[u8]) -> String {
         if let Some(what) = foreign::describe(head) {
             return format!("the file is in no known format, but seems to be {what}");
@@ -202,12 +204,12 @@ fn detect_records(text: &[u8]) -> Option<Format> {
     }
 }
 
-/// Reads a history event by event, in memory that does not grow with its length. `visit` receives each event with its
-/// line number, for error messages. Returns names, event numbers and warnings.
+/// Reads a history event by event, in memory that does not grow with its length. `visit` receives each event
+/// with its line number, for error messages. Returns names, event numbers and warnings.
 ///
 /// # Errors
-/// If the file cannot be read or parsed, with the line and the reason; or if `visit` returns an error, which ends the
-/// reading.
+/// If the file cannot be read or parsed, with the line and the reason; or if `visit` returns an error, which
+/// ends the reading.
 pub fn scan(
     format: Format,
     source: impl BufRead,
@@ -217,8 +219,8 @@ pub fn scan(
     Reader::new(format, *options).scan(source, visit).map(|read| read.scanned)
 }
 
-/// Reads a history event by event like [`scan`], but parses it on several cores if the format allows that. It reads a few
-/// megabytes ahead of the event that `visit` receives.
+/// Reads a history event by event like [`scan`], but parses it on several cores if the format allows that. It
+/// reads a few megabytes ahead of the event that `visit` receives.
 ///
 /// # Errors
 /// Those of [`scan`].

@@ -1,9 +1,9 @@
 //! The on-disk format: one JSON object a line, readable while the run still writes it.
 //!
-//! The first line names the format and its version; every further line is one [`TimedEvent`]. If the writing process
-//! is killed, the last line may be torn: the reader reports it and keeps the rest. A malformed line anywhere else is
-//! an error with its line number, because a history with a gap proves nothing. `docs/reference/history.md` documents the
-//! fields.
+//! The first line names the format and its version; every further line is one [`TimedEvent`]. If the writing
+//! process is killed, the last line may be torn: the reader reports it and keeps the rest. A malformed line
+//! anywhere else is an error with its line number, because a history with a gap proves nothing.
+//! `docs/reference/history.md` documents the fields.
 
 mod extra_keys;
 mod fast_parser;
@@ -30,8 +30,9 @@ struct Header {
 
 /// A writer that records the events of a run in the file `history.jsonl`.
 ///
-/// Events are buffered in memory until [`Writer::commit`], which passes them to the operating system in one write;
-/// from then on they survive a crash of this process. The caller commits events before it acts on them.
+/// Events are buffered in memory until [`Writer::commit`], which passes them to the operating system in one
+/// write; from then on they survive a crash of this process. The caller commits events before it acts on
+/// them.
 pub struct Writer<W: Write> {
     sink: W,
     pending: Vec<u8>,
@@ -58,8 +59,8 @@ impl<W: Write> Writer<W> {
         })
     }
 
-    /// Adds an event and returns its recorded time: `time`, or just after the previous event, so that no two events
-    /// have the same time.
+    /// Adds an event and returns its recorded time: `time`, or just after the previous event, so that no two
+    /// events have the same time.
     ///
     /// # Errors
     /// If the event cannot be serialized, which does not happen for the events of this crate.
@@ -74,8 +75,8 @@ impl<W: Write> Writer<W> {
     /// Passes all added events to the operating system.
     ///
     /// # Errors
-    /// If writing fails, for example because the disk is full. The events of earlier commits are in the file then;
-    /// those of this one may be there in part, and the next commit writes the rest.
+    /// If writing fails, for example because the disk is full. The events of earlier commits are in the file
+    /// then; those of this one may be there in part, and the next commit writes the rest.
     pub fn commit(&mut self) -> io::Result<()> {
         while !self.pending.is_empty() {
             match self.sink.write(&self.pending) {
@@ -93,7 +94,8 @@ impl<W: Write> Writer<W> {
         self.written
     }
 
-    /// Returns a hash of all added events and their times. It equals [`History::digest`] of the history that is read back.
+    /// Returns a hash of all added events and their times. It equals [`History::digest`] of the history that
+    /// is read back.
     pub fn digest(&self) -> crate::Digest {
         crate::model::history::digest_of(&self.hasher)
     }
@@ -183,8 +185,8 @@ fn place(line: usize) -> String {
     if line == 0 { "the file".to_owned() } else { format!("line {line}") }
 }
 
-/// Parses one line of `history.jsonl`, with or without its line end, as an event. The first line of the file is not an
-/// event, but names the format.
+/// Parses one line of `history.jsonl`, with or without its line end, as an event. The first line of the file
+/// is not an event, but names the format.
 ///
 /// # Errors
 /// If the line is not an event.
@@ -199,7 +201,8 @@ pub fn entry(line: &[u8]) -> io::Result<TimedEvent> {
 /// Reads a whole `history.jsonl` into memory.
 ///
 /// # Errors
-/// If the file cannot be read, has another format, or has an invalid line. An incomplete last line is not an error.
+/// If the file cannot be read, has another format, or has an invalid line. An incomplete last line is not an
+/// error.
 pub fn read(mut source: impl BufRead) -> Result<Reading, ReadError> {
     read_from(&mut source)
 }
@@ -212,9 +215,9 @@ fn read_from(source: &mut dyn BufRead) -> Result<Reading, ReadError> {
     Ok(Reading { history, torn })
 }
 
-/// Reads a `history.jsonl` event by event, in memory that does not grow with its length. `visit` receives each event
-/// with the number of its line, from 1; line 1 is the header. Returns the incomplete last line; `None` if the file is
-/// complete. [`scan_parallel`] reads large files faster.
+/// Reads a `history.jsonl` event by event, in memory that does not grow with its length. `visit` receives
+/// each event with the number of its line, from 1; line 1 is the header. Returns the incomplete last line;
+/// `None` if the file is complete. [`scan_parallel`] reads large files faster.
 ///
 /// # Errors
 /// If the file cannot be read, has another format, or has an invalid line; or if `visit` returns an error.
@@ -223,7 +226,8 @@ pub fn scan(
     mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
 ) -> Result<Option<Torn>, ReadError> {
     let mut line = read_header(&mut source)?;
-    let (mut bytes, mut parser) = (Vec::new(), FastParser::default());
+    let mut bytes = Vec::new();
+    let mut parser = FastParser::default();
     while read_line(&mut source, line, &mut bytes)? > 0 {
         line += 1;
         match next_event(&mut parser, &mut &bytes[..]) {
@@ -287,9 +291,9 @@ fn is_blank(line: &[u8]) -> bool {
     line.first().is_some_and(u8::is_ascii_whitespace) && line.trim_ascii().is_empty()
 }
 
-/// Reads only the events at these indexes (from 0) of a `history.jsonl`, and passes each with its index to `visit`, in
-/// ascending order. Other lines are not checked, so this is for files that were read completely before. Indexes after
-/// the end are ignored.
+/// Reads only the events at these indexes (from 0) of a `history.jsonl`, and passes each with its index to
+/// `visit`, in ascending order. Other lines are not checked, so this is for files that were read completely
+/// before. Indexes after the end are ignored.
 ///
 /// # Errors
 /// If the file cannot be read, or one of these lines is invalid.
@@ -300,7 +304,8 @@ pub fn pick(
 ) -> Result<(), ReadError> {
     let mut bytes = Vec::new();
     // The first line is the header.
-    let (mut line, mut next) = (0, None);
+    let mut line = 0;
+    let mut next = None;
     for index in indexes {
         while next.is_none_or(|next| next <= *index) {
             if read_line(&mut source, line, &mut bytes)? == 0 {
@@ -321,8 +326,8 @@ pub(crate) const MAX_LINE_BYTES: u64 = 16 << 20;
 
 pub(crate) const TOO_LONG: &str = "the line is longer than 16 MiB";
 
-/// Replaces `bytes` by the next line, with its line end, and returns its length: 0 at the end of the file. `line` is
-/// the number of the previous line. A line of [`MAX_LINE_BYTES`] or more is an error.
+/// Replaces `bytes` by the next line, with its line end, and returns its length: 0 at the end of the file.
+/// `line` is the number of the previous line. A line of [`MAX_LINE_BYTES`] or more is an error.
 pub(crate) fn read_line(
     source: &mut impl BufRead,
     line: usize,
@@ -339,7 +344,8 @@ pub(crate) fn read_line(
 
 /// Reads the first line that is not blank, which names the format. Returns its line number.
 fn read_header(source: &mut impl BufRead) -> Result<usize, ReadError> {
-    let (mut bytes, mut line) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut line = 0;
     loop {
         let length = read_line(source, line, &mut bytes)?;
         line += 1;

@@ -1,5 +1,5 @@
-//! The transaction logs of nodes: what each node recorded of its votes and decisions. Checkers of atomic commit read
-//! them.
+//! The transaction logs of nodes: what each node recorded of its votes and decisions. Checkers of atomic
+//! commit read them.
 
 use crate::{NodeId, Time, Value};
 use serde::{Deserialize, Serialize};
@@ -34,14 +34,14 @@ pub struct Record {
     pub node: NodeId,
     /// The transaction, identified by a value that no other transaction writes.
     pub txn: Value,
-    /// Distinguishes the attempts to commit the transaction, since a client may retry it after a timeout. Any number
-    /// that differs for each attempt will do.
+    /// Distinguishes the attempts to commit the transaction, since a client may retry it after a timeout. Any
+    /// number that differs for each attempt will do.
     #[serde(default)]
     pub attempt: u64,
     /// What the node did, such as a vote or a decision.
     pub step: Step,
-    /// When this record was logged, if known. The clock belongs to the node and stops while the node is down, so this
-    /// serves for measurements only.
+    /// When this record was logged, if known. The clock belongs to the node and stops while the node is down,
+    /// so this serves for measurements only.
     #[serde(default)]
     pub time: Option<Time>,
 }

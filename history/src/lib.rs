@@ -1,18 +1,18 @@
 //! # The data model of Tribunal
 //!
-//! A **workload** generates the calls of clients. A **nemesis** injects faults. The **harness** runs both against a
-//! cluster, simulated or real, and records a **history** of everything that happened. **Checkers** read the history and
-//! return a **verdict**.
+//! A **workload** generates the calls of clients. A **nemesis** injects faults. The **harness** runs both
+//! against a cluster, simulated or real, and records a **history** of everything that happened. **Checkers**
+//! read the history and return a **verdict**.
 //!
-//! This crate defines the types that all of them share: [`Call`]s and their [`Outcome`]s, [`Fault`]s, [`Event`]s and the
-//! [`History`]. It reads and writes Tribunal's own files ([`jsonl`]), and reads short histories that are written by hand
-//! ([`text`]). A [`Recorder`] records the operations of other programs, and [`History::of_operations`] takes those that
-//! were logged with their start and end.
+//! This crate defines the types that all of them share: [`Call`]s and their [`Outcome`]s, [`Fault`]s,
+//! [`Event`]s and the [`History`]. It reads and writes Tribunal's own files ([`jsonl`]), and reads short
+//! histories that are written by hand ([`text`]). A [`Recorder`] records the operations of other programs,
+//! and [`History::of_operations`] takes those that were logged with their start and end.
 //!
 //! # Features
 //!
-//! `formats`, on by default, adds the module `formats`: it reads the histories of Jepsen, Elle and other tools, compressed
-//! or not. A program that only records operations builds faster without it:
+//! `formats`, on by default, adds the module `formats`: it reads the histories of Jepsen, Elle and other
+//! tools, compressed or not. A program that only records operations builds faster without it:
 //!
 //! ```toml
 //! [dependencies]

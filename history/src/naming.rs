@@ -1,16 +1,17 @@
 //! The names that explanations use for events, keys, values and processes: those of the input file.
 //!
-//! Inside a [`History`](crate::History) keys and values are numbers, and events are counted from 0. Users look
-//! operations up in their own file, by its numbers and names. While [`within`] runs, everything that is displayed on its
-//! thread uses those. Threads that it starts do not inherit them: pass them on with [`current`] and [`within`].
+//! Inside a [`History`](crate::History) keys and values are numbers, and events are counted from 0. Users
+//! look operations up in their own file, by its numbers and names. While [`within`] runs, everything that is
+//! displayed on its thread uses those. Threads that it starts do not inherit them: pass them on with
+//! [`current`] and [`within`].
 
 use crate::{Key, NodeId, ProcessId, Value};
 use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
 
-/// The names of keys, values and processes, and the numbers of events, that explanations show instead of the numbers in the
-/// history.
+/// The names of keys, values and processes, and the numbers of events, that explanations show instead of the
+/// numbers in the history.
 pub trait DisplayNames: Send + Sync {
     /// Returns the name of a key; `None` to display its number.
     fn key(&self, key: Key) -> Option<&str>;
@@ -51,7 +52,8 @@ impl DisplayNames for NodeNames {
     }
 }
 
-/// Runs `work` and returns its result. Meanwhile nodes are displayed on this thread by `names`, of which the first is that of `n1`.
+/// Runs `work` and returns its result. Meanwhile nodes are displayed on this thread by `names`, of which the
+/// first is that of `n1`.
 pub fn with_nodes<R>(names: &[String], work: impl FnOnce() -> R) -> R {
     if names.is_empty() { work() } else { within(Some(Arc::new(NodeNames(names.to_vec(), current()))), work) }
 }
@@ -60,13 +62,14 @@ thread_local! {
     static CURRENT: RefCell<Option<Arc<dyn DisplayNames>>> = const { RefCell::new(None) };
 }
 
-/// Returns the names that are in use on this thread, to pass them on to a new thread; `None` if there are none.
+/// Returns the names that are in use on this thread, to pass them on to a new thread; `None` if there are
+/// none.
 pub fn current() -> Option<Arc<dyn DisplayNames>> {
     CURRENT.with_borrow(Clone::clone)
 }
 
-/// Runs `work` and returns its result. Meanwhile keys, values, processes and events are displayed on this thread by the
-/// names of `naming`, or with `None` by their numbers in the history.
+/// Runs `work` and returns its result. Meanwhile keys, values, processes and events are displayed on this
+/// thread by the names of `naming`, or with `None` by their numbers in the history.
 pub fn within<R>(naming: Option<Arc<dyn DisplayNames>>, work: impl FnOnce() -> R) -> R {
     /// Restores the previous names, also after a panic.
     struct Restore(Option<Arc<dyn DisplayNames>>);
@@ -84,8 +87,8 @@ pub fn within<R>(naming: Option<Arc<dyn DisplayNames>>, work: impl FnOnce() -> R
 pub struct EventNumber(pub usize);
 
 impl EventNumber {
-    /// Returns the number of the event in the input file, according to the names that are in use on this thread;
-    /// its index in the history if there are none.
+    /// Returns the number of the event in the input file, according to the names that are in use on this
+    /// thread; its index in the history if there are none.
     pub fn number(self) -> u64 {
         CURRENT.with_borrow(|naming| match naming {
             Some(naming) => naming.event(self.0),
@@ -106,8 +109,8 @@ impl fmt::Display for EventNumber {
     }
 }
 
-/// Writes the name that `find` looks up in the names in use on this thread. If there is none, returns `None` and writes
-/// nothing. A name with spaces is quoted.
+/// Writes the name that `find` looks up in the names in use on this thread. If there is none, returns `None`
+/// and writes nothing. A name with spaces is quoted.
 pub(crate) fn write_name(
     f: &mut fmt::Formatter<'_>,
     find: impl FnOnce(&dyn DisplayNames) -> Option<&str>,

@@ -3,8 +3,8 @@
 use crate::{Call, Event, History, NodeId, Outcome, ProcessId, Time};
 use std::collections::BTreeMap;
 
-/// An operation with its start and end, as another program logged it, for [`History::of_operations`]. Any clock will do,
-/// if it is the same for all operations.
+/// An operation with its start and end, as another program logged it, for [`History::of_operations`]. Any
+/// clock will do, if it is the same for all operations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation {
     /// The number of the client that made the call. Each client makes one call after the other.
@@ -15,7 +15,8 @@ pub struct Operation {
     pub outcome: Outcome,
     /// The time just before the request was sent.
     pub start: Time,
-    /// The time just after the response was received; without a response, the time at which the client stopped waiting.
+    /// The time just after the response was received; without a response, the time at which the client
+    /// stopped waiting.
     pub end: Time,
 }
 
@@ -30,9 +31,10 @@ pub struct MalformedOperation {
 }
 
 impl History {
-    /// Returns the history of these operations, which may be in any order. Two operations count as concurrent if one
-    /// ends at the time at which the other starts, because clocks are not exact. A client gets a new process ID for an
-    /// operation that starts at the time at which its last one ended, or after an unknown outcome.
+    /// Returns the history of these operations, which may be in any order. Two operations count as concurrent
+    /// if one ends at the time at which the other starts, because clocks are not exact. A client gets a new
+    /// process ID for an operation that starts at the time at which its last one ended, or after an unknown
+    /// outcome.
     ///
     /// # Errors
     /// If an operation ends before it starts, or overlaps another one of the same client.
@@ -41,7 +43,8 @@ impl History {
     ) -> Result<History, MalformedOperation> {
         let mut operations: Vec<(usize, Operation)> = operations.into_iter().enumerate().collect();
         operations.sort_by_key(|(_, operation)| (operation.start, operation.end));
-        let (mut processes, mut events) = (0, Vec::new());
+        let mut processes = 0;
+        let mut events = Vec::new();
         let mut clients: BTreeMap<u32, (ProcessId, Time)> = BTreeMap::new();
         for (place, (index, operation)) in operations.into_iter().enumerate() {
             let Operation { client, call, outcome, start, end } = operation;
@@ -88,7 +91,8 @@ mod tests {
     use crate::{Key, Reply, UnknownReason, Value};
 
     fn operation(client: u32, value: i64, start: u64, end: u64) -> Operation {
-        let (call, outcome) = (Call::Write { key: Key(0), value: Value(value) }, Outcome::Ok(Reply::Done));
+        let call = Call::Write { key: Key(0), value: Value(value) };
+        let outcome = Outcome::Ok(Reply::Done);
         Operation { client, call, outcome, start: Time(start), end: Time(end) }
     }
 

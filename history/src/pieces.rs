@@ -1,8 +1,8 @@
 //! Parses a file in pieces, on one thread or on several, and delivers the results in the order of the file.
 //!
-//! A reader of a format has two parts. One parses a piece without knowing what precedes it. The other receives the parsed
-//! pieces in order, and keeps all state that crosses them. So every format is read by the same code on any number of
-//! threads.
+//! A reader of a format has two parts. One parses a piece without knowing what precedes it. The other
+//! receives the parsed pieces in order, and keeps all state that crosses them. So every format is read by the
+//! same code on any number of threads.
 
 use crate::jsonl::{MAX_LINE_BYTES, ReadError, Stop, Torn};
 use std::io::{self, BufRead, Read};
@@ -25,8 +25,9 @@ pub(crate) trait PieceSource {
     /// Returns the source itself, to read its beginning, or all of it if it cannot be parsed in pieces.
     fn reader(&mut self) -> &mut impl BufRead;
 
-    /// Parses the source in pieces and passes them to `receive` in order. If `whole_lines` is set, a piece ends at the end
-    /// of a line, or else anywhere. Each thread has a `Parser`, which `parse` may use for its buffers.
+    /// Parses the source in pieces and passes them to `receive` in order. If `whole_lines` is set, a piece
+    /// ends at the end of a line, or else anywhere. Each thread has a `Parser`, which `parse` may use for its
+    /// buffers.
     fn parse<Parser: Default, P: Send, R>(
         self,
         whole_lines: bool,
@@ -80,8 +81,8 @@ impl<S: BufRead + Send> PieceSource for Parallel<S> {
         &mut self.source
     }
 
-    /// One thread reads the pieces and sends them to the parsers in turn. The calling thread receives the results in the
-    /// same turn.
+    /// One thread reads the pieces and sends them to the parsers in turn. The calling thread receives the
+    /// results in the same turn.
     fn parse<Parser: Default, P: Send, R>(
         self,
         whole_lines: bool,
@@ -106,7 +107,8 @@ fn start_parser<'s, Parser: Default, P: Send + 's>(
     scope: &'s Scope<'s, '_>,
     parse: &'s (impl Fn(&mut Parser, Vec<u8>) -> P + Sync),
 ) -> (SyncSender<Vec<u8>>, Receiver<P>) {
-    let ((sender, texts), (results, parsed)) = (sync_channel::<Vec<u8>>(1), sync_channel(1));
+    let (sender, texts) = sync_channel::<Vec<u8>>(1);
+    let (results, parsed) = sync_channel(1);
     scope.spawn(move || {
         let mut parser = Parser::default();
         texts.into_iter().map(|text| parse(&mut parser, text)).try_for_each(|piece| results.send(piece))
@@ -131,8 +133,8 @@ struct Texts<S> {
     whole_lines: bool,
     /// The length of a piece, without the rest of its last line.
     size: usize,
-    /// Whether to wait for a whole piece. Otherwise a piece may be shorter, so that the events of a pipe are delivered as they
-    /// come.
+    /// Whether to wait for a whole piece. Otherwise a piece may be shorter, so that the events of a pipe are
+    /// delivered as they come.
     waits: bool,
     /// The error that follows the last piece.
     failed: Option<io::Error>,
@@ -149,8 +151,8 @@ impl<S: BufRead> Texts<S> {
         }
     }
 
-    /// Reads `size` bytes and the rest of the last line, or up to the end of the source. A line that is too long is cut
-    /// off, but remains too long.
+    /// Reads `size` bytes and the rest of the last line, or up to the end of the source. A line that is too
+    /// long is cut off, but remains too long.
     fn read(&mut self, text: &mut Vec<u8>) -> io::Result<()> {
         let size = if self.waits { self.size } else { self.available()?.min(self.size) };
         self.source.by_ref().take(size as u64).read_to_end(text)?;
@@ -179,7 +181,7 @@ impl<S: BufRead> Iterator for Texts<S> {
             }
             self.failed = Some(error);
         }
-        (!text.is_empty()).then_some(Ok(text))
+        if !text.is_empty() { Some(Ok(text)) } else { None }
     }
 }
 
@@ -193,9 +195,9 @@ struct Lines<T> {
     stop: Option<Stop>,
 }
 
-/// Parses a file line by line. `parse` removes the first line from a text and returns its content; `None` if the line has
-/// none. `receive` gets the content of each line in order, with its number. `line` is the number of lines that were
-/// already read. Returns the incomplete last line, if `parse` found one.
+/// Parses a file line by line. `parse` removes the first line from a text and returns its content; `None` if
+/// the line has none. `receive` gets the content of each line in order, with its number. `line` is the number
+/// of lines that were already read. Returns the incomplete last line, if `parse` found one.
 pub(crate) fn scan_lines<Parser: Default, T: Send>(
     source: impl PieceSource,
     mut line: usize,
@@ -218,7 +220,9 @@ pub(crate) fn scan_lines<Parser: Default, T: Send>(
     source.parse(true, lines, |pieces| {
         for piece in pieces {
             let piece = piece.map_err(|source| ReadError::Io { line: line + 1, source })?;
-            piece.parsed.into_iter().try_for_each(|(at, content)| receive(line + at, content))?;
+            for (at, content) in piece.parsed {
+                receive(line + at, content)?;
+            }
             line += piece.count;
             if let Some(stop) = piece.stop {
                 return stop.at(line);

@@ -4,7 +4,8 @@ use crate::{Call, Event, History, NodeId, Outcome, ProcessId, Time};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-/// Records the operations that several threads of a program run against a system, as one history for the checkers.
+/// Records the operations that several threads of a program run against a system, as one history for the
+/// checkers.
 ///
 /// ```
 /// # use tribunal_history as history;
@@ -84,9 +85,9 @@ impl State {
 }
 
 impl RecordedClient<'_> {
-    /// Executes `action`, which makes this call and returns its outcome. Records the call and the outcome, and returns
-    /// the outcome; it remains unknown if `action` panics. Return [`Outcome::Fail`] only for a call that certainly had
-    /// no effect and never will.
+    /// Executes `action`, which makes this call and returns its outcome. Records the call and the outcome,
+    /// and returns the outcome; it remains unknown if `action` panics. Return [`Outcome::Fail`] only for a
+    /// call that certainly had no effect and never will.
     pub fn call(&mut self, call: Call, action: impl FnOnce() -> Outcome) -> Outcome {
         if self.is_over {
             self.process = self.recorder.state().next_process();
@@ -131,7 +132,9 @@ mod tests {
             for _ in 0..4 {
                 let mut client = recorder.client();
                 scope.spawn(move || {
-                    (0..100).for_each(|_| drop(client.call(READ, || Outcome::Ok(Reply::Read(None)))));
+                    for _ in 0..100 {
+                        drop(client.call(READ, || Outcome::Ok(Reply::Read(None))));
+                    }
                 });
             }
         });

@@ -5,8 +5,8 @@ use rand_core::{Rng as _, SeedableRng};
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// A deterministic random number generator. The same seed gives the same numbers on every machine and with every
-/// version of the standard library; nothing else in the project is random.
+/// A deterministic random number generator. The same seed gives the same numbers on every machine and with
+/// every version of the standard library; nothing else in the project is random.
 #[derive(Debug, Clone)]
 pub struct Rng {
     seed: u64,
@@ -25,14 +25,14 @@ impl Rng {
         Rng { seed, source: Source::Seeded(Box::new(ChaCha8Rng::seed_from_u64(seed))) }
     }
 
-    /// Returns a generator that reads its numbers from `bytes` and returns zeros after their end. Shrinking the bytes
-    /// shrinks whatever was generated from them.
+    /// Returns a generator that reads its numbers from `bytes` and returns zeros after their end. Shrinking
+    /// the bytes shrinks whatever was generated from them.
     pub fn from_bytes(bytes: Vec<u8>) -> Rng {
         Rng { seed: xxh3_64_with_seed(&bytes, 0), source: Source::Bytes { bytes, next: 0 } }
     }
 
-    /// Returns an independent generator for one purpose. It depends on the seed and the purpose alone, not on what
-    /// was drawn before, so that a new draw in one place changes nothing in another.
+    /// Returns an independent generator for one purpose. It depends on the seed and the purpose alone, not on
+    /// what was drawn before, so that a new draw in one place changes nothing in another.
     pub fn split(&self, purpose: &str) -> Rng {
         Rng::new(xxh3_64_with_seed(purpose.as_bytes(), self.seed))
     }
@@ -90,7 +90,8 @@ impl Rng {
         (self.bits() >> 11) as f64 / (1u64 << 53) as f64
     }
 
-    /// Returns a random duration, exponentially distributed with the given mean, but at most ten times as long.
+    /// Returns a random duration, exponentially distributed with the given mean, but at most ten times as
+    /// long.
     pub fn exponential(&mut self, mean: Duration) -> Duration {
         mean.mul_f64((-(1.0 - self.fraction()).ln()).min(10.0))
     }

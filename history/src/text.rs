@@ -1,6 +1,7 @@
 //! The compact text notation for histories, used in tests, examples and golden files.
 //!
-//! An operation is written as `process:call[invocation,completion]`; the numbers are the indexes of its two events.
+//! An operation is written as `process:call[invocation,completion]`; the numbers are the indexes of its two
+//! events.
 //!
 //! ```text
 //! p0:w k1 5[3,7]             p0 writes 5 to k1: invoked by event 3, completed by event 7
@@ -13,12 +14,15 @@
 //! ```
 //!
 //! * Operations are separated by `;` or line ends. `#` begins a comment.
-//! * `?` instead of a result means that it is unknown, as for every call that did not complete: `p1:r k1 ?[4,?]`.
-//! * Only the order of the indexes matters, so they may have gaps. An operation without indexes is invoked and completed
-//!   after all operations that are written before it.
-//! * `add5` adds to a counter if the history also uses the key in `inc`, `count` or `r7`; otherwise it adds to a set.
-//! * In a transaction, `rx1,2` and `rx` read a list (`rx` an empty one) and `rx=1` reads a register. `rx1` reads a
-//!   register if the history uses x as one, or if it uses x as neither but another key as a register; otherwise a list.
+//! * `?` instead of a result means that it is unknown, as for every call that did not complete:
+//!   `p1:r k1 ?[4,?]`.
+//! * Only the order of the indexes matters, so they may have gaps. An operation without indexes is invoked
+//!   and completed after all operations that are written before it.
+//! * `add5` adds to a counter if the history also uses the key in `inc`, `count` or `r7`; otherwise it adds
+//!   to a set.
+//! * In a transaction, `rx1,2` and `rx` read a list (`rx` an empty one) and `rx=1` reads a register. `rx1`
+//!   reads a register if the history uses x as one, or if it uses x as neither but another key as a register;
+//!   otherwise a list.
 //! * [`Call::Ledger`](crate::Call::Ledger) cannot be written in this notation.
 //!
 //! The grammar:
@@ -64,7 +68,8 @@ use std::collections::BTreeMap;
 
 pub use show::show;
 
-/// The reason why a text cannot be parsed as a history in the compact notation that [this module](self) describes.
+/// The reason why a text cannot be parsed as a history in the compact notation that [this module](self)
+/// describes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TextError {
     /// An operation cannot be parsed.
@@ -80,8 +85,8 @@ pub enum TextError {
     Malformed(#[from] Malformed),
 }
 
-/// Parses a history in the compact notation that [this module](self) describes. In `p0:w k1 5[3,7]; p1:r k1 nil[4,5]`,
-/// for example, p0 writes 5 to k1 while p1 reads k1.
+/// Parses a history in the compact notation that [this module](self) describes. In
+/// `p0:w k1 5[3,7]; p1:r k1 nil[4,5]`, for example, p0 writes 5 to k1 while p1 reads k1.
 ///
 /// # Errors
 /// If an operation cannot be parsed, or two of them contradict one another.
@@ -104,7 +109,8 @@ pub(crate) fn parse_lines(text: &str) -> Result<History, (usize, TextError)> {
         let next = events.last_key_value().map_or(0, |(at, _)| at + 1);
         let (invoked, completed) = op.interval.unwrap_or((next, Some(next + 1)));
         let outcome = op.outcome();
-        // The notation names no nodes. That matters only for reads of a node's own state: each may reach another node.
+        // The notation names no nodes. That matters only for reads of a node's own state: each may reach
+        // another node.
         let node = if op.call.reads_node_state() { NodeId(0) } else { NodeId(1) };
         let process = op.process;
         let invoke = (invoked, Event::Invoke { process, node, call: op.call });

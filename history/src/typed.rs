@@ -7,8 +7,8 @@ pub fn name(text: &str) -> String {
     text.strip_prefix(':').unwrap_or(text).chars().map(same).collect()
 }
 
-/// Parses a whole number, also as `50.0`, `1_000` or `1e3`. Returns `None` for anything else, and for `1.000` and `1,000`,
-/// which mean one in some countries and a thousand in others.
+/// Parses a whole number, also as `50.0`, `1_000` or `1e3`. Returns `None` for anything else, and for `1.000`
+/// and `1,000`, which mean one in some countries and a thousand in others.
 pub fn whole_number(text: &str) -> Option<i128> {
     let text = text.trim();
     if text.starts_with('_') || text.ends_with('_') {
@@ -23,11 +23,11 @@ pub fn whole_number(text: &str) -> Option<i128> {
     digits.parse().ok().filter(|_| is_whole)
 }
 
-/// Returns the whole number that a floating-point number stands for; `None` if it has a fraction, or is so large that it may
-/// have been rounded.
+/// Returns the whole number that a floating-point number stands for; `None` if it has a fraction, or is so
+/// large that it may have been rounded.
 pub fn whole_float(number: f64) -> Option<i64> {
     const EXACT_BELOW: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;
-    (number.fract() == 0.0 && number.abs() < EXACT_BELOW).then_some(number as i64)
+    if number.fract() == 0.0 && number.abs() < EXACT_BELOW { Some(number as i64) } else { None }
 }
 
 /// Writes a text as one word for a POSIX shell, in quotation marks if it needs them.

@@ -4,19 +4,19 @@ use crate::selector::minority;
 use history::{Fault, FileCorruption, NodeId};
 use std::collections::BTreeMap;
 
-/// The nodes with corrupted logs. A node that detects a corrupted log stays down for the rest of the run, so these
-/// nodes count for the whole run: once other faults are repaired, a quorum is left. Each has the number of faults that
-/// corrupted its log, or may still do so.
+/// The nodes with corrupted logs. A node that detects a corrupted log stays down for the rest of the run, so
+/// these nodes count for the whole run: once other faults are repaired, a quorum is left. Each has the number
+/// of faults that corrupted its log, or may still do so.
 #[derive(Debug, Default)]
 pub(crate) struct CorruptedLogs(BTreeMap<NodeId, u32>);
 
 impl CorruptedLogs {
-    /// Returns the fault. If it is `damage:rot`, removes nodes from it until a quorum of `nodes`, the current members,
-    /// keeps intact logs.
+    /// Returns the fault. If it is `damage:rot`, removes nodes from it until a quorum of `nodes`, the current
+    /// members, keeps intact logs.
     ///
     /// # Errors
-    /// If no node remains to be corrupted, or a membership change would leave no quorum of nodes with intact logs; with
-    /// the reason.
+    /// If no node remains to be corrupted, or a membership change would leave no quorum of nodes with intact
+    /// logs; with the reason.
     pub(crate) fn limit(&mut self, fault: Fault, nodes: &[NodeId]) -> Result<Fault, String> {
         match fault {
             Fault::Damage { nodes: mut victims, damage: damage @ FileCorruption::Rot { .. } } => {
@@ -76,8 +76,9 @@ mod tests {
     #[test]
     fn only_a_fixed_minority_is_corrupted_repeatedly() {
         for size in 1..=7 {
-            let (nodes, mut corrupted, mut hit) =
-                (NodeId::all(size), CorruptedLogs::default(), BTreeSet::new());
+            let nodes = NodeId::all(size);
+            let mut corrupted = CorruptedLogs::default();
+            let mut hit = BTreeSet::new();
             let mut rng = Rng::new(u64::from(size));
             for _ in 0..200 {
                 let mut victims = nodes.clone();
@@ -110,7 +111,8 @@ mod tests {
 
     #[test]
     fn a_member_stays_if_too_many_of_the_others_are_corrupted() {
-        let (nodes, mut corrupted) = (NodeId::all(5), CorruptedLogs::default());
+        let nodes = NodeId::all(5);
+        let mut corrupted = CorruptedLogs::default();
         let mut change = |join: &[u16], leave: &[u16]| {
             let [join, leave] = [join, leave].map(|nodes| nodes.iter().copied().map(NodeId).collect());
             corrupted.limit(Fault::Members { join, leave }, &nodes).is_ok()
@@ -128,7 +130,8 @@ mod tests {
 
     #[test]
     fn a_skipped_corruption_does_not_count_but_an_earlier_one_of_the_same_node_does() {
-        let (nodes, mut corrupted) = (NodeId::all(3), CorruptedLogs::default());
+        let nodes = NodeId::all(3);
+        let mut corrupted = CorruptedLogs::default();
         assert!(corrupted.limit(rot(&[1]), &nodes).is_ok());
         corrupted.record_skipped(&rot(&[1]));
         assert!(corrupted.limit(rot(&[2]), &nodes).is_ok() && corrupted.limit(rot(&[2]), &nodes).is_ok());

@@ -8,8 +8,8 @@ use history::{FaultKind, NodeId, Rng};
 use std::fmt;
 use std::time::Duration;
 
-/// Faults to inject one after the other, such as the kills and restarts of a crash loop. Each has its delay after the first one,
-/// ascending.
+/// Faults to inject one after the other, such as the kills and restarts of a crash loop. Each has its delay
+/// after the first one, ascending.
 pub type Series = Vec<(Duration, Fault)>;
 
 /// The description of a kind of fault. Most need only data, and take their functions from [`FaultType::new`].
@@ -44,8 +44,8 @@ pub struct FaultType {
     pub resolve: fn(&Intent, &ResolveContext<'_>, &mut Rng) -> Result<Series, String>,
     /// Returns how long the series of a drawn intent takes.
     pub span: fn(&Intent) -> Duration,
-    /// Returns a fault of this kind that makes the trigger of a request likely: there is no new leader unless something happens to the
-    /// old one.
+    /// Returns a fault of this kind that makes the trigger of a request likely: there is no new leader unless
+    /// something happens to the old one.
     pub provoke: fn(&Intent, Trigger) -> Option<Intent>,
 }
 
@@ -100,7 +100,8 @@ pub struct Variant {
     pub takes_nodes: bool,
     /// Whether it is a series of faults, which needs some time.
     pub is_series: bool,
-    /// Whether a swarm may choose it for a request without a variant. It must then take effect wherever its kind is supported.
+    /// Whether a swarm may choose it for a request without a variant. It must then take effect wherever its
+    /// kind is supported.
     pub is_in_swarms: bool,
 }
 
@@ -112,8 +113,8 @@ pub struct Draw<'r> {
     pub of: Selector,
     /// Whether the user has left the nodes open.
     pub is_open: bool,
-    /// Whether the fault must take effect in any cluster of at least two nodes, whatever other faults are active. It may then need no
-    /// leader (there may be none) and no minority (two nodes have none).
+    /// Whether the fault must take effect in any cluster of at least two nodes, whatever other faults are
+    /// active. It may then need no leader (there may be none) and no minority (two nodes have none).
     pub is_sure: bool,
     /// Whether the fault may become a series although none was requested.
     pub may_repeat: bool,
@@ -158,8 +159,8 @@ impl FaultType {
         self.parameters.iter().find(|parameter| parameter.name == name)
     }
 
-    /// Returns whether faults of both kinds must not be active at the same time: a killed process cannot be paused, and restarting
-    /// killed nodes also restarts crashed ones.
+    /// Returns whether faults of both kinds must not be active at the same time: a killed process cannot be
+    /// paused, and restarting killed nodes also restarts crashed ones.
     pub fn conflicts_with(&self, other: &FaultType) -> bool {
         self == other || self.effect.stops_nodes() && other.effect.stops_nodes()
     }
@@ -204,7 +205,8 @@ impl Variant {
 }
 
 impl Draw<'_> {
-    /// Returns an intent of this variant, without parameters. An empty name stands for the kind without a variant.
+    /// Returns an intent of this variant, without parameters. An empty name stands for the kind without a
+    /// variant.
     pub fn intent(&self, variant: &str) -> Intent {
         self.given.bare().variant(variant).of(self.of.clone())
     }
@@ -219,19 +221,22 @@ impl Draw<'_> {
         self.given.parameters.range(parameter).map(|range| range.draw(rng))
     }
 
-    /// Returns a quarter of the duration in milliseconds, within bounds, so that two rounds of two such parts fit into it.
+    /// Returns a quarter of the duration in milliseconds, within bounds, so that two rounds of two such parts
+    /// fit into it.
     pub fn quarter(&self, low: i64, high: i64) -> i64 {
         i64::try_from(self.lasting.as_millis() / 4).unwrap_or(high).clamp(low, high)
     }
 
-    /// Returns how many rounds of `round_ms` fit into the duration; at least two, since one round is no series.
+    /// Returns how many rounds of `round_ms` fit into the duration; at least two, since one round is no
+    /// series.
     pub fn rounds(&self, round_ms: i64, most: i64) -> i64 {
         let lasting_ms = i64::try_from(self.lasting.as_millis()).unwrap_or(i64::MAX);
         (lasting_ms / round_ms.max(1)).clamp(2, most)
     }
 }
 
-/// Takes the given variant, or else the first for a sure fault and any for another. Parameters that are not given stay unset.
+/// Takes the given variant, or else the first for a sure fault and any for another. Parameters that are not
+/// given stay unset.
 fn draw_any_variant(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let all = draw.given.description.variants;
     let open = || if draw.is_sure || all.is_empty() { all.first() } else { rng.pick(all) };

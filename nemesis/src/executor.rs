@@ -15,8 +15,8 @@ use std::time::Duration;
 /// How long a fault at a place lasts if its plan has no repair.
 const UNTIL_THE_END: Duration = Duration::from_secs(24 * 3600);
 
-/// Follows a plan during a run: given the current state of the cluster, returns the faults that are due. The same plan,
-/// seed and states give the same faults.
+/// Follows a plan during a run: given the current state of the cluster, returns the faults that are due. The
+/// same plan, seed and states give the same faults.
 #[derive(Debug)]
 pub struct Executor {
     /// Steps that are not due yet, with times on the recorder's clock.
@@ -45,7 +45,8 @@ pub struct ClusterView {
     pub nodes: Vec<NodeId>,
     /// Nodes outside the cluster that can join it, in order of preference.
     pub spares: Vec<NodeId>,
-    /// Nodes that report to be leader: none during an election, several if an old leader has not noticed a new one.
+    /// Nodes that report to be leader: none during an election, several if an old leader has not noticed a
+    /// new one.
     pub primaries: Vec<NodeId>,
     /// Nodes that run and accept requests.
     pub serving: Vec<NodeId>,
@@ -77,14 +78,16 @@ impl ClusterView {
         }
     }
 
-    /// Refuses to stop nodes while others still recover their state, if all together were more than a minority: nothing
-    /// would be left from which they can recover. A fault that stops so many nodes alone is what the user requested.
+    /// Refuses to stop nodes while others still recover their state, if all together were more than a
+    /// minority: nothing would be left from which they can recover. A fault that stops so many nodes alone is
+    /// what the user requested.
     fn spare_last_copies(&self, fault: &history::Fault) -> Result<(), String> {
         use history::Fault::{Crash, Kill, Terminate};
         let (Kill { nodes } | Terminate { nodes } | Crash { nodes, .. }) = fault else { return Ok(()) };
 
         let others = self.recovering.iter().filter(|node| !nodes.contains(node));
-        let (others, minority) = (others.collect::<Vec<_>>(), self.nodes.len().saturating_sub(1) / 2);
+        let others = others.collect::<Vec<_>>();
+        let minority = self.nodes.len().saturating_sub(1) / 2;
         match others.first() {
             Some(other) if nodes.len() <= minority && nodes.len() + others.len() > minority => {
                 Err(format!("{other} has not recovered its state yet"))
@@ -93,7 +96,8 @@ impl ClusterView {
         }
     }
 
-    /// Returns a node at which this event has happened since an earlier view, in which it held for the nodes `before`.
+    /// Returns a node at which this event has happened since an earlier view, in which it held for the nodes
+    /// `before`.
     fn new_node(&self, trigger: Trigger, before: &[NodeId]) -> Option<NodeId> {
         match reported_as(trigger) {
             Some(name) => self.received.iter().find(|(received, _)| *received == name).map(|(_, node)| *node),
@@ -130,8 +134,8 @@ impl Executor {
         self.begin
     }
 
-    /// Replaces all steps that are not due yet by those of another plan that are due after `now`. `rng` chooses the nodes from
-    /// now on.
+    /// Replaces all steps that are not due yet by those of another plan that are due after `now`. `rng`
+    /// chooses the nodes from now on.
     pub fn continue_with(&mut self, plan: Plan, now: Time, rng: Rng) {
         let other = Executor::new(plan, self.begin, rng);
         self.steps.retain(|step| step.at <= now);
@@ -144,8 +148,8 @@ impl Executor {
         self.steps.extend(Executor::new(plan, self.begin, self.rng.clone()).steps);
     }
 
-    /// Returns the time at which the next fault or repair is due; `Time::NEVER` if all others wait for an event, or if the
-    /// plan has ended.
+    /// Returns the time at which the next fault or repair is due; `Time::NEVER` if all others wait for an
+    /// event, or if the plan has ended.
     pub fn next_due(&self) -> Time {
         let step = self.steps.front().map(|step| step.at);
         let series = self.series.first().map(|(at, _)| *at);
@@ -159,16 +163,21 @@ impl Executor {
 
     /// Delays all steps that have not begun. Series go on.
     pub fn postpone(&mut self, by: Duration) {
-        self.steps.iter_mut().for_each(|step| step.at = step.at + by);
+        for step in self.steps.iter_mut() {
+            step.at = step.at + by;
+        }
     }
 
-    /// Delays a fault that is due together with the repairs before it, and all later steps, until just after `now`. A real clock
-    /// passes such steps at once, and the fault could then not wait for the recovery from these repairs.
+    /// Delays a fault that is due together with the repairs before it, and all later steps, until just after
+    /// `now`. A real clock passes such steps at once, and the fault could then not wait for the recovery from
+    /// these repairs.
     pub fn part_fault_from_repairs(&mut self, now: Time) {
         let first = self.steps.iter().position(|step| !step.action.is_repair()).unwrap_or(self.steps.len());
         if let Some(fault) = self.steps.get(first).filter(|fault| first > 0 && fault.at <= now) {
             let by = Time(now.0 + 1).since(fault.at);
-            self.steps.range_mut(first..).for_each(|step| step.at = step.at + by);
+            for step in self.steps.range_mut(first..) {
+                step.at = step.at + by;
+            }
         }
     }
 
@@ -211,7 +220,8 @@ impl Executor {
         view: &ClusterView,
         actions: &mut Vec<Due>,
     ) {
-        // A system that tolerates the fault only on few nodes must have all others, now and until it has recovered.
+        // A system that tolerates the fault only on few nodes must have all others, now and until it has
+        // recovered.
         let is_alone =
             matches!(fault.intent.of, Some(Selector::One | Selector::Minority | Selector::MinorityThird));
         let is_in_the_way = |kind: &Kind| {
@@ -225,8 +235,10 @@ impl Executor {
             fault.intent = fault.intent.of(Selector::Subject);
         }
         let strike = Strike { from, fault, at };
-        let (intent, lasting) = (strike.fault.draw_once(&mut self.rng), strike.draw_duration(&mut self.rng));
-        let (lasting, action) = (lasting.max(intent.span()), Action::Inject(intent));
+        let intent = strike.fault.draw_once(&mut self.rng);
+        let lasting = strike.draw_duration(&mut self.rng);
+        let lasting = lasting.max(intent.span());
+        let action = Action::Inject(intent);
         if is_refused {
             return actions.push(Due::Skip(action.without_victims(), "another node has a fault".to_owned()));
         }
@@ -257,8 +269,8 @@ impl Executor {
         self.at_places.push(Strike::new(now.since(self.begin), fault, at, &mut self.rng).lasting(end));
     }
 
-    /// Returns the actions that are due, given the current state of the cluster: faults to inject or to repair, and events
-    /// and skipped faults to record.
+    /// Returns the actions that are due, given the current state of the cluster: faults to inject or to
+    /// repair, and events and skipped faults to record.
     pub fn due_actions(&mut self, view: &ClusterView) -> Vec<Due> {
         let mut actions = Vec::new();
         self.start_waiting(view, &mut actions);
@@ -284,15 +296,17 @@ impl Executor {
         actions
     }
 
-    /// Records that the cluster has skipped a fault, so that it does not count against the limit of corrupted logs.
+    /// Records that the cluster has skipped a fault, so that it does not count against the limit of corrupted
+    /// logs.
     pub fn record_skipped(&mut self, fault: &Fault) {
         if let Fault::Basic(fault) = fault {
             self.corrupted.record_skipped(fault);
         }
     }
 
-    /// Ends the plan, and discards the steps that were not due yet. Call it at the end of the main phase, in which
-    /// faults are injected. Returns the faults that still waited for an event, each to be recorded as skipped.
+    /// Ends the plan, and discards the steps that were not due yet. Call it at the end of the main phase, in
+    /// which faults are injected. Returns the faults that still waited for an event, each to be recorded as
+    /// skipped.
     pub fn end(&mut self) -> Vec<Due> {
         self.steps.clear();
         self.struck.clear();
@@ -318,11 +332,11 @@ impl Executor {
 
         match step.when {
             None => self.inject(&step.action, None, view, actions),
-            Some(Trigger::Place(at)) => step
-                .action
-                .intent()
-                .into_iter()
-                .for_each(|it| self.await_place(it.clone().into(), at, view.now)),
+            Some(Trigger::Place(at)) => {
+                for it in step.action.intent() {
+                    self.await_place(it.clone().into(), at, view.now);
+                }
+            }
             Some(trigger) => {
                 // The present leader is not a new leader, so only later changes count.
                 let already = view.nodes_for(trigger).to_vec();

@@ -8,8 +8,8 @@ use history::internal::{End, Fault, Kind};
 use history::{NodeId, Rng};
 use std::time::Duration;
 
-/// A fault as users write it, such as `kill:loop:primaries:times=3`. In a request, any part but the kind may be open. In a plan all
-/// parts are drawn, and only the nodes are left to be chosen when the fault is due.
+/// A fault as users write it, such as `kill:loop:primaries:times=3`. In a request, any part but the kind may
+/// be open. In a plan all parts are drawn, and only the nodes are left to be chosen when the fault is due.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Intent {
     /// The kind of fault.
@@ -86,7 +86,10 @@ impl Intent {
     /// # Errors
     /// If the cluster lacks one.
     pub fn check_nodes(&self, nodes: u16) -> Result<(), String> {
-        self.named_ends().into_iter().filter_map(End::node).try_for_each(|node| check_node(node, nodes))
+        for node in self.named_ends().into_iter().filter_map(End::node) {
+            check_node(node, nodes)?;
+        }
+        Ok(())
     }
 
     /// Returns how long a drawn series takes, such as a crash loop; zero for a single fault.
@@ -99,10 +102,12 @@ impl Intent {
         (self.description.record)(self, nodes)
     }
 
-    /// Chooses the nodes of a drawn intent, and returns the faults to inject. All faults of a series hit the same nodes.
+    /// Chooses the nodes of a drawn intent, and returns the faults to inject. All faults of a series hit the
+    /// same nodes.
     ///
     /// # Errors
-    /// If no nodes can be chosen, with the reason, such as a missing leader. The fault is then recorded as skipped.
+    /// If no nodes can be chosen, with the reason, such as a missing leader. The fault is then recorded as
+    /// skipped.
     pub fn resolve(&self, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
         if self.has_relative_nodes() {
             return self.with_absolute_nodes(context)?.resolve(context, rng);

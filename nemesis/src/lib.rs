@@ -1,8 +1,9 @@
 //! # Nemesis: which faults to inject, and when
 //!
-//! A [`Plan`] is a list of steps, each a time and an [`Intent`] such as "isolate a leader". Intents name no nodes, so
-//! a plan can be saved and followed on another cluster. When a step is due, [`resolve()`] chooses the nodes and returns
-//! the concrete [`Fault`](history::Fault). Plans are drawn at random from a [`NemesisSpec`], or written by hand.
+//! A [`Plan`] is a list of steps, each a time and an [`Intent`] such as "isolate a leader". Intents name no
+//! nodes, so a plan can be saved and followed on another cluster. When a step is due, [`resolve()`] chooses
+//! the nodes and returns the concrete [`Fault`](history::Fault). Plans are drawn at random from a
+//! [`NemesisSpec`], or written by hand.
 
 // What a fault is, and which there are.
 mod description;

@@ -168,7 +168,8 @@ impl Parameters {
         if let Setting::Numbers(range) = self.get(parameter)? { Some(*range) } else { None }
     }
 
-    /// Returns a number that has been drawn; zero if the fault does not have it, or if it does not fit into `N`.
+    /// Returns a number that has been drawn; zero if the fault does not have it, or if it does not fit into
+    /// `N`.
     pub fn number<N: TryFrom<i64> + Default>(&self, parameter: &Parameter) -> N {
         self.range(parameter).and_then(|range| N::try_from(range.low).ok()).unwrap_or_default()
     }

@@ -14,7 +14,8 @@ pub struct Plan(pub Vec<Step>);
 /// One step of a plan.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Step {
-    /// The time at which the step is due, or begins to wait for its trigger, since the beginning of the main phase.
+    /// The time at which the step is due, or begins to wait for its trigger, since the beginning of the main
+    /// phase.
     pub at: Time,
     /// What it waits for. A repair of the same kind of fault ends the waiting.
     pub when: Option<Trigger>,
@@ -27,19 +28,21 @@ pub struct Step {
 pub enum Action {
     /// Chooses the nodes of an intent, and injects it.
     Inject(Intent),
-    /// Injects exactly this fault. If it is the repair of a kind, it also ends the series and waiting steps of that kind.
+    /// Injects exactly this fault. If it is the repair of a kind, it also ends the series and waiting steps
+    /// of that kind.
     Exact(Fault),
 }
 
 impl Plan {
-    /// Appends a step, a nanosecond after the last one at the earliest: two steps at one instant would have no defined order.
+    /// Appends a step, a nanosecond after the last one at the earliest: two steps at one instant would have
+    /// no defined order.
     pub(crate) fn push_after_others(&mut self, step: Step) {
         let earliest = self.0.last().map_or(Time::ZERO, |last| Time(last.at.0 + 1));
         self.0.push(Step { at: step.at.max(earliest), ..step });
     }
 
-    /// Aims each fault that selects the leaders at one random node instead, for a system whose nodes report none. The times stay the
-    /// same, so that systems with and without a leader can be compared.
+    /// Aims each fault that selects the leaders at one random node instead, for a system whose nodes report
+    /// none. The times stay the same, so that systems with and without a leader can be compared.
     #[must_use]
     pub fn without_leaders(mut self) -> Plan {
         for step in &mut self.0 {

@@ -1,6 +1,7 @@
 //! Nodes that are named by their relation to the leader, as in `partition:leader/follower1`.
 //!
-//! The released selectors and links can hold only ids of nodes. So these names get ids that no cluster has, and only this file knows them.
+//! The released selectors and links can hold only ids of nodes. So these names get ids that no cluster has,
+//! and only this file knows them.
 
 use crate::intent::Intent;
 use crate::parameters::{Links, Setting, Unit};
@@ -13,7 +14,8 @@ const LEADER: u16 = 60_000;
 const FOLLOWERS_FROM: u16 = 61_000;
 const LEADER_MINORITY: u16 = 62_000;
 
-/// Nodes that depend on the leader. Followers count from 1, beginning with the node whose number follows the leader's.
+/// Nodes that depend on the leader. Followers count from 1, beginning with the node whose number follows the
+/// leader's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RelativeNodes {
     Leader,
@@ -126,12 +128,13 @@ mod tests {
     use history::internal::Fault;
 
     fn resolved(text: &str, primaries: &[u16]) -> Result<Fault, String> {
-        let (registry, rng) = (Registry::default(), &mut Rng::new(1));
+        let registry = Registry::default();
+        let rng = &mut Rng::new(1);
         let request = registry.parse(text).map_err(|error| error.to_string())?.remove(0);
         assert_eq!(registry.parse(&registry.print(&request)).unwrap()[0], request);
         request.intent.check_nodes(5)?;
 
-        let primaries = &Vec::from_iter(primaries.iter().copied().map(NodeId));
+        let primaries = &primaries.iter().copied().map(NodeId).collect::<Vec<_>>();
         let context = ResolveContext { nodes: &NodeId::all(5), spares: &[], primaries, subject: None };
         Ok(request.draw_once(rng).resolve(&context, rng)?.remove(0).1)
     }

@@ -15,7 +15,8 @@ const USUAL_DURATION: Duration = Duration::from_secs(5);
 pub struct Request {
     /// The fault. What it leaves open is drawn for each injection.
     pub intent: Intent,
-    /// What it waits for; `None` to inject it at a random time. Its nodes are by default the one at which that happens.
+    /// What it waits for; `None` to inject it at a random time. Its nodes are by default the one at which
+    /// that happens.
     pub when: Option<Trigger>,
     /// How often it is injected, relative to the others; at least 1.
     pub weight: u32,
@@ -48,7 +49,8 @@ impl Request {
             || self.when == Some(Trigger::NewLeader)
     }
 
-    /// Returns whether it has a weight or a duration of its own, which only faults that are drawn one by one can follow.
+    /// Returns whether it has a weight or a duration of its own, which only faults that are drawn one by one
+    /// can follow.
     pub fn has_own_timing(&self) -> bool {
         self.weight != 1 || self.lasting.is_some()
     }
@@ -97,7 +99,8 @@ impl Request {
                 if variant.is_empty() { kind.to_string() } else { format!("{kind}:{variant}") }
             };
             let others: Vec<String> = parameter.variants.iter().map(named).collect();
-            let (name, this) = (parameter.name, named(&variant));
+            let name = parameter.name;
+            let this = named(&variant);
             return Err(format!(
                 "{name} does not apply to {this}: remove it, or use {}",
                 others.join(" or ")
@@ -112,8 +115,8 @@ impl Request {
         self.draw(true, USUAL_DURATION, rng)
     }
 
-    /// Draws what the request leaves open, for a fault of the duration `lasting`. The first intent of each request in a plan
-    /// [`is_sure`](Draw::is_sure), so that every requested fault is tried at least once.
+    /// Draws what the request leaves open, for a fault of the duration `lasting`. The first intent of each
+    /// request in a plan [`is_sure`](Draw::is_sure), so that every requested fault is tried at least once.
     pub(crate) fn draw(&self, is_sure: bool, lasting: Duration, rng: &mut Rng) -> Intent {
         let chosen = self.intent.of.clone().or_else(|| self.when.map(|_| Selector::Subject));
         let is_open = chosen.is_none();
@@ -125,7 +128,8 @@ impl Request {
         (self.intent.description.draw)(&draw, rng)
     }
 
-    /// Returns an intent that is likely to cause the event for which this request waits, if a fault of the same kind can.
+    /// Returns an intent that is likely to cause the event for which this request waits, if a fault of the
+    /// same kind can.
     pub(crate) fn provocation(&self) -> Option<Intent> {
         (self.intent.description.provoke)(&self.intent, self.when?)
     }

@@ -9,7 +9,8 @@ use std::time::Duration;
 pub struct Schedule {
     /// The faults that come again and again.
     pub faults: Vec<Request>,
-    /// The faults that are injected once, shortly before the end of the main phase, after all others are repaired.
+    /// The faults that are injected once, shortly before the end of the main phase, after all others are
+    /// repaired.
     pub last: Vec<Request>,
     /// The approximate duration of a fault, and the approximate time from one fault to the next.
     pub interval: Duration,
@@ -34,8 +35,8 @@ pub struct Timing {
     pub stop: Option<Duration>,
 }
 
-/// How faults follow each other. By default they come in a random order, at times that do not depend on the system.
-/// [`Order::WORDS`] explains each field.
+/// How faults follow each other. By default they come in a random order, at times that do not depend on the
+/// system. [`Order::WORDS`] explains each field.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the table of words has their descriptions")]
 pub struct Order {
@@ -120,7 +121,8 @@ impl Order {
 }
 
 impl Schedule {
-    /// Creates a schedule of these faults. Each lasts about `interval`, and as much time passes from one to the next.
+    /// Creates a schedule of these faults. Each lasts about `interval`, and as much time passes from one to
+    /// the next.
     pub fn new(faults: Vec<Request>, interval: Duration) -> Schedule {
         Schedule { faults, interval, ..Schedule::default() }
     }
@@ -137,7 +139,8 @@ impl Schedule {
     }
 }
 
-/// Sorts requests by kind, and removes those that occur again. A swarm and the list that repeats its run must agree in both.
+/// Sorts requests by kind, and removes those that occur again. A swarm and the list that repeats its run must
+/// agree in both.
 pub(crate) fn normalized(mut requests: Vec<Request>) -> Vec<Request> {
     requests.sort_by(|one, other| one.intent.kind.cmp(&other.intent.kind));
 

@@ -35,7 +35,8 @@ pub struct ResolveContext<'v> {
     pub nodes: &'v [NodeId],
     /// Nodes outside the cluster that can join it, in order of preference.
     pub spares: &'v [NodeId],
-    /// Nodes that report to be leader: none during an election, several if an old leader has not noticed a new one.
+    /// Nodes that report to be leader: none during an election, several if an old leader has not noticed a
+    /// new one.
     pub primaries: &'v [NodeId],
     /// The node at which the awaited event happened; `None` if the fault waited for none.
     pub subject: Option<NodeId>,
@@ -53,11 +54,12 @@ const NAMED: [(&str, Selector); 7] = [
 ];
 
 impl Selector {
-    /// Returns the nodes that this selector chooses in a cluster in this state, ascending. `rng` draws random nodes.
+    /// Returns the nodes that this selector chooses in a cluster in this state, ascending. `rng` draws random
+    /// nodes.
     ///
     /// # Errors
-    /// If no node matches, with the reason. A missing leader is never replaced by another node: "the leader was
-    /// killed" must be reliable.
+    /// If no node matches, with the reason. A missing leader is never replaced by another node: "the leader
+    /// was killed" must be reliable.
     pub fn resolve(&self, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Vec<NodeId>, String> {
         let nodes = context.nodes;
         let some = |count: usize, rng: &mut Rng| {
@@ -200,7 +202,9 @@ mod tests {
         for _ in 0..500 {
             let chosen = Selector::Minority.resolve(&context, &mut rng).unwrap();
             assert!(chosen[0] < chosen[1], "ascending, hence distinct: {chosen:?}");
-            chosen.iter().for_each(|node| times[usize::from(node.0)] += 1);
+            for node in chosen.iter() {
+                times[usize::from(node.0)] += 1;
+            }
         }
         assert!(times[1..].iter().all(|times| (150..250).contains(times)), "{times:?}");
     }

@@ -1,5 +1,5 @@
-//! Transactions that read lists and append to them. Each read of a list shows the order of all appends to it, which
-//! no other data type does as well (Kingsbury and Alvaro, *Elle*, VLDB 2020).
+//! Transactions that read lists and append to them. Each read of a list shows the order of all appends to it,
+//! which no other data type does as well (Kingsbury and Alvaro, *Elle*, VLDB 2020).
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::final_phase::final_calls;

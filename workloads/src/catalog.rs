@@ -4,8 +4,8 @@ use crate::{Edge, Generator, Settings, Workload};
 use checkers::Checker;
 use history::{CallKind, Rng};
 
-/// The description of a workload that `tribunal test --workload` offers. [`WorkloadInfo::workload`] creates the workload
-/// for a run.
+/// The description of a workload that `tribunal test --workload` offers. [`WorkloadInfo::workload`] creates
+/// the workload for a run.
 pub struct WorkloadInfo {
     /// The name of the workload on the command line.
     pub name: &'static str,
@@ -13,8 +13,8 @@ pub struct WorkloadInfo {
     pub about: &'static str,
     /// The kinds of calls that the workload makes. A system must support all of them.
     pub calls: &'static [CallKind],
-    /// The edge cases that the workload generates, ascending. On some systems it leaves out those that their clients may not
-    /// support ([`Settings::all_edges`]).
+    /// The edge cases that the workload generates, ascending. On some systems it leaves out those that their
+    /// clients may not support ([`Settings::all_edges`]).
     pub edges: &'static [Edge],
     /// The settings that the workload supports.
     pub(crate) options: SupportedSettings,
@@ -34,7 +34,8 @@ pub(crate) type Generators = (Box<dyn Generator>, Box<dyn Generator>);
 pub(crate) enum SupportedSettings {
     /// The user can set nothing but the rate, the time limit and the number of calls.
     None,
-    /// The user can set the number of keys, the distribution of calls over them, and when new keys replace them.
+    /// The user can set the number of keys, the distribution of calls over them, and when new keys replace
+    /// them.
     Keys,
     /// The user can set the same as for [`SupportedSettings::Keys`], and the length of transactions.
     KeysAndLengths,
@@ -42,7 +43,8 @@ pub(crate) enum SupportedSettings {
     KeysAndLease,
 }
 
-/// The name of the consistency level of workloads that have only one, because they are always checked in the same way.
+/// The name of the consistency level of workloads that have only one, because they are always checked in the
+/// same way.
 pub const SINGLE_LEVEL: &str = "all";
 
 /// The descriptions of all workloads, in display order.
@@ -92,8 +94,8 @@ const ALIASES: &[(&str, &str)] = &[
     ("mutex", "lock"),
 ];
 
-/// Returns the description of the workload with this name, such as `register`. The name may be in any case, or one that other
-/// tools use, such as `lin-kv`.
+/// Returns the description of the workload with this name, such as `register`. The name may be in any case,
+/// or one that other tools use, such as `lin-kv`.
 ///
 /// # Errors
 /// If there is none; the error lists the valid names.
@@ -106,32 +108,36 @@ pub fn lookup(name: &str) -> Result<&'static WorkloadInfo, String> {
     })
 }
 
-/// Returns the workload to run by default on a system that supports these calls: `commit`, if the system can report the
-/// outcomes of its distributed transactions, or else the first workload that it supports. Returns `None` if it supports
-/// no workload.
+/// Returns the workload to run by default on a system that supports these calls: `commit`, if the system can
+/// report the outcomes of its distributed transactions, or else the first workload that it supports. Returns
+/// `None` if it supports no workload.
 pub fn default_workload(calls: &[CallKind]) -> Option<&'static WorkloadInfo> {
     let served = |entry: &&WorkloadInfo| entry.calls.iter().all(|call| calls.contains(call));
     [&crate::commit::INFO].into_iter().chain(WORKLOADS).find(served)
 }
 
 impl WorkloadInfo {
-    /// Returns the consistency levels that a history of this workload can be checked against, the strongest first.
+    /// Returns the consistency levels that a history of this workload can be checked against, the strongest
+    /// first.
     pub fn levels(&self) -> Vec<&'static str> {
         (self.levels)()
     }
 
-    /// Returns the strongest level of this workload that is among `claims`, the levels that a system documents; `None`
-    /// if there is none. The level `all` applies to every system, even if `claims` lacks it.
+    /// Returns the strongest level of this workload that is among `claims`, the levels that a system
+    /// documents; `None` if there is none. The level `all` applies to every system, even if `claims` lacks
+    /// it.
     pub fn strongest_level(&self, claims: &[&str]) -> Option<&'static str> {
         self.levels().into_iter().find(|level| *level == SINGLE_LEVEL || claims.contains(level))
     }
 
-    /// Returns the level of this workload with this name. The name may be in any case, or one that other tools use, such as `PL-3`.
+    /// Returns the level of this workload with this name. The name may be in any case, or one that other
+    /// tools use, such as `PL-3`.
     ///
     /// # Errors
     /// If there is none; the error lists the levels.
     pub fn level(&self, name: &str) -> Result<&'static str, String> {
-        let (levels, plain) = (self.levels(), history::typed::name(name));
+        let levels = self.levels();
+        let plain = history::typed::name(name);
         let find = |name: &str| levels.iter().copied().find(|level| *level == name);
         find(&plain)
             .or_else(|| find(plain.parse::<checkers::transactions::internal::Level>().ok()?.name()))
@@ -141,8 +147,8 @@ impl WorkloadInfo {
             })
     }
 
-    /// Creates the workload for a run. Its history is checked against the consistency level `expect`, with `None` against
-    /// the strongest one. `rng` draws the calls.
+    /// Creates the workload for a run. Its history is checked against the consistency level `expect`, with
+    /// `None` against the strongest one. `rng` draws the calls.
     ///
     /// # Errors
     /// If the workload has no such level, or a setting does not apply to it.

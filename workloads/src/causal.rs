@@ -1,4 +1,5 @@
-//! Single reads and writes of a few registers: each write of a client may depend on all that the client has read.
+//! Single reads and writes of a few registers: each write of a client may depend on all that the client has
+//! read.
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_each;

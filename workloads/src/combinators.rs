@@ -1,4 +1,5 @@
-//! Generators that wrap other generators, for example to limit their rate. They can be nested, and run in virtual time.
+//! Generators that wrap other generators, for example to limit their rate. They can be nested, and run in
+//! virtual time.
 
 use crate::{Context, Generator, GeneratorStep};
 use history::{Call, Event, ProcessId, Rng, Time};
@@ -69,12 +70,13 @@ pub struct Stagger<G> {
     rng: Rng,
 }
 
-/// The maximum delay that is made up for. A late timer should not lower the rate, but after a cluster was unavailable
-/// for a minute, it should not receive a minute's calls at once.
+/// The maximum delay that is made up for. A late timer should not lower the rate, but after a cluster was
+/// unavailable for a minute, it should not receive a minute's calls at once.
 const CATCH_UP: Duration = Duration::from_millis(100);
 
-/// Returns a generator that makes the calls of `inner` at `rate` calls per second over all clients, with random pauses of
-/// up to twice the mean in between. Without a positive rate, it makes them as fast as possible.
+/// Returns a generator that makes the calls of `inner` at `rate` calls per second over all clients, with
+/// random pauses of up to twice the mean in between. Without a positive rate, it makes them as fast as
+/// possible.
 pub fn stagger<G: Generator>(rate: Option<f64>, rng: Rng, inner: G) -> Stagger<G> {
     // Rates below two calls a day are raised to it, because an unbounded duration cannot be added to a time.
     let longest = rate.filter(|rate| *rate > 0.0).map_or(0.0, |rate| (2.0 / rate).min(86_400.0));
@@ -100,8 +102,8 @@ impl<G: Generator> Generator for Stagger<G> {
     }
 }
 
-/// A generator that makes given calls, each until it succeeds or 20 attempts have failed, and ends after 30 seconds without
-/// any success. [`until_ok`] creates it.
+/// A generator that makes given calls, each until it succeeds or 20 attempts have failed, and ends after 30
+/// seconds without any success. [`until_ok`] creates it.
 pub struct UntilOk {
     /// Calls to make, with the earliest time of the next attempt.
     waiting: VecDeque<(Attempts, Time)>,
@@ -130,8 +132,9 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// When no call has succeeded for this long, the generator gives up: the cluster is unavailable.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
-/// Returns a generator that makes each of `calls` until it succeeds, by all workers in turn, so that retries reach
-/// every node. It gives up a call after 20 attempts, and all of them after 30 seconds without any success.
+/// Returns a generator that makes each of `calls` until it succeeds, by all workers in turn, so that retries
+/// reach every node. It gives up a call after 20 attempts, and all of them after 30 seconds without any
+/// success.
 pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
     let mut generator = UntilOk {
         waiting: VecDeque::new(),
@@ -141,7 +144,9 @@ pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
         succeeded: true,
         give_up: None,
     };
-    calls.into_iter().for_each(|call| generator.add(call));
+    for call in calls {
+        generator.add(call);
+    }
     generator
 }
 
@@ -151,8 +156,9 @@ impl UntilOk {
         self.waiting.push_back((Attempts { call, number: 0, tried: Vec::new() }, Time::ZERO));
     }
 
-    /// Returns the next free process for a call, in round-robin order of workers; `None` if only workers are free that have
-    /// failed to make the call. A node that is down rejects calls at once, so its clients are free most of the time.
+    /// Returns the next free process for a call, in round-robin order of workers; `None` if only workers are
+    /// free that have failed to make the call. A node that is down rejects calls at once, so its clients are
+    /// free most of the time.
     fn next_process(&self, call: &Attempts, context: &Context<'_>) -> Option<ProcessId> {
         let worker = |process: &ProcessId| process.0 % context.workers;
         let first = call.tried.last().unwrap_or(&self.last_worker).wrapping_add(1);

@@ -1,11 +1,11 @@
 //! Distributed transactions that write keys of several nodes: each must commit on all of them or on none.
 //!
-//! Four in five transactions write a unique value to two or three keys; the others read one key. In the final phase,
-//! after nodes had time to decide, every key is read, and then the transaction log of every node. So all the evidence
-//! is in the history, and can be checked again later.
+//! Four in five transactions write a unique value to two or three keys; the others read one key. In the final
+//! phase, after nodes had time to decide, every key is read, and then the transaction log of every node. So
+//! all the evidence is in the history, and can be checked again later.
 //!
-//! A system without such logs gets the same transactions, and is checked against an isolation level. So a replicated log can be compared
-//! with a commit protocol.
+//! A system without such logs gets the same transactions, and is checked against an isolation level. So a
+//! replicated log can be compared with a commit protocol.
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::combinators::{UntilOk, until_ok};
@@ -116,7 +116,8 @@ struct NodeLog {
     pending: bool,
     /// The earliest time of the next request.
     due: Time,
-    /// Whether the last request failed; the pause begins with the next call to `next`, which receives the time.
+    /// Whether the last request failed; the pause begins with the next call to `next`, which receives the
+    /// time.
     failed: bool,
     give_up: Option<Time>,
 }

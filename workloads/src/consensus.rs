@@ -1,8 +1,9 @@
 //! Consensus: all clients propose values for each of many keys, and read which one was chosen.
 //!
-//! A proposal is a compare-and-set of an unwritten register. At most one of them can succeed, so a linearizable
-//! register solves consensus: the chosen value was proposed, and no two reads of a key return different values. The
-//! values found by failed compare-and-sets are checked as well. Every value is proposed at most once in a run.
+//! A proposal is a compare-and-set of an unwritten register. At most one of them can succeed, so a
+//! linearizable register solves consensus: the chosen value was proposed, and no two reads of a key return
+//! different values. The values found by failed compare-and-sets are checked as well. Every value is proposed
+//! at most once in a run.
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_each;

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-/// An edge case of operations. Workloads declare those that they generate ([`WorkloadInfo::edges`](crate::WorkloadInfo)).
+/// An edge case of operations. Workloads declare those that they generate
+/// ([`WorkloadInfo::edges`](crate::WorkloadInfo)).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Edge {
     /// A read of an object that was never changed.

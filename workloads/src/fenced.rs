@@ -1,5 +1,5 @@
-//! A lock and the register of the same key that it protects with fencing tokens. The two objects are independent, so
-//! each is checked by itself.
+//! A lock and the register of the same key that it protects with fencing tokens. The two objects are
+//! independent, so each is checked by itself.
 
 use checkers::objects::lock::{self, Lock};
 use checkers::objects::register::fenced::{self, Guarded};
@@ -81,9 +81,11 @@ impl Object for Fenced {
 
     /// All items belong to the same part.
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
-        let (mut locks, mut writes) = (Vec::new(), Vec::new());
+        let mut locks = Vec::new();
+        let mut writes = Vec::new();
         for Item { action, invoked, returned } in items {
-            let (invoked, returned) = (*invoked, *returned);
+            let invoked = *invoked;
+            let returned = *returned;
             match *action {
                 Action::Lock(action) => locks.push(Item { action, invoked, returned }),
                 Action::Register(action) => writes.push(Item { action, invoked, returned }),

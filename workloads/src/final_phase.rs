@@ -13,14 +13,14 @@ struct FinalCalls<L> {
     running: Option<UntilOk>,
 }
 
-/// Returns a generator that makes the call `read(key)` for each key of the main phase, and retries failed calls. The
-/// number of keys needs no limit: it is about a hundredth of the calls of the main phase.
+/// Returns a generator that makes the call `read(key)` for each key of the main phase, and retries failed
+/// calls. The number of keys needs no limit: it is about a hundredth of the calls of the main phase.
 pub(crate) fn read_each(read: fn(Key) -> Call) -> Box<dyn Generator> {
     final_calls(move |keys| keys.iter().copied().map(read).collect())
 }
 
-/// Returns a generator that makes the calls that `calls` returns for the keys of the main phase, and retries failed
-/// calls.
+/// Returns a generator that makes the calls that `calls` returns for the keys of the main phase, and retries
+/// failed calls.
 pub(crate) fn final_calls(
     calls: impl Fn(&BTreeSet<Key>) -> Vec<Call> + Send + 'static,
 ) -> Box<dyn Generator> {
@@ -42,9 +42,10 @@ impl<L: Fn(&BTreeSet<Key>) -> Vec<Call> + Send> Generator for FinalCalls<L> {
     }
 }
 
-/// Returns a generator with which every worker reads every key, and repeats this for the keys with different results,
-/// until all agree or 20 rounds are over. Workers use different nodes, so the results are the final state of each node.
-/// Counters must also have a possible value: two that lack different increments may still be equal.
+/// Returns a generator with which every worker reads every key, and repeats this for the keys with different
+/// results, until all agree or 20 rounds are over. Workers use different nodes, so the results are the final
+/// state of each node. Counters must also have a possible value: two that lack different increments may still
+/// be equal.
 pub(crate) fn read_until_agreed(read: fn(Key) -> Call) -> Box<dyn Generator> {
     Box::new(Agreement {
         read,
@@ -183,7 +184,8 @@ mod tests {
     use super::*;
     use history::NodeId;
 
-    /// Runs one round of reads of the counter, which all return the same value; false if the generator is done.
+    /// Runs one round of reads of the counter, which all return the same value; false if the generator is
+    /// done.
     fn round(agreement: &mut dyn Generator, now: &mut Time, finds: i64) -> bool {
         let workers: Vec<ProcessId> = (0..2).map(ProcessId).collect();
         let mut made = 0;
@@ -205,14 +207,16 @@ mod tests {
 
     #[test]
     fn counters_with_equal_but_impossible_values_are_read_again() {
-        let (mut agreement, mut now) = (read_until_agreed(|key| Call::Count { key }), Time::ZERO);
+        let mut agreement = read_until_agreed(|key| Call::Count { key });
+        let mut now = Time::ZERO;
         for (process, by, outcome) in [
             (0, 2, Outcome::Ok(Reply::Count(2))),
             (1, 2, Outcome::Ok(Reply::Count(2))),
             (0, 7, Outcome::Fail(history::FailReason::Stopping)),
             (1, 1, Outcome::Unknown(history::UnknownReason::Timeout)),
         ] {
-            let (process, call) = (ProcessId(process), Call::Increment { key: Key(1), by });
+            let process = ProcessId(process);
+            let call = Call::Increment { key: Key(1), by };
             agreement.observe(&Event::Invoke { process, node: NodeId(1), call });
             agreement.observe(&Event::Complete { process, outcome });
         }

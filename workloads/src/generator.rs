@@ -2,15 +2,15 @@
 
 use history::{Call, Event, NodeId, ProcessId, Time};
 
-/// Decides which client of a workload makes which call, and when. It does no input or output, so unit tests can run it in
-/// virtual time without a cluster.
+/// Decides which client of a workload makes which call, and when. It does no input or output, so unit tests
+/// can run it in virtual time without a cluster.
 pub trait Generator: Send {
-    /// Returns what to do next: make a call, wait, or end. The harness makes every returned call, and asks for the next
-    /// step after every event and after every wait.
+    /// Returns what to do next: make a call, wait, or end. The harness makes every returned call, and asks
+    /// for the next step after every event and after every wait.
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep;
 
-    /// Receives an event of the run, on which later calls may depend. Every generator receives every call and completion,
-    /// including those of other generators.
+    /// Receives an event of the run, on which later calls may depend. Every generator receives every call and
+    /// completion, including those of other generators.
     fn observe(&mut self, event: &Event) {
         let _ = event;
     }
@@ -23,8 +23,8 @@ pub struct Context<'c> {
     pub now: Time,
     /// The processes without an open call. Never empty.
     pub free: &'c [ProcessId],
-    /// The number of workers: clients that make calls concurrently. After an unknown outcome a worker continues as a
-    /// new process. The worker of a process is the number of the process modulo `workers`.
+    /// The number of workers: clients that make calls concurrently. After an unknown outcome a worker
+    /// continues as a new process. The worker of a process is the number of the process modulo `workers`.
     pub workers: u32,
     /// The members of the cluster, as far as they are known.
     pub nodes: &'c [NodeId],

@@ -1,8 +1,8 @@
 //! Selects the keys of calls.
 //!
-//! Keys are replaced after a while and never changed again. The cost of checking a key grows with its operations, and
-//! often steeply with those of unknown outcome, since each may take effect at any later time. Fresh keys limit both,
-//! regardless of the length of the run. Some reads return to replaced keys.
+//! Keys are replaced after a while and never changed again. The cost of checking a key grows with its
+//! operations, and often steeply with those of unknown outcome, since each may take effect at any later time.
+//! Fresh keys limit both, regardless of the length of the run. Some reads return to replaced keys.
 
 use history::{Key, Rng};
 use serde::{Deserialize, Serialize};
@@ -71,7 +71,8 @@ impl FromStr for KeyDistribution {
     }
 }
 
-/// The way in which a workload uses keys: how many at a time, how often each, and when they are replaced by new ones.
+/// The way in which a workload uses keys: how many at a time, how often each, and when they are replaced by
+/// new ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyUse {
     /// The number of keys in use at a time; `None` for one key per three workers.
@@ -88,7 +89,8 @@ pub struct KeyUse {
 const WORKERS_PER_KEY: u32 = 3;
 
 impl KeyUse {
-    /// The default of most workloads: equally likely keys, each replaced after 128 calls or 15 unknown outcomes.
+    /// The default of most workloads: equally likely keys, each replaced after 128 calls or 15 unknown
+    /// outcomes.
     pub const DEFAULT: KeyUse =
         KeyUse { count: None, distribution: KeyDistribution::Uniform, calls: 128, unknowns: 15 };
 }
@@ -125,8 +127,8 @@ impl Keys {
         self.take(rank)
     }
 
-    /// Returns a random key that is or was in use, without counting the call. A replaced key is not changed any more, so only a
-    /// later read can notice that the system has lost its value since.
+    /// Returns a random key that is or was in use, without counting the call. A replaced key is not changed
+    /// any more, so only a later read can notice that the system has lost its value since.
     pub(crate) fn draw_earlier(&self, rng: &mut Rng) -> Key {
         Key(rng.below(self.next.max(1)))
     }
@@ -178,8 +180,11 @@ mod tests {
         ] {
             let mut keys =
                 Keys::new(KeyUse { count: Some(4), distribution, calls: u32::MAX, ..KeyUse::DEFAULT });
-            let (mut rng, mut counts) = (Rng::new(1), BTreeMap::new());
-            (0..10_000).for_each(|_| *counts.entry(keys.draw(1, &mut rng)).or_insert(0) += 1);
+            let mut rng = Rng::new(1);
+            let mut counts = BTreeMap::new();
+            for _ in 0..10_000 {
+                *counts.entry(keys.draw(1, &mut rng)).or_insert(0) += 1;
+            }
             for (key, share) in (0..).map(Key).zip(shares) {
                 let seen = counts[&key] / 10;
                 assert!((share - 25..share + 25).contains(&seen), "{distribution}: {key} has {seen} ‰");

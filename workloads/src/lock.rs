@@ -1,10 +1,10 @@
 //! Locks: one client at a time holds a lock, and only the holder may write the register that it protects.
 //!
-//! A client that acquires a lock writes the register of the same key a few times with its fencing token, and releases
-//! the lock. Locks have leases. A client is not used again after an operation of unknown outcome, so its locks become
-//! free when their leases expire, and other clients acquire them. Some holders pause for twice the lease, as in a
-//! long garbage collection, and then write as before (Kleppmann, *How to do distributed locking*, 2016). The register
-//! must reject this write if a later holder has written meanwhile.
+//! A client that acquires a lock writes the register of the same key a few times with its fencing token, and
+//! releases the lock. Locks have leases. A client is not used again after an operation of unknown outcome, so
+//! its locks become free when their leases expire, and other clients acquire them. Some holders pause for
+//! twice the lease, as in a long garbage collection, and then write as before (Kleppmann, *How to do
+//! distributed locking*, 2016). The register must reject this write if a later holder has written meanwhile.
 //!
 //! Without leases, a lock stays held if its holder is gone, and is not used again.
 
@@ -51,7 +51,8 @@ fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
 struct Holders {
     /// The lease; `None` for locks that are held until they are released.
     lease: Option<Duration>,
-    /// The requests for locks: when the lease would expire, and until when the holder would then pause, if it does.
+    /// The requests for locks: when the lease would expire, and until when the holder would then pause, if it
+    /// does.
     requested: BTreeMap<ProcessId, (Time, Option<Time>)>,
     /// The locks that clients hold, or held without having noticed their loss.
     held: BTreeMap<ProcessId, HeldLock>,
@@ -69,7 +70,8 @@ struct HeldLock {
 impl Holders {
     /// Returns the free processes that are not paused. If all processes are free and paused, returns all.
     fn ready(&self, inputs: &CallInputs<'_>) -> Vec<ProcessId> {
-        let (free, now) = (inputs.context.free, inputs.context.now);
+        let free = inputs.context.free;
+        let now = inputs.context.now;
         let all = free.len() == inputs.context.workers as usize;
         let paused_until = |process: &ProcessId| {
             self.held.get(process).and_then(|held| held.paused_until).is_some_and(|until| now < until)
@@ -87,9 +89,9 @@ impl Holders {
 }
 
 impl MainCalls for Holders {
-    /// The holder of a lock writes in two of four cases, reads, or releases it. After its lease has expired, it
-    /// acquires a new lock in half of the cases, and otherwise continues; after a pause it always writes first. Other
-    /// clients acquire a lock, or sometimes try to release one.
+    /// The holder of a lock writes in two of four cases, reads, or releases it. After its lease has expired,
+    /// it acquires a new lock in half of the cases, and otherwise continues; after a pause it always writes
+    /// first. Other clients acquire a lock, or sometimes try to release one.
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let ready = self.ready(inputs);
         let process = *inputs.rng.pick(&ready)?;

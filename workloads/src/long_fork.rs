@@ -1,7 +1,7 @@
 //! Long forks: two readers that observe two independent writes in opposite orders.
 //!
-//! Each key is written once, and reads cover a whole group of keys. Parallel snapshot isolation allows the anomaly,
-//! snapshot isolation does not (Sovran et al., SOSP 2011, §3).
+//! Each key is written once, and reads cover a whole group of keys. Parallel snapshot isolation allows the
+//! anomaly, snapshot isolation does not (Sovran et al., SOSP 2011, §3).
 
 use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
 use crate::final_phase::final_calls;
@@ -70,7 +70,8 @@ impl MainCalls for Groups {
         let turn = chosen.made;
         chosen.made += 1;
         let call = if turn.is_multiple_of(READS + 1) {
-            let (key, value) = (Key(chosen.first + turn / (READS + 1)), inputs.value());
+            let key = Key(chosen.first + turn / (READS + 1));
+            let value = inputs.value();
             Call::Txn { mops: vec![Mop::Write { key, value }] }
         } else {
             read_txn(&group(chosen.first))

@@ -54,20 +54,21 @@ impl CallInputs<'_> {
         self.keys.draw_except(busy, self.context.workers, self.rng)
     }
 
-    /// Returns a value that was never written. So each read identifies the write that it observed, and checkers can
-    /// decide in linear time what would otherwise need a search.
+    /// Returns a value that was never written. So each read identifies the write that it observed, and
+    /// checkers can decide in linear time what would otherwise need a search.
     pub(crate) fn value(&mut self) -> Value {
         *self.last_value += 1;
         Value(*self.last_value)
     }
 
-    /// Returns whether the next call should be an edge case that not every system supports: with a probability of `permille`
-    /// in a thousand, if this one does.
+    /// Returns whether the next call should be an edge case that not every system supports: with a
+    /// probability of `permille` in a thousand, if this one does.
     pub(crate) fn edge(&mut self, permille: u16) -> bool {
         self.rng.permille(permille) && self.all_edges
     }
 
-    /// Returns an element to add to a set: usually a new one, sometimes one that was recently added to this or another set.
+    /// Returns an element to add to a set: usually a new one, sometimes one that was recently added to this
+    /// or another set.
     pub(crate) fn element(&mut self) -> Value {
         match self.edge(80) {
             true => Value((*self.last_value - self.rng.below(RECENT) as i64).max(1)),
@@ -88,7 +89,8 @@ pub(crate) fn main_phase(
     settings: &Settings,
     rng: &Rng,
 ) -> Box<dyn Generator> {
-    let (rng_of_calls, all_edges) = (rng.split("calls"), settings.all_edges);
+    let rng_of_calls = rng.split("calls");
+    let all_edges = settings.all_edges;
     let generator =
         MainPhase { calls, keys, rng: rng_of_calls, open: BTreeMap::new(), last_value: 0, all_edges };
     let generator = limit(settings.ops.unwrap_or(u64::MAX), generator);
@@ -119,7 +121,9 @@ impl<A: MainCalls> Generator for MainPhase<A> {
         let Event::Complete { process, outcome } = event else { return };
         let Some(call) = self.open.remove(process) else { return };
         if outcome.is_unknown() {
-            self.calls.drawn_keys(&call).into_iter().for_each(|key| self.keys.count_unknown(key));
+            for key in self.calls.drawn_keys(&call) {
+                self.keys.count_unknown(key);
+            }
         }
         self.calls.completed(*process, &call, outcome);
     }

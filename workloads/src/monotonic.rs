@@ -1,8 +1,8 @@
 //! Rows with timestamps of the system: does their order match the order in which they were written?
 //!
 //! One client at a time adds the next number to a table, so that the numbers are in real-time order, and the
-//! timestamps must be, too. After an addition of unknown outcome a table is not used again. The final phase reads all
-//! rows with their timestamps.
+//! timestamps must be, too. After an addition of unknown outcome a table is not used again. The final phase
+//! reads all rows with their timestamps.
 
 use crate::Settings;
 use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};

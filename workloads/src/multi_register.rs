@@ -1,7 +1,8 @@
 //! Several registers as one object: transactions on a group of registers, checked exactly.
 //!
-//! There are few values, which are written repeatedly, so a read does not identify the write that it observed, and
-//! the checker searches all orders. With unique values, the workload `rw` finds more in larger histories.
+//! There are few values, which are written repeatedly, so a read does not identify the write that it
+//! observed, and the checker searches all orders. With unique values, the workload `rw` finds more in larger
+//! histories.
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::final_phase::final_calls;
@@ -86,7 +87,8 @@ pub struct MultiRegister;
 /// One micro-operation: the index of the register in its group, and the value that was read or written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Part {
-    /// A read of the register with this index, which returned this value, or `None` if the register had not been written.
+    /// A read of the register with this index, which returned this value, or `None` if the register had not
+    /// been written.
     Read(usize, Option<Value>),
     /// A write of this value to the register with this index.
     Write(usize, Value),
@@ -150,7 +152,7 @@ impl Object for MultiRegister {
     fn key(&self, call: &Call) -> Option<Key> {
         let mut groups = call.keys().map(|key| Key(key.0 / GROUP));
         let group = groups.next()?;
-        groups.all(|other| other == group).then_some(group)
+        if groups.all(|other| other == group) { Some(group) } else { None }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Queues: every enqueued element is dequeued once, and in order.
 //!
-//! The final phase dequeues the rest of each queue, one element at a time. A single call that drains a queue could
-//! have an unknown outcome and leave all of its elements in doubt; a dequeue affects only one.
+//! The final phase dequeues the rest of each queue, one element at a time. A single call that drains a queue
+//! could have an unknown outcome and leave all of its elements in doubt; a dequeue affects only one.
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::combinators::{UntilOk, until_ok};
@@ -26,7 +26,8 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     checkers,
 };
 
-/// Checks that every element is dequeued; for the stronger levels also that it is only once, and in which order.
+/// Checks that every element is dequeued; for the stronger levels also that it is only once, and in which
+/// order.
 fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     let mut checkers: Vec<Box<dyn Checker>> =
         vec![Box::new(TotalQueue { exactly_once: level != "at-least-once" })];
@@ -44,7 +45,8 @@ const MIX: [WeightedCall; 2] =
     [(5, |key, inputs| Call::Enqueue { key, value: inputs.value() }), (4, |key, _| Call::Dequeue { key })];
 
 fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
-    // The weaker levels only count elements. They do without new queues, which a system may be unable to create during a fault.
+    // The weaker levels only count elements. They do without new queues, which a system may be unable to
+    // create during a fault.
     let keys = if level == "linearizable" { KEYS } else { KeyUse { unknowns: u32::MAX, ..KEYS } };
     let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(keys)), settings, &rng);
     (main, Box::new(DrainAll::default()))
@@ -63,7 +65,8 @@ struct DrainAll {
 }
 
 impl DrainAll {
-    /// Begins with every queue that may have elements. The round ends when each of them is empty or was given up.
+    /// Begins with every queue that may have elements. The round ends when each of them is empty or was given
+    /// up.
     fn next_round(&mut self) -> UntilOk {
         self.progress = false;
         until_ok(self.keys.difference(&self.empty).map(|key| Call::Dequeue { key: *key }))
@@ -140,13 +143,15 @@ mod tests {
 
     #[test]
     fn a_queue_that_never_answers_does_not_keep_another_from_being_drained() {
-        let (mut drain, node, hanging) = (DrainAll::default(), NodeId(1), Key(0));
+        let mut drain = DrainAll::default();
+        let node = NodeId(1);
+        let hanging = Key(0);
         for key in [hanging, Key(1)] {
             drain.observe(&Event::Invoke { process: ProcessId(9), node, call: Call::Dequeue { key } });
         }
 
-        let (mut free, mut replies) =
-            (vec![ProcessId(0), ProcessId(1)], vec![None, Some(Value(8)), Some(Value(7))]);
+        let mut free = vec![ProcessId(0), ProcessId(1)];
+        let mut replies = vec![None, Some(Value(8)), Some(Value(7))];
         while let GeneratorStep::Call { process, call, .. } =
             drain.next(&Context { now: Time::ZERO, free: &free, workers: 2, nodes: &[node] })
         {

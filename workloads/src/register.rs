@@ -1,5 +1,5 @@
-//! Registers: reads, writes and compare-and-sets of independent keys. Every value is written at most once in a run, except
-//! that some compare-and-sets write the value that they expect, which is the same as a read.
+//! Registers: reads, writes and compare-and-sets of independent keys. Every value is written at most once in
+//! a run, except that some compare-and-sets write the value that they expect, which is the same as a read.
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_each;

@@ -21,8 +21,8 @@ pub struct ScheduledCall {
     pub call: Call,
 }
 
-/// A generator that makes given calls at given times, to repeat an earlier run. A call is late if its client still waits
-/// for an earlier one.
+/// A generator that makes given calls at given times, to repeat an earlier run. A call is late if its client
+/// still waits for an earlier one.
 #[derive(Debug)]
 pub struct Schedule {
     begin: Option<Time>,

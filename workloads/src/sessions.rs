@@ -34,8 +34,8 @@ struct SessionCalls {
 }
 
 impl MainCalls for SessionCalls {
-    /// Half of the calls use the key of the client's last call; two thirds of these are reads, and half of the
-    /// others.
+    /// Half of the calls use the key of the client's last call; two thirds of these are reads, and half of
+    /// the others.
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let process = inputs.free_process();
         let again = self.last.get(&process).copied().filter(|_| inputs.rng.coin(0.5));

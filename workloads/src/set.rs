@@ -31,7 +31,8 @@ const KEYS: KeyUse = KeyUse { calls: 1000, unknowns: u32::MAX, ..KeyUse::DEFAULT
 
 const MIX: [WeightedCall; 1] = [(1, |key, inputs| Call::Add { key, value: inputs.element() })];
 
-/// Reads show which faults an element has survived. Only those of a single node do, because a replica may lag.
+/// Reads show which faults an element has survived. Only those of a single node do, because a replica may
+/// lag.
 const WITH_READS: [WeightedCall; 2] = [
     MIX[0],
     (

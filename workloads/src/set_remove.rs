@@ -1,4 +1,5 @@
-//! Sets with few elements that are added and removed repeatedly: does a removal remove earlier additions only?
+//! Sets with few elements that are added and removed repeatedly: does a removal remove earlier additions
+//! only?
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_until_agreed;

@@ -1,8 +1,8 @@
 //! Runs a workload in virtual time against a service in memory, without a cluster.
 //!
-//! It generates histories for tests and benchmarks of generators and checkers. All of them are linearizable: each
-//! call takes effect at one instant between its invocation and its completion, or, if its outcome is unknown, at one
-//! instant after its invocation or never.
+//! It generates histories for tests and benchmarks of generators and checkers. All of them are linearizable:
+//! each call takes effect at one instant between its invocation and its completion, or, if its outcome is
+//! unknown, at one instant after its invocation or never.
 
 use crate::{Context, GeneratorStep, Workload};
 use history::{
@@ -41,13 +41,14 @@ impl ServiceProfile {
         ServiceProfile { fail: 100, unknown: 100, ..ServiceProfile::PERFECT };
 }
 
-/// A simulated service: a function that executes a call. It receives the time, an id of the call and the call itself, and
-/// returns the outcome.
+/// A simulated service: a function that executes a call. It receives the time, an id of the call and the call
+/// itself, and returns the outcome.
 pub type Service<'s> = dyn FnMut(Time, CallId, &Call) -> Outcome + 's;
 
-/// Runs a workload in virtual time, from its first call to the end of its final phase, and returns the history. `service`
-/// executes the calls, and `profile` sets their latency and how many of them fail. Each of the `workers` clients contacts one
-/// of `nodes`, unless the workload names another. Equal arguments give equal histories.
+/// Runs a workload in virtual time, from its first call to the end of its final phase, and returns the
+/// history. `service` executes the calls, and `profile` sets their latency and how many of them fail. Each of
+/// the `workers` clients contacts one of `nodes`, unless the workload names another. Equal arguments give
+/// equal histories.
 ///
 /// # Errors
 /// If a generator misbehaves: makes a call for a process that is not free, or waits for ever.
@@ -312,10 +313,8 @@ mod tests {
             }
             main.len() / keys.len()
         };
-        let (reliable, unreliable) = (
-            counts(ServiceProfile::PERFECT),
-            counts(ServiceProfile { unknown: 500, ..ServiceProfile::PERFECT }),
-        );
+        let reliable = counts(ServiceProfile::PERFECT);
+        let unreliable = counts(ServiceProfile { unknown: 500, ..ServiceProfile::PERFECT });
         assert!((90..=128).contains(&reliable), "{reliable} calls a key");
         assert!((10..=50).contains(&unreliable), "{unreliable} calls a key when half of them end unknown");
     }

@@ -40,8 +40,9 @@ impl Revisions {
         self.seen.get(&key).copied().unwrap_or(0)
     }
 
-    /// Updates the revision of a register from the outcome of a watch. If the system no longer stores all changes since that
-    /// revision, every further watch from there would fail. So the next one starts at the newest revision of all registers.
+    /// Updates the revision of a register from the outcome of a watch. If the system no longer stores all
+    /// changes since that revision, every further watch from there would fail. So the next one starts at the
+    /// newest revision of all registers.
     fn observe(&mut self, key: Key, outcome: &Outcome) {
         match outcome {
             Outcome::Ok(Reply::Changes(changes)) => {
@@ -57,8 +58,8 @@ impl Revisions {
     }
 }
 
-/// Reads the last changes of each register, from the newest revision that any client observed: a system may have
-/// compacted older ones.
+/// Reads the last changes of each register, from the newest revision that any client observed: a system may
+/// have compacted older ones.
 #[derive(Default)]
 struct FinalReads {
     revisions: Revisions,
@@ -68,8 +69,8 @@ struct FinalReads {
     running: Option<UntilOk>,
 }
 
-/// After so many refusals, no client has observed a revision that is still stored: many writes came after the last watch. Each further
-/// attempt then skips [`SKIPPED`] more revisions.
+/// After so many refusals, no client has observed a revision that is still stored: many writes came after the
+/// last watch. Each further attempt then skips [`SKIPPED`] more revisions.
 const REFUSALS: u64 = 5;
 const SKIPPED: u64 = 32;
 
@@ -124,7 +125,8 @@ struct Watchers {
 impl MainCalls for Watchers {
     /// As many writes as watches.
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
-        let (process, key) = (inputs.free_process(), inputs.key());
+        let process = inputs.free_process();
+        let key = inputs.key();
         if inputs.rng.coin(0.5) {
             return Some((process, Call::Write { key, value: inputs.value() }));
         }
@@ -169,11 +171,15 @@ mod tests {
 
     #[test]
     fn the_final_watch_finds_a_stored_revision_that_no_client_has_observed() {
-        let (process, node, key, oldest_stored) = (ProcessId(0), history::NodeId(1), Key(0), 200);
+        let process = ProcessId(0);
+        let node = history::NodeId(1);
+        let key = Key(0);
+        let oldest_stored = 200;
         let mut reads = FinalReads::default();
         reads.observe(&Event::Invoke { process, node, call: Call::Write { key, value: Value(1) } });
 
-        let (mut now, mut successes) = (history::Time::ZERO, 0);
+        let mut now = history::Time::ZERO;
+        let mut successes = 0;
         loop {
             match reads.next(&Context { now, free: &[process], workers: 1, nodes: &[node] }) {
                 GeneratorStep::Call { call, .. } => {

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 /// The operations of a run, such as reads and writes of registers, and the checkers of the resulting history.
 ///
-/// Both generators observe every event of the run from its beginning, so that `finale` can depend on the main phase.
-/// When `main` is done, or the run is stopped, the harness waits for open calls, repairs all faults, and then runs
-/// `finale` until it is done.
+/// Both generators observe every event of the run from its beginning, so that `finale` can depend on the main
+/// phase. When `main` is done, or the run is stopped, the harness waits for open calls, repairs all faults,
+/// and then runs `finale` until it is done.
 pub struct Workload {
     /// The name of the workload on the command line.
     pub name: &'static str,
@@ -25,8 +25,8 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Returns a read of the first object that the workload uses; `None` if it has no such reads. In a system without data of
-    /// an earlier run, it finds nothing.
+    /// Returns a read of the first object that the workload uses; `None` if it has no such reads. In a system
+    /// without data of an earlier run, it finds nothing.
     pub fn first_read(&self) -> Option<Call> {
         // Every workload begins with this key.
         let key = Key(0);
@@ -43,8 +43,8 @@ impl Workload {
 /// The user's settings for a workload, such as the rate of calls and the number of keys.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Settings {
-    /// The rate of all clients together in the main phase, in calls per second. With `None` or zero, clients make calls as
-    /// fast as they can.
+    /// The rate of all clients together in the main phase, in calls per second. With `None` or zero, clients
+    /// make calls as fast as they can.
     pub rate: Option<f64>,
     /// The duration of the main phase, from its first call.
     pub time_limit: Duration,
@@ -54,15 +54,18 @@ pub struct Settings {
     pub keys: Option<u32>,
     /// The distribution of calls over the keys in use; `None` for the default of the workload.
     pub key_distribution: Option<KeyDistribution>,
-    /// The number of calls on a key after which a new key replaces it; `None` for the default of the workload.
+    /// The number of calls on a key after which a new key replaces it; `None` for the default of the
+    /// workload.
     pub calls_per_key: Option<u32>,
     /// The minimum and maximum number of micro-operations in a transaction; `None` for 1 to 4.
     pub txn_length: Option<(u32, u32)>,
-    /// The duration of the leases of locks; `None` for half a second, zero for locks that are held until they are released.
+    /// The duration of the leases of locks; `None` for half a second, zero for locks that are held until they
+    /// are released.
     pub lease: Option<Duration>,
-    /// Whether the system supports all edge cases ([`Edge`](crate::Edge)). If not, those are left out that existing clients
-    /// often treat wrongly although the system is correct: empty transactions, negative transfers and transfers from an
-    /// account to itself, additions of present elements, and releases of locks that the client does not hold.
+    /// Whether the system supports all edge cases ([`Edge`](crate::Edge)). If not, those are left out that
+    /// existing clients often treat wrongly although the system is correct: empty transactions, negative
+    /// transfers and transfers from an account to itself, additions of present elements, and releases of
+    /// locks that the client does not hold.
     pub all_edges: bool,
 }
 

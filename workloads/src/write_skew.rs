@@ -1,8 +1,8 @@
 //! Write skew: two transactions that each read that the other has not written, and both write.
 //!
-//! For each pair of keys two clients, at about the same time, read both keys and write one of them, each a different
-//! one. One of them must observe the other's write (G2-item: Adya, *Weak Consistency*, 1999, §4.2). Snapshot
-//! isolation allows that neither does.
+//! For each pair of keys two clients, at about the same time, read both keys and write one of them, each a
+//! different one. One of them must observe the other's write (G2-item: Adya, *Weak Consistency*, 1999, §4.2).
+//! Snapshot isolation allows that neither does.
 
 use crate::catalog::{Generators, SupportedSettings, WorkloadInfo};
 use crate::final_phase::final_calls;

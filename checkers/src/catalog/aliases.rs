@@ -8,7 +8,8 @@ use std::sync::OnceLock;
 pub(super) enum Alias {
     /// The alias stands for the model that has this name in the catalogue.
     Model(&'static str),
-    /// The alias stands for a model with another default level. The fields are the name of the model and the level.
+    /// The alias stands for a model with another default level. The fields are the name of the model and the
+    /// level.
     Level(&'static str, &'static str),
     /// The name stands for no model here, or for several. The text says what to use instead.
     Instead(&'static str),
@@ -70,8 +71,8 @@ pub(super) fn meaning(plain: &str) -> Option<Alias> {
     ALIASES.iter().find(|(name, _)| *name == plain).map(|(_, meaning)| *meaning)
 }
 
-/// Returns the catalogue's entry for `model`, but with `level` as its default level. Returns `None` if no alias stands
-/// for this model and level.
+/// Returns the catalogue's entry for `model`, but with `level` as its default level. Returns `None` if no
+/// alias stands for this model and level.
 pub(super) fn with_default_level(model: &str, level: &str) -> Option<&'static ModelInfo> {
     static ALL: OnceLock<Vec<ModelInfo>> = OnceLock::new();
     let all = ALL.get_or_init(|| {

@@ -6,8 +6,8 @@ use crate::{Budget, Checker, OnlineChecker, Report, Verdict, weight};
 use history::{Event, History, ProcessId, TimedEvent};
 use rustc_hash::FxHashSet;
 
-/// A checker that gets only some of the operations. Events of the others are replaced by [`LEFT_OUT`], so that
-/// all events keep their indexes.
+/// A checker that gets only some of the operations. Events of the others are replaced by [`LEFT_OUT`], so
+/// that all events keep their indexes.
 pub(crate) struct FilteredChecker {
     checker: Box<dyn Checker>,
     calls: CallFilter,
@@ -69,7 +69,9 @@ impl Checker for FilteredChecker {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Report {
-        let (mut filter, mut own, mut bytes) = (self.filter(), History::new(), 0);
+        let mut filter = self.filter();
+        let mut own = History::new();
+        let mut bytes = 0;
         for entry in history.entries() {
             let entry = filter.pass(entry);
             bytes += weight(&entry.event);
@@ -123,15 +125,20 @@ mod tests {
     use crate::{Budget, Report, Verdict, online};
     use history::{History, text};
 
-    /// Checks the history with the checker of each model, at once and event by event, and returns the reports.
+    /// Checks the history with the checker of each model, at once and event by event, and returns the
+    /// reports.
     fn checked(history: &History) -> Vec<(&'static str, Report)> {
         let mut guess = Guess::default();
-        history.entries().iter().for_each(|entry| guess.observe(&entry.event));
+        for entry in history.entries().iter() {
+            guess.observe(&entry.event);
+        }
         let checked = |model: &'static str| {
             let checker = guess.only(model, lookup(model).unwrap().checker(None, true).unwrap());
             let report = checker.check(history, &Budget::default());
             let mut online = online(&*checker);
-            history.entries().iter().enumerate().for_each(|(index, entry)| online.observe(index, entry));
+            for (index, entry) in history.entries().iter().enumerate() {
+                online.observe(index, entry);
+            }
             assert_eq!(online.finish(&Budget::default()), report, "{model}");
             (model, report)
         };

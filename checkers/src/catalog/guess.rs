@@ -5,8 +5,8 @@ use crate::catalog::filtered_checker::FilteredChecker;
 use history::{Call, CallKind, Event, Key, Mop, MopResult, Outcome, Reply};
 use std::collections::BTreeMap;
 
-/// Guesses from the calls of a history which models of the catalogue apply to it. Pass every event of the history to
-/// [`Guess::observe`] first.
+/// Guesses from the calls of a history which models of the catalogue apply to it. Pass every event of the
+/// history to [`Guess::observe`] first.
 #[derive(Debug, Default, Clone)]
 pub struct Guess {
     calls: BTreeMap<CallKind, usize>,
@@ -53,8 +53,8 @@ impl MopCounts {
 }
 
 impl Guess {
-    /// Processes the next event of the history. The calls show which models apply. Only for `insert-order` and `text`,
-    /// which have the same calls, it also matters whether a read returned several elements.
+    /// Processes the next event of the history. The calls show which models apply. Only for `insert-order`
+    /// and `text`, which have the same calls, it also matters whether a read returned several elements.
     pub fn observe(&mut self, event: &Event) {
         if let Event::Complete { outcome: Outcome::Ok(Reply::List(values)), .. } = event {
             self.several |= values.len() > 1;
@@ -84,21 +84,23 @@ impl Guess {
         self.mixed += usize::from(parts.appends > 0 && parts.writes > 0);
     }
 
-    /// Returns whether locks have leases. The model `lock` lets a lease end at any time; `leases` checks that it lasts.
+    /// Returns whether locks have leases. The model `lock` lets a lease end at any time; `leases` checks that
+    /// it lasts.
     #[doc(hidden)]
     pub fn has_leases(&self) -> bool {
         self.has_leases
     }
 
-    /// Returns whether reads returned different balances although nothing was transferred, so that the history is not, or
-    /// not all, that of a bank.
+    /// Returns whether reads returned different balances although nothing was transferred, so that the
+    /// history is not, or not all, that of a bank.
     #[doc(hidden)]
     pub fn has_unexplained_balances(&self) -> bool {
         self.have_balances_changed && !self.calls.contains_key(&CallKind::Transfer)
     }
 
-    /// Returns what a guessed model does not check at its default level although the calls allow it, with the options that do.
-    /// A stricter model would accuse systems that never promised as much, so it is named instead of chosen.
+    /// Returns what a guessed model does not check at its default level although the calls allow it, with the
+    /// options that do. A stricter model would accuse systems that never promised as much, so it is named
+    /// instead of chosen.
     #[doc(hidden)]
     pub fn stricter_than(model: &str) -> Option<&'static str> {
         Some(match model {
@@ -116,14 +118,14 @@ impl Guess {
         })
     }
 
-    /// Returns the name of the model that applies to the history, such as `register`, or the first of [`Guess::models`] if
-    /// several apply. Returns `None` if the history contains no calls.
+    /// Returns the name of the model that applies to the history, such as `register`, or the first of
+    /// [`Guess::models`] if several apply. Returns `None` if the history contains no calls.
     pub fn model(&self) -> Option<&'static str> {
         self.models().first().copied()
     }
 
-    /// Returns the names of all models that apply, one for each kind of object. If there are several, check each with
-    /// a checker from [`Guess::only`]; the history is valid only if all of them report so.
+    /// Returns the names of all models that apply, one for each kind of object. If there are several, check
+    /// each with a checker from [`Guess::only`]; the history is valid only if all of them report so.
     pub fn models(&self) -> Vec<&'static str> {
         use CallKind::*;
         if self.calls.is_empty() {
@@ -132,7 +134,9 @@ impl Guess {
         let any = |kinds: &[CallKind]| kinds.iter().any(|kind| self.calls.contains_key(kind));
         let guarded = any(&[Guarded]);
         let register = any(&[Read, Cas]) && !guarded;
-        let (append, look, write) = (any(&[Append]), any(&[Elements]), any(&[Write]));
+        let append = any(&[Append]);
+        let look = any(&[Elements]);
+        let write = any(&[Write]);
         // A text is written like a register and read like a list.
         let text = write && !register && !any(&[Add, Remove, Contains]) && (append || look);
         let ordered = text && !append && self.several;
@@ -168,10 +172,12 @@ impl Guess {
         if present.is_empty() { vec!["register"] } else { present }
     }
 
-    /// Returns whether the models `list-append` and `rw-register` apply. If single transactions act on both lists and
-    /// registers, only the model of most micro-operations applies; its checker reports the others as unsupported.
+    /// Returns whether the models `list-append` and `rw-register` apply. If single transactions act on both
+    /// lists and registers, only the model of most micro-operations applies; its checker reports the others
+    /// as unsupported.
     fn transactions(&self) -> (bool, bool) {
-        let (lists, registers) = (self.appends > 0, self.writes > 0);
+        let lists = self.appends > 0;
+        let registers = self.writes > 0;
         match self.txns {
             0 => (false, false),
             _ if !lists && !registers => (!self.single, self.single),
@@ -180,9 +186,9 @@ impl Guess {
         }
     }
 
-    /// Restricts `checker` to the operations of `model`, if several models apply to the history; else returns the
-    /// checker unchanged. Events keep their indexes. An operation that belongs to none of the models is passed to all
-    /// checkers, so that those that do not support it report that.
+    /// Restricts `checker` to the operations of `model`, if several models apply to the history; else returns
+    /// the checker unchanged. Events keep their indexes. An operation that belongs to none of the models is
+    /// passed to all checkers, so that those that do not support it report that.
     pub fn only(&self, model: &str, checker: Box<dyn Checker>) -> Box<dyn Checker> {
         let models = self.models();
         match models.iter().find(|other| **other == model) {
@@ -204,8 +210,8 @@ impl Guess {
 #[derive(Debug, Clone)]
 pub(crate) struct CallFilter {
     model: &'static str,
-    /// Whether transactions on lists are separated from those on registers. Read-only transactions are left out then:
-    /// a checker may miss anomalies without them, but reports no false ones.
+    /// Whether transactions on lists are separated from those on registers. Read-only transactions are left
+    /// out then: a checker may miss anomalies without them, but reports no false ones.
     apart: bool,
     /// Whether reads of a whole object may be of a set or of a list.
     unclear: bool,
@@ -214,8 +220,8 @@ pub(crate) struct CallFilter {
 }
 
 impl CallFilter {
-    /// Returns whether the checker of `self.model` gets this call: because the model supports it, or because none of
-    /// the models in `self.all` does. A read that may belong to either of two models is left out.
+    /// Returns whether the checker of `self.model` gets this call: because the model supports it, or because
+    /// none of the models in `self.all` does. A read that may belong to either of two models is left out.
     pub fn includes(&self, call: &Call) -> bool {
         if !belongs(call, self.model) {
             return !self.all.iter().any(|model| belongs(call, model));

@@ -1,5 +1,5 @@
-//! The catalogue of models: every checker that needs only a recorded history, by the name that `tribunal check
-//! --model` accepts.
+//! The catalogue of models: every checker that needs only a recorded history, by the name that
+//! `tribunal check --model` accepts.
 //!
 //! To add a checker, add an entry to [`MODELS`]. Names that other tools use for the same models are in
 //! `catalog/aliases.rs`.
@@ -35,8 +35,8 @@ pub struct ModelInfo {
     pub name: &'static str,
     /// The objects or the property that the model checks, in a few words.
     pub about: &'static str,
-    /// Whether the model applies to histories without real-time order, in which only the order of each session is
-    /// known.
+    /// Whether the model applies to histories without real-time order, in which only the order of each
+    /// session is known.
     pub timeless: bool,
     /// What the checker reads: the history, or what the nodes logged.
     pub needs: RequiredInput,
@@ -80,8 +80,8 @@ pub type Beside = ExtraInput;
 #[doc(hidden)]
 pub use RequiredInput as Needs;
 
-/// The default regular expression of the model `log-pattern`. It matches messages that programs print on unintended
-/// failures, such as panics and failed assertions.
+/// The default regular expression of the model `log-pattern`. It matches messages that programs print on
+/// unintended failures, such as panics and failed assertions.
 pub const PATTERN: &str =
     r"panicked at|\bpanic:|DATA RACE|[Aa]ssertion .*failed|\bFATAL\b|Segmentation fault";
 
@@ -92,13 +92,13 @@ type BoxedChecker = Box<dyn Checker>;
 enum MakeChecker {
     /// A function that gets only the name of the level.
     Plain(fn(&str) -> BoxedChecker),
-    /// A function that gets the name of the level, and input that does not come from the history. Returns an error if
-    /// that input is invalid.
+    /// A function that gets the name of the level, and input that does not come from the history. Returns an
+    /// error if that input is invalid.
     ExtraInput(fn(&str, ExtraInput) -> Result<BoxedChecker, String>),
 }
 
-/// The levels of `staleness`: how many newer writes a read may miss. 1-atomic reads return the newest (Golab, Hurwitz
-/// and Li, ICDCS 2013).
+/// The levels of `staleness`: how many newer writes a read may miss. 1-atomic reads return the newest (Golab,
+/// Hurwitz and Li, ICDCS 2013).
 const LAGS: [(&str, Option<u64>); 6] = [
     ("1-atomic", Some(0)),
     ("2-atomic", Some(1)),
@@ -281,7 +281,9 @@ pub static MODELS: &[ModelInfo] = &[
 
 /// A model with a single level that depends on real time.
 const fn timed(name: &'static str, about: &'static str, checker: fn(&str) -> BoxedChecker) -> ModelInfo {
-    let (needs, levels, checker) = (RequiredInput::History, all as fn() -> _, MakeChecker::Plain(checker));
+    let needs = RequiredInput::History;
+    let levels = all as fn() -> _;
+    let checker = MakeChecker::Plain(checker);
     ModelInfo { name, about, timeless: false, needs, levels, default: None, linearizable: false, checker }
 }
 
@@ -300,7 +302,9 @@ const fn without_real_time(
     about: &'static str,
     checker: fn(&str) -> BoxedChecker,
 ) -> ModelInfo {
-    let (needs, levels, checker) = (RequiredInput::History, all as fn() -> _, MakeChecker::Plain(checker));
+    let needs = RequiredInput::History;
+    let levels = all as fn() -> _;
+    let checker = MakeChecker::Plain(checker);
     ModelInfo { name, about, timeless: true, needs, levels, default: None, linearizable: false, checker }
 }
 
@@ -311,7 +315,8 @@ const fn transactional(
     checker: fn(&str) -> BoxedChecker,
 ) -> ModelInfo {
     let levels = || Level::all().iter().rev().map(|level| level.name()).collect();
-    let (needs, checker) = (RequiredInput::History, MakeChecker::Plain(checker));
+    let needs = RequiredInput::History;
+    let checker = MakeChecker::Plain(checker);
     ModelInfo { name, about, timeless: true, needs, levels, default: None, linearizable: false, checker }
 }
 
@@ -334,9 +339,9 @@ fn needs_real_time(level: &str) -> bool {
     level.starts_with("strict-") || (level.starts_with("strong-") && !level.starts_with("strong-session-"))
 }
 
-/// Returns the model of this name, or of a name that Knossos, Jepsen, Elle, Maelstrom or Porcupine use for it. Upper and
-/// lower case are the same, and the colon of a keyword is ignored. Some of those names also change the default level:
-/// `reentrant-mutex` returns the model `lock` with the default level `reentrant`.
+/// Returns the model of this name, or of a name that Knossos, Jepsen, Elle, Maelstrom or Porcupine use for
+/// it. Upper and lower case are the same, and the colon of a keyword is ignored. Some of those names also
+/// change the default level: `reentrant-mutex` returns the model `lock` with the default level `reentrant`.
 ///
 /// # Errors
 /// If there is no such model. The error lists the models or proposes a better name.
@@ -366,8 +371,9 @@ pub fn lookup(name: &str) -> Result<&'static ModelInfo, String> {
 }
 
 impl ModelInfo {
-    /// Returns the levels of the model, such as isolation levels: the names that `--expect` accepts. The first is the
-    /// default. If the history contains no times (`has_time` is false), levels that need real time are left out.
+    /// Returns the levels of the model, such as isolation levels: the names that `--expect` accepts. The
+    /// first is the default. If the history contains no times (`has_time` is false), levels that need real
+    /// time are left out.
     pub fn levels(&self, has_time: bool) -> Vec<&'static str> {
         let mut levels = (self.levels)();
         levels.retain(|level| has_time || !needs_real_time(level));
@@ -379,7 +385,8 @@ impl ModelInfo {
 
     /// Returns the level of this name, or of a name that other tools use for it.
     fn level(&self, name: &str, levels: &[&'static str]) -> Result<&'static str, String> {
-        let (plain, choice) = (normalize(name), levels.join(", "));
+        let plain = normalize(name);
+        let choice = levels.join(", ");
         let isolated = levels.iter().any(|level| level.parse::<Level>().is_ok());
         let meant = match plain.parse::<Level>() {
             Ok(isolation) if isolated => isolation.name(),
@@ -415,17 +422,18 @@ impl ModelInfo {
         ))
     }
 
-    /// Returns a checker for one of the [levels](ModelInfo::levels), or for the default level if `level` is `None`.
-    /// `has_time` is whether the history contains times.
+    /// Returns a checker for one of the [levels](ModelInfo::levels), or for the default level if `level` is
+    /// `None`. `has_time` is whether the history contains times.
     ///
     /// # Errors
-    /// If the model has no such level (the error lists the levels), or needs times and the history contains none.
+    /// If the model has no such level (the error lists the levels), or needs times and the history contains
+    /// none.
     pub fn checker(&self, level: Option<&str>, has_time: bool) -> Result<Box<dyn Checker>, String> {
         self.checker_with(level, has_time, ExtraInput::default())
     }
 
-    /// Returns a checker like [`ModelInfo::checker`]. `beside` is the input that the models `atomicity` and `log-pattern`
-    /// need besides the history; other models ignore it.
+    /// Returns a checker like [`ModelInfo::checker`]. `beside` is the input that the models `atomicity` and
+    /// `log-pattern` need besides the history; other models ignore it.
     ///
     /// # Errors
     /// Like [`ModelInfo::checker`]; also if `beside.pattern` is not a valid regular expression.

@@ -257,7 +257,8 @@ fn a_guess_names_the_model_that_finds_what_it_allows() {
         ("A:add1; A:add2; A:r{2}; A:r{1,2}", "--model exact-set"),
         ("A:idk0 8; A:idk0 7", "--expect ascending"),
     ] {
-        let (history, model) = (text::parse(script).unwrap(), guessed(script).model().unwrap());
+        let history = text::parse(script).unwrap();
+        let model = guessed(script).model().unwrap();
         let verdict =
             |model, level| lookup(model).unwrap().checker(level, true).unwrap().report(&history).verdict;
         let stricter = match option.split_once(' ').unwrap() {
@@ -272,7 +273,9 @@ fn a_guess_names_the_model_that_finds_what_it_allows() {
 fn guessed(script: &str) -> Guess {
     let mut guess = Guess::default();
     let history = text::parse(script).unwrap_or_else(|error| panic!("{script}: {error}"));
-    history.entries().iter().for_each(|entry| guess.observe(&entry.event));
+    for entry in history.entries().iter() {
+        guess.observe(&entry.event);
+    }
     guess
 }
 

@@ -1,8 +1,9 @@
 //! What a run that ended early can prove.
 //!
-//! Some anomalies are statements about the end of a history: an element is in no last read, or the replicas still differ. A sound
-//! system shows them for a while, and a complete run gives it the time to catch up. So they count only if the run reached its end.
-//! This is decided here for all checkers, whenever [`check_all`](crate::check_all) or a [`CheckerSet`](crate::CheckerSet) runs them.
+//! Some anomalies are statements about the end of a history: an element is in no last read, or the replicas
+//! still differ. A sound system shows them for a while, and a complete run gives it the time to catch up. So
+//! they count only if the run reached its end. This is decided here for all checkers, whenever
+//! [`check_all`](crate::check_all) or a [`CheckerSet`](crate::CheckerSet) runs them.
 
 use super::old_methods;
 use crate::{Checker, Report, Verdict};
@@ -20,8 +21,8 @@ const OF_FINAL_STATE: [&str; 8] = [
     "AC5",
 ];
 
-/// The anomalies of a value that was read before any call had it. A later call might satisfy their checkers. But each call is recorded
-/// before it is sent, so no sound system shows them at any time.
+/// The anomalies of a value that was read before any call had it. A later call might satisfy their checkers.
+/// But each call is recorded before it is sent, so no sound system shows them at any time.
 const UNWRITTEN: [&str; 3] = ["garbage-read", "unexpected value", "unsent message"];
 
 /// Follows the phases of a history, event by event.
@@ -39,8 +40,8 @@ impl Ending {
         }
     }
 
-    /// Returns whether the events so far are those of a run that has not ended. The histories of other tools do not show that: their
-    /// first phase, if they have any, is the final one.
+    /// Returns whether the events so far are those of a run that has not ended. The histories of other tools
+    /// do not show that: their first phase, if they have any, is the final one.
     pub fn is_early(self) -> bool {
         self.first_phase == Some(Phase::Main) && !self.is_done
     }
@@ -49,11 +50,14 @@ impl Ending {
 /// Returns whether a history is that of a run that was interrupted, failed, or was killed.
 pub fn ended_early(history: &History) -> bool {
     let mut ending = Ending::default();
-    history.entries().iter().for_each(|entry| ending.observe(&entry.event));
+    for entry in history.entries().iter() {
+        ending.observe(&entry.event);
+    }
     ending.is_early()
 }
 
-/// Returns the report of a checker on a run that ended early, without the anomalies that the rest of the run might have cleared.
+/// Returns the report of a checker on a run that ended early, without the anomalies that the rest of the run
+/// might have cleared.
 pub(crate) fn proven(checker: &dyn Checker, report: Report) -> Report {
     let needs_end = |name: &str| match old_methods::supports_online(checker) {
         true => !old_methods::is_final(checker, name) && !UNWRITTEN.contains(&name),
@@ -62,8 +66,8 @@ pub(crate) fn proven(checker: &dyn Checker, report: Report) -> Report {
     withhold(report, needs_end)
 }
 
-/// Removes the anomalies with the names for which `needs_end` is true from the report on a run that ended early. If none is left, the
-/// verdict is unknown.
+/// Removes the anomalies with the names for which `needs_end` is true from the report on a run that ended
+/// early. If none is left, the verdict is unknown.
 pub fn withhold(report: Report, needs_end: impl Fn(&str) -> bool) -> Report {
     if report.verdict != Verdict::Invalid || !report.anomalies.iter().any(|it| needs_end(&it.name)) {
         return report;
@@ -85,13 +89,15 @@ mod tests {
     use history::Time;
     use std::time::Duration;
 
-    /// Checks operations that follow these phases, at once and event by event. Only the phase `Done` comes after them.
+    /// Checks operations that follow these phases, at once and event by event. Only the phase `Done` comes
+    /// after them.
     fn checked(checker: &dyn Checker, phases: &[Phase], text: &str) -> Report {
         let phases =
             |is_last| phases.iter().filter(move |it| (**it == Done) == is_last).map(|it| Event::Phase(*it));
         let operations = script(text).entries().iter().map(|entry| entry.event.clone()).collect::<Vec<_>>();
 
-        let (mut history, mut set) = (History::new(), CheckerSet::new(&[checker], usize::MAX));
+        let mut history = History::new();
+        let mut set = CheckerSet::new(&[checker], usize::MAX);
         for (index, event) in phases(false).chain(operations).chain(phases(true)).enumerate() {
             history.push(Time::from_secs(index as u64), event).unwrap();
             set.observe(index, history.entries()[index].clone());
@@ -104,7 +110,8 @@ mod tests {
 
     #[test]
     fn the_final_state_counts_only_at_the_end_of_a_run() {
-        let (converged, eventual) = (Converged { grace: Duration::ZERO }, SetFull { linearizable: false });
+        let converged = Converged { grace: Duration::ZERO };
+        let eventual = SetFull { linearizable: false };
         for (checker, text) in [
             (&FinalSet as &dyn Checker, "A add 1 ok; B elements []"),
             (&eventual, "A add 1 ok; B elements []"),

@@ -1,17 +1,17 @@
 //! Checks the session guarantees, for each object separately.
 //!
-//! Terry and others, *Session Guarantees for Weakly Consistent Replicated Data* (PDIS 1994), require an order of the
-//! versions of an object such that
+//! Terry and others, *Session Guarantees for Weakly Consistent Replicated Data* (PDIS 1994), require an order
+//! of the versions of an object such that
 //! * **read your writes**: a read returns no older version than one that the same client wrote before;
 //! * **monotonic reads**: a read returns no older version than one that the same client read before;
 //! * **monotonic writes**: the writes of a client come in the order in which it made them;
 //! * **writes follow reads**: a write comes after the versions that the client had read before.
 //!
 //! Each guarantee requires that some versions are older than others. It holds for an object exactly if these
-//! requirements contain no cycle. Versions are identified by their values, so every value may be written only once.
-//! The order of a list is known from its longest read. The elements of a set have no order, so sets are not checked.
-//! Guarantees across objects are a matter of causal consistency, which transactions of `rw-register` can check. Takes
-//! O(n log n) time.
+//! requirements contain no cycle. Versions are identified by their values, so every value may be written only
+//! once. The order of a list is known from its longest read. The elements of a set have no order, so sets are
+//! not checked. Guarantees across objects are a matter of causal consistency, which transactions of
+//! `rw-register` can check. Takes O(n log n) time.
 
 use crate::consistency::linearizable::OpExplainer;
 use crate::explanation::hints;
@@ -21,12 +21,12 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Checks the session guarantees (read your writes, monotonic reads, monotonic writes, writes follow reads) for
-/// registers with unique values, and for lists.
+/// Checks the session guarantees (read your writes, monotonic reads, monotonic writes, writes follow reads)
+/// for registers with unique values, and for lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Sessions {
-    /// Whether a write that begins after another one has returned must create a newer version. This finds more
-    /// violations, but holds only for systems with a single leader at a time.
+    /// Whether a write that begins after another one has returned must create a newer version. This finds
+    /// more violations, but holds only for systems with a single leader at a time.
     pub real_time: bool,
 }
 
@@ -64,8 +64,8 @@ impl Versions {
         value.map_or(INITIAL, |value| *self.numbers.entry(value).or_insert(next))
     }
 
-    /// Returns the versions that an operation read and wrote, if it is one on a register or a list. Remembers whether
-    /// the object is a set.
+    /// Returns the versions that an operation read and wrote, if it is one on a register or a list. Remembers
+    /// whether the object is a set.
     fn access(&mut self, op: &Op<'_>, written: &mut FxHashMap<u32, usize>) -> Option<Access> {
         let certain = op.completed.filter(|_| !op.outcome.is_unknown()).map(|at| at as u32);
         let (saw, wrote) = match (op.call, op.outcome) {
@@ -93,7 +93,8 @@ impl Versions {
             }
             _ => return None,
         };
-        let (saw, wrote) = (saw.map(|saw| self.number(saw)), wrote.map(|wrote| self.number(Some(wrote))));
+        let saw = saw.map(|saw| self.number(saw));
+        let wrote = wrote.map(|wrote| self.number(Some(wrote)));
         if let Some(wrote) = wrote {
             let times = written.entry(wrote).or_default();
             *times += 1;
@@ -113,8 +114,8 @@ impl Versions {
     }
 }
 
-/// A graph of versions, with edges from older to newer ones. Each edge contains the invocation of the operation that
-/// requires it, or `u32::MAX` if it holds anyway.
+/// A graph of versions, with edges from older to newer ones. Each edge contains the invocation of the
+/// operation that requires it, or `u32::MAX` if it holds anyway.
 struct VersionGraph {
     /// For each version, and each helper node after those, the newer ones.
     newer: Vec<Vec<(u32, u32)>>,
@@ -142,7 +143,8 @@ impl VersionGraph {
             path.push((start, 0, u32::MAX));
             color[start as usize] = 1;
             while let Some((at, next, _)) = path.last_mut() {
-                let (from, edge) = (*at, self.newer[*at as usize].get(*next).copied());
+                let from = *at;
+                let edge = self.newer[*at as usize].get(*next).copied();
                 *next += 1;
                 match edge {
                     None => {
@@ -187,7 +189,9 @@ impl ObjectSessions {
         }
         let number = |value: &Value| self.versions.numbers.get(value).copied();
         let list: Vec<u32> = self.versions.longest.iter().filter_map(number).collect();
-        list.windows(2).for_each(|pair| graph.edge(pair[0], pair[1], u32::MAX));
+        for pair in list.windows(2) {
+            graph.edge(pair[0], pair[1], u32::MAX);
+        }
         let accesses = self.sessions.values().flatten();
         for access in accesses.clone() {
             if let (Some(saw), Some(wrote)) = (access.saw, access.wrote) {
@@ -250,8 +254,8 @@ fn require_monotonic(graph: &mut VersionGraph, versions: impl Iterator<Item = (u
     }
 }
 
-/// The versions that a session wrote, in order, as a segment tree of helper nodes. Each node stands for the versions
-/// below it, so few edges make many versions older than another one.
+/// The versions that a session wrote, in order, as a segment tree of helper nodes. Each node stands for the
+/// versions below it, so few edges make many versions older than another one.
 struct WrittenVersions {
     /// The node before the root.
     before: u32,
@@ -263,7 +267,8 @@ impl WrittenVersions {
         let written: Vec<(u32, u32)> =
             accesses.iter().filter_map(|access| Some((access.wrote?, access.invoked))).collect();
         // The children of node n are 2n and 2n + 1. The last `count` nodes are the leaves.
-        let (before, count) = (graph.helper(), written.len() as u32);
+        let before = graph.helper();
+        let count = written.len() as u32;
         for node in 1..2 * count {
             graph.helper();
             if node > 1 {
@@ -278,7 +283,8 @@ impl WrittenVersions {
 
     /// Requires the versions at these places to be older than `newer`, because of the operation `by`.
     fn require(&self, places: Range<u32>, newer: u32, by: u32, graph: &mut VersionGraph) {
-        let (mut begin, mut end) = (self.count + places.start, self.count + places.end);
+        let mut begin = self.count + places.start;
+        let mut end = self.count + places.end;
         while begin < end {
             if begin & 1 == 1 {
                 graph.edge(self.before + begin, newer, by);
@@ -293,7 +299,8 @@ impl WrittenVersions {
     }
 }
 
-/// Read your writes: requires all versions that a session wrote to be the same as those that it reads later, or older.
+/// Read your writes: requires all versions that a session wrote to be the same as those that it reads later,
+/// or older.
 fn read_your_writes(accesses: &[Access], graph: &mut VersionGraph) {
     let written = WrittenVersions::new(accesses, graph);
     let mut places: FxHashMap<u32, u32> = FxHashMap::default();
@@ -310,7 +317,8 @@ fn read_your_writes(accesses: &[Access], graph: &mut VersionGraph) {
     }
 }
 
-/// Writes follow reads: requires all versions that a session read to be older than those that it writes later.
+/// Writes follow reads: requires all versions that a session read to be older than those that it writes
+/// later.
 fn writes_follow_reads(accesses: &[Access], graph: &mut VersionGraph) {
     let mut seen: Option<u32> = None;
     for access in accesses {
@@ -334,7 +342,8 @@ impl Sessions {
             .by_key()
             .into_iter()
             .map(|(key, ops)| {
-                let (mut versions, mut sessions) = (Versions::default(), BTreeMap::new());
+                let mut versions = Versions::default();
+                let mut sessions = BTreeMap::new();
                 let mut written = FxHashMap::default();
                 for op in ops {
                     match versions.access(&op, &mut written) {
@@ -482,7 +491,8 @@ mod tests {
         for _ in 0..5_000 {
             // Whether each operation of a client is a write, and its version. The initial version is 0.
             let mut clients: [Vec<(bool, usize)>; 2] = [Vec::new(), Vec::new()];
-            let (mut script, mut written) = (Vec::new(), 0);
+            let mut script = Vec::new();
+            let mut written = 0;
             for _ in 0..9 {
                 let client = rng.below(2) as usize;
                 let writes = written < 4 && rng.permille(500);

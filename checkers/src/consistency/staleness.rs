@@ -1,10 +1,10 @@
 //! Measures how stale reads are, in O(n log n).
 //!
-//! A read is stale if newer values had certainly been written before it was invoked. It is measured by the number of
-//! such writes, each of which was invoked after the write of the returned value had returned, and returned before the
-//! read was invoked; and by the time since the first of them returned. Both are lower bounds (compare Golab, Hurwitz
-//! and Li, *On the k-Atomicity-Verification Problem*, ICDCS 2013). The only assumption is that writes take effect in
-//! real time.
+//! A read is stale if newer values had certainly been written before it was invoked. It is measured by the
+//! number of such writes, each of which was invoked after the write of the returned value had returned, and
+//! returned before the read was invoked; and by the time since the first of them returned. Both are lower
+//! bounds (compare Golab, Hurwitz and Li, *On the k-Atomicity-Verification Problem*, ICDCS 2013). The only
+//! assumption is that writes take effect in real time.
 
 use crate::consistency::linearizable::OpExplainer;
 use crate::explanation::hints;
@@ -13,13 +13,14 @@ use history::{Call, History, Key, Outcome, Reply, Time, Value};
 use rustc_hash::FxHashMap;
 use std::time::Duration;
 
-/// Measures how many newer writes the reads of registers missed, and how old the returned values were. The verdict is
-/// invalid only if a read exceeds one of the limits. No value may be written to a register twice.
+/// Measures how many newer writes the reads of registers missed, and how old the returned values were. The
+/// verdict is invalid only if a read exceeds one of the limits. No value may be written to a register twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Staleness {
     /// The number of newer writes that a read may miss, or `None` for no limit.
     pub writes: Option<u64>,
-    /// The longest time for which the value that a read returns may already have been replaced, or `None` for no limit.
+    /// The longest time for which the value that a read returns may already have been replaced, or `None` for
+    /// no limit.
     pub time: Option<Duration>,
 }
 
@@ -67,7 +68,9 @@ impl RegisterOps {
                 (Call::Write { value, .. } | Call::Cas { new: value, .. }, outcome) if !outcome.is_fail() => {
                     let register = registers.entry(key).or_default();
                     register.repeated |= register.by_value.insert(*value, write).is_some();
-                    register.writes.extend(outcome.is_ok().then_some(write));
+                    if outcome.is_ok() {
+                        register.writes.push(write);
+                    }
                 }
                 _ => {}
             }
@@ -75,8 +78,8 @@ impl RegisterOps {
         registers
     }
 
-    /// Finds the stale reads. For each read, counts the writes that were invoked after one event and returned before
-    /// another.
+    /// Finds the stale reads. For each read, counts the writes that were invoked after one event and returned
+    /// before another.
     fn stale_reads(&mut self, key: Key, history: &History) -> Vec<StaleRead> {
         self.writes.sort_unstable_by_key(|write| write.invoked);
         let mut queries: Vec<(u32, u32)> = Vec::new();
@@ -108,7 +111,8 @@ impl RegisterOps {
                     at += at & at.wrapping_neg();
                 }
             }
-            let (mut at, mut missed) = (returns.partition_point(|other| *other < read), 0);
+            let mut at = returns.partition_point(|other| *other < read);
+            let mut missed = 0;
             while at > 0 {
                 missed += counts[at];
                 at -= at & at.wrapping_neg();
@@ -129,7 +133,9 @@ impl Checker for Staleness {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut stale, mut reads, mut repeated) = (Vec::new(), 0, 0);
+        let mut stale = Vec::new();
+        let mut reads = 0;
+        let mut repeated = 0;
         for (key, mut register) in RegisterOps::registers_by_key(history) {
             match register.repeated {
                 true => repeated += 1,

@@ -5,8 +5,9 @@ use petgraph::dot::Dot;
 use petgraph::graph::DiGraph;
 
 impl Anomaly {
-    /// Returns the cycles of the anomaly as a directed graph in the DOT language: a vertex for each transaction, and an
-    /// edge with its evidence for each dependency. Returns `None` if the anomaly is not about cycles of transactions.
+    /// Returns the cycles of the anomaly as a directed graph in the DOT language: a vertex for each
+    /// transaction, and an edge with its evidence for each dependency. Returns `None` if the anomaly is not
+    /// about cycles of transactions.
     ///
     /// `dot -Tsvg` draws it.
     pub fn dot(&self) -> Option<String> {
@@ -21,7 +22,7 @@ impl Anomaly {
                 graph.add_edge(txns[place], next, format!("{}: {}", link.kind, link.why));
             }
         }
-        (graph.node_count() > 0).then(|| Dot::new(&graph).to_string())
+        if graph.node_count() > 0 { Some(Dot::new(&graph).to_string()) } else { None }
     }
 }
 

@@ -1,5 +1,5 @@
-//! Hints at the end of an explanation or of the reason for an unknown verdict, for histories that seem to be recorded or read with wrong settings.
-//! They never change a verdict.
+//! Hints at the end of an explanation or of the reason for an unknown verdict, for histories that seem to be
+//! recorded or read with wrong settings. They never change a verdict.
 
 use history::{FailReason, Outcome, Value};
 
@@ -48,11 +48,11 @@ pub(crate) fn ambiguous_failure(outcome: &Outcome) -> Option<&str> {
     let Outcome::Fail(FailReason::Other(reason)) = outcome else { return None };
     let plain = crate::names::normalize(reason);
     let has = |parts: &[&str]| parts.iter().any(|part| plain.contains(part));
-    (has(&UNCLEAR) && !has(&CERTAIN)).then_some(reason)
+    if has(&UNCLEAR) && !has(&CERTAIN) { Some(reason) } else { None }
 }
 
-/// Returns the hint that an operation which was recorded as failed may have taken effect. `reason` is the result of
-/// [`ambiguous_failure`]. Begins with a space, and is empty if `reason` is `None`.
+/// Returns the hint that an operation which was recorded as failed may have taken effect. `reason` is the
+/// result of [`ambiguous_failure`]. Begins with a space, and is empty if `reason` is `None`.
 pub(crate) fn misrecorded(reason: Option<&str>) -> String {
     let hint = |reason| {
         format!(
@@ -62,7 +62,8 @@ pub(crate) fn misrecorded(reason: Option<&str>) -> String {
     reason.map_or_else(String::new, hint)
 }
 
-/// Returns the hint to use `--initial`, for a value that was read before any write had completed. Begins with a space.
+/// Returns the hint to use `--initial`, for a value that was read before any write had completed. Begins with
+/// a space.
 pub(crate) fn initial(value: Value) -> String {
     format!(
         " {value} was read before any write had completed: if registers hold {value} in the beginning, use --initial {value}."

@@ -30,8 +30,8 @@ pub(crate) fn list(values: &[Value]) -> String {
     }
 }
 
-/// Names an operation by its call and its result: `read of 5`. `object` is the object to name as well, or `None` if it
-/// is clear from the context.
+/// Names an operation by its call and its result: `read of 5`. `object` is the object to name as well, or
+/// `None` if it is clear from the context.
 pub(crate) fn operation(op: &Op<'_>, object: Option<&str>) -> String {
     let reply = match op.outcome {
         Outcome::Ok(reply) => Some(reply),
@@ -95,10 +95,14 @@ pub(crate) fn written_twice(key: Key, first: usize, second: usize) -> String {
     format!("{key} is written twice, by events {} and {}", EventNumber(first), EventNumber(second))
 }
 
-/// Returns why a set cannot be checked by a checker of sets that only grow, if one of its elements was removed.
+/// Returns why a set cannot be checked by a checker of sets that only grow, if one of its elements was
+/// removed.
 pub(crate) fn removals(key: Key, ops: &[Op<'_>]) -> Option<String> {
     let removes = ops.iter().any(|op| matches!(op.call, Call::Remove { .. }));
-    removes.then(|| format!("{key} has removals, which are not supported here: use the model exact-set"))
+    if !removes {
+        return None;
+    }
+    Some(format!("{key} has removals, which are not supported here: use the model exact-set"))
 }
 
 fn returned(reply: Option<&Reply>) -> String {

@@ -25,9 +25,9 @@ pub struct CycleStep {
     pub who: String,
     /// The micro-operations of the transaction, with their results.
     pub parts: Vec<String>,
-    /// How the next transaction depends on this one: it overwrote what this one wrote (`ww`), read that (`wr`), overwrote
-    /// what this one read (`rw`), follows in the same process (`process`) or in real time (`realtime`), or must have
-    /// committed later for another reason (`commit`).
+    /// How the next transaction depends on this one: it overwrote what this one wrote (`ww`), read that
+    /// (`wr`), overwrote what this one read (`rw`), follows in the same process (`process`) or in real time
+    /// (`realtime`), or must have committed later for another reason (`commit`).
     pub kind: &'static str,
     /// The evidence for the dependency, in words.
     pub why: String,
@@ -36,16 +36,17 @@ pub struct CycleStep {
 impl Anomaly {
     /// Draws the anomaly and returns the text of an SVG file.
     ///
-    /// A cycle of transactions is drawn from top to bottom. For any other anomaly, the operations are drawn among those
-    /// around them, in one row for each process. Events are drawn in the order of the history, equally far apart; an
-    /// operation that never returned is open to the right. The operations of the anomaly are numbered and listed below.
+    /// A cycle of transactions is drawn from top to bottom. For any other anomaly, the operations are drawn
+    /// among those around them, in one row for each process. Events are drawn in the order of the history,
+    /// equally far apart; an operation that never returned is open to the right. The operations of the
+    /// anomaly are numbered and listed below.
     pub fn svg(&self, history: &History) -> String {
         if self.circles.is_empty() { self.timeline(history, true) } else { self.cycle() }
     }
 
-    /// Draws the anomaly like [`Anomaly::svg`], but without the explanation below, for pages that contain it as text.
-    /// Each operation is a group whose attribute `data-event` is the [number](history::EventNumber) of its invocation.
-    /// A cycle of transactions is drawn as by [`Anomaly::svg`].
+    /// Draws the anomaly like [`Anomaly::svg`], but without the explanation below, for pages that contain it
+    /// as text. Each operation is a group whose attribute `data-event` is the [number](history::EventNumber)
+    /// of its invocation. A cycle of transactions is drawn as by [`Anomaly::svg`].
     pub fn svg_without_explanation(&self, history: &History) -> String {
         if self.circles.is_empty() { self.timeline(history, false) } else { self.cycle() }
     }
@@ -58,8 +59,8 @@ impl Anomaly {
         }
     }
 
-    /// Draws the cycles side by side, each as a column of boxes with an arrow from each to the next and from the last
-    /// to the first.
+    /// Draws the cycles side by side, each as a column of boxes with an arrow from each to the next and from
+    /// the last to the first.
     fn cycle(&self) -> String {
         const WIDTH: usize = 460;
         let cycles = &self.circles[..self.circles.len().min(MAX_CYCLES)];
@@ -109,7 +110,9 @@ fn draw_cycle(svg: &mut String, cycle: &[CycleStep], left: usize, width: usize) 
         write_lines(svg, &lines, left + 16, y + 2 * LINE);
         y += height;
         let why = folded(&link.why, letters - 5);
-        let (from, x, colour) = (y, left + 20, colour(link.kind));
+        let from = y;
+        let x = left + 20;
+        let colour = colour(link.kind);
         let gap = LINE * (why.len() + 1) + 12;
         let dashes =
             if matches!(link.kind, "process" | "realtime") { " stroke-dasharray=\"5 3\"" } else { "" };
@@ -169,7 +172,7 @@ pub(crate) fn fitted(text: &str, letters: usize) -> String {
 
 /// Breaks the text into lines of at most this many letters. A longer word is cut.
 pub(crate) fn folded(text: &str, letters: usize) -> Vec<String> {
-    let words = Vec::from_iter(text.split_whitespace().map(|word| fitted(word, letters.max(2))));
+    let words: Vec<_> = text.split_whitespace().map(|word| fitted(word, letters.max(2))).collect();
     let options = textwrap::Options::new(letters).word_splitter(textwrap::WordSplitter::NoHyphenation);
     textwrap::fill(&words.join(" "), options.break_words(false)).lines().map(str::to_owned).collect()
 }
@@ -214,7 +217,9 @@ mod tests {
     #[test]
     fn the_picture_stays_small_for_a_long_history() {
         let mut script = String::from("A:add1[0,1]; ");
-        (0..5_000).for_each(|n| script.push_str(&format!("B:add{}[{},{}]; ", n + 2, 2 * n + 2, 2 * n + 3)));
+        for n in 0..5_000 {
+            script.push_str(&format!("B:add{}[{},{}]; ", n + 2, 2 * n + 2, 2 * n + 3));
+        }
         script.push_str("C:r{7}[20000,20001]");
         let history = text::parse(&script).unwrap();
         let report = FinalSet.check(&history, &Budget::default());

@@ -197,8 +197,9 @@ const RULES: &[(&str, &str)] = &[
 ];
 
 impl Anomaly {
-    /// Returns the rule that the anomaly breaks, as a sentence. Returns `None` if the name of the anomaly is the rule
-    /// itself, as for the invariants of protocols and the violations of your own [`Object`](crate::Object)s.
+    /// Returns the rule that the anomaly breaks, as a sentence. Returns `None` if the name of the anomaly is
+    /// the rule itself, as for the invariants of protocols and the violations of your own
+    /// [`Object`](crate::Object)s.
     pub fn rule(&self) -> Option<&'static str> {
         rule_of(&self.name)
     }

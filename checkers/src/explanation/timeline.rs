@@ -36,8 +36,8 @@ struct Axis {
 }
 
 impl Axis {
-    /// Places the events so that the labels of the operations in `wide` fit, and those of the other successful ones as far as there is
-    /// room.
+    /// Places the events so that the labels of the operations in `wide` fit, and those of the other
+    /// successful ones as far as there is room.
     fn new(ops: &[Op<'_>], wide: &[(&Op<'_>, usize)]) -> Axis {
         let mut events: Vec<usize> =
             ops.iter().flat_map(|op| [Some(op.invoked), ended(op)]).flatten().collect();
@@ -54,7 +54,9 @@ impl Axis {
                 ended(op).map_or(events.len(), |end| events.partition_point(|at| *at < end)).max(from + 1);
             let lacks = (LETTER * letters + 4).saturating_sub(gaps[from..to].iter().sum());
             if LEFT + gaps.iter().sum::<usize>() + lacks <= room {
-                gaps[from..to].iter_mut().for_each(|gap| *gap += lacks.div_ceil(to - from));
+                for gap in gaps[from..to].iter_mut() {
+                    *gap += lacks.div_ceil(to - from);
+                }
             }
         }
         let mut x = LEFT + 8;
@@ -72,9 +74,9 @@ impl Axis {
 }
 
 impl Anomaly {
-    /// Draws the operations of the anomaly among those around them, and returns the text of an SVG file. The operations
-    /// of the anomaly are numbered and listed below, with the faults of that time and, if `explained` is set, the
-    /// explanation.
+    /// Draws the operations of the anomaly among those around them, and returns the text of an SVG file. The
+    /// operations of the anomaly are numbered and listed below, with the faults of that time and, if
+    /// `explained` is set, the explanation.
     pub(crate) fn timeline(&self, history: &History, explained: bool) -> String {
         let ops = self.ops_to_draw(history);
         let mut processes: Vec<ProcessId> = ops.iter().map(|op| op.process).collect();
@@ -131,8 +133,8 @@ impl Anomaly {
             || op.completed.is_some_and(|completed| self.events.binary_search(&completed).is_ok())
     }
 
-    /// Returns the operations of the anomaly, and some before and after them on the same object. For an anomaly
-    /// without operations, such as a violated invariant of a protocol, returns those before it.
+    /// Returns the operations of the anomaly, and some before and after them on the same object. For an
+    /// anomaly without operations, such as a violated invariant of a protocol, returns those before it.
     fn ops_to_draw<'h>(&self, history: &'h History) -> Vec<Op<'h>> {
         let other = |op: &Op<'_>| op.call.key().is_some() && op.call.key() != self.key;
         let same = |op: &Op<'_>| self.key.is_none() || self.involves(op) || !other(op);
@@ -196,7 +198,8 @@ fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
     let mut lines = Vec::new();
     // A fault is in force from its request on. Its evidence can come much later, even after the anomaly.
     for request in fault_requests(history).iter().filter(|it| it.requested_at <= last && !it.is_skipped()) {
-        let (fault, begin) = (request.fault, request.requested_at);
+        let fault = request.fault;
+        let begin = request.requested_at;
         let line = format!("{}  {fault}", history.entries()[begin].time);
         let is_pending_repair = fault.is_repair() && request.result.is_none_or(|(done, _)| done >= first);
         if begin >= first || is_pending_repair {
@@ -210,7 +213,9 @@ fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
     let mut lines: Vec<String> = force.into_values().chain(lines).collect();
     let more = lines.len().saturating_sub(MAX_FAULTS);
     lines.truncate(MAX_FAULTS);
-    lines.extend((more > 0).then(|| format!("and {more} more")));
+    if more > 0 {
+        lines.push(format!("and {more} more"));
+    }
     if !lines.is_empty() {
         lines.splice(0..0, [String::new(), "Faults and repairs before the end of the anomaly:".to_owned()]);
     }

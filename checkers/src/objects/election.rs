@@ -1,8 +1,8 @@
 //! Checks that there is at most one leader in each term.
 //!
-//! Clients request the current leader and its term from nodes. All responses about one term must name the same leader
-//! (Raft §5.2, election safety). A node may still report the leader of an old term. A node that has reported a term
-//! must not report an older one later, because terms are durable. Takes O(n log n).
+//! Clients request the current leader and its term from nodes. All responses about one term must name the
+//! same leader (Raft §5.2, election safety). A node may still report the leader of an old term. A node that
+//! has reported a term must not report an older one later, because terms are durable. Takes O(n log n).
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
@@ -46,7 +46,8 @@ impl Checker for Election {
                     [at, op.invoked, end],
                 ));
             }
-            // Histories of other tools do not name the node that answered, and another node may report an old term.
+            // Histories of other tools do not name the node that answered, and another node may report an old
+            // term.
             if op.node != NodeId(0) {
                 answers.entry(op.node).or_default().push((op.invoked, end, *term));
             }
@@ -54,7 +55,8 @@ impl Checker for Election {
         for (node, answers) in &answers {
             anomalies.extend(regressions(*node, answers));
         }
-        let unknown_reason = leaders.is_empty().then(|| hints::too_little("no node reported a leader"));
+        let unknown_reason =
+            if leaders.is_empty() { Some(hints::too_little("no node reported a leader")) } else { None };
         Report::conclude(
             self.name(),
             anomalies,
@@ -69,7 +71,8 @@ fn regressions(node: NodeId, answers: &[(usize, usize, u64)]) -> Vec<Anomaly> {
     let mut ended: Vec<&(usize, usize, u64)> = answers.iter().collect();
     ended.sort_unstable_by_key(|(_, end, _)| *end);
     let mut ended = ended.into_iter().peekable();
-    let (mut highest, mut found) = (None::<(u64, usize)>, Vec::new());
+    let mut highest = None::<(u64, usize)>;
+    let mut found = Vec::new();
     for (invoked, end, term) in answers {
         while let Some((_, at, other)) = ended.next_if(|(_, at, _)| at < invoked) {
             highest = highest.max(Some((*other, *at)));

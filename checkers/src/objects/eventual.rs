@@ -1,16 +1,17 @@
 //! Checks that reads agree once there are no more changes.
 //!
-//! *Eventual consistency*: replicas converge after the last change (Vogels, *Eventually Consistent*, CACM 52(1),
-//! 2009). Reads may be stale as long as there are changes, so only final reads count: those of the final phase that
-//! were invoked after the last change was acknowledged. If no phases are recorded, the last read of each process
-//! after that change counts; an earlier one may have come before the replicas converged.
+//! *Eventual consistency*: replicas converge after the last change (Vogels, *Eventually Consistent*, CACM
+//! 52(1), 2009). Reads may be stale as long as there are changes, so only final reads count: those of the
+//! final phase that were invoked after the last change was acknowledged. If no phases are recorded, the last
+//! read of each process after that change counts; an earlier one may have come before the replicas converged.
 //!
-//! * A counter must show the sum of all acknowledged increments and of some of those with an unknown outcome. These
-//!   may take effect between two reads, so later reads differ by a sum of them, or not at all.
+//! * A counter must show the sum of all acknowledged increments and of some of those with an unknown outcome.
+//!   These may take effect between two reads, so later reads differ by a sum of them, or not at all.
 //! * A set must contain every acknowledged element, and keep what a final read has shown.
 //!
-//! The semantics are those of Maelstrom's `g-counter` and `pn-counter`, which do not compare the reads with one
-//! another. Takes O(n log n), and for counters time in the number of sums of unknown increments, which is limited.
+//! The semantics are those of Maelstrom's `g-counter` and `pn-counter`, which do not compare the reads with
+//! one another. Takes O(n log n), and for counters time in the number of sums of unknown increments, which is
+//! limited.
 
 use crate::explanation::hints;
 use crate::objects::counter::sums::Sums;
@@ -24,7 +25,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct EventualCounter;
 
-/// Checks that the final reads of a set contain all acknowledged elements. Sets with removals are not supported.
+/// Checks that the final reads of a set contain all acknowledged elements. Sets with removals are not
+/// supported.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct EventualSet;
 
@@ -83,7 +85,9 @@ impl EventualCounter {
         let mut amounts: Vec<i64> = increments(Outcome::is_unknown).filter(|by| *by != 0).collect();
         amounts.sort_unstable_by_key(|by| by.unsigned_abs());
         let mut unknown = Sums::new(amounts.iter().copied());
-        amounts.iter().for_each(|by| unknown.add(*by));
+        for by in amounts.iter() {
+            unknown.add(*by);
+        }
 
         let mut shown: BTreeMap<i128, Shown<'_>> = BTreeMap::new();
         let reads = phases.reads(ops);
@@ -140,8 +144,11 @@ impl Checker for EventualCounter {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (phases, mut anomalies) = (Phases::of(history), Vec::new());
-        let (mut reads, mut unread, mut inexact) = (0, 0, 0);
+        let phases = Phases::of(history);
+        let mut anomalies = Vec::new();
+        let mut reads = 0;
+        let mut unread = 0;
+        let mut inexact = 0;
         for (key, ops) in history.by_key() {
             let (count, is_exact) = EventualCounter::check_key(key, &phases, &ops, &mut anomalies);
             reads += count;
@@ -150,8 +157,11 @@ impl Checker for EventualCounter {
             inexact += usize::from(count > 0 && !is_exact);
         }
 
-        let unknown_reason =
-            (reads == 0).then(|| hints::ends_early("no read succeeded after the last change"));
+        let unknown_reason = if reads == 0 {
+            Some(hints::ends_early("no read succeeded after the last change"))
+        } else {
+            None
+        };
         let mut summary = final_summary(reads, unread);
         if inexact > 0 {
             summary += &format!(
@@ -168,7 +178,10 @@ impl Checker for EventualSet {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut tally, mut reads, mut unread) = (Vec::new(), Tally::default(), 0, 0);
+        let mut anomalies = Vec::new();
+        let mut tally = Tally::default();
+        let mut reads = 0;
+        let mut unread = 0;
         let phases = Phases::of(history);
         for (key, ops) in history.by_key() {
             if ops.iter().any(|op| matches!(op.call, Call::Remove { .. })) {
@@ -185,8 +198,11 @@ impl Checker for EventualSet {
             ops.sort_unstable_by_key(|op| op.invoked);
             SetFull { linearizable: true }.missing(key, &ops, history, &mut anomalies, &mut tally);
         }
-        let unknown_reason =
-            (reads == 0).then(|| hints::ends_early("no read succeeded after the last change"));
+        let unknown_reason = if reads == 0 {
+            Some(hints::ends_early("no read succeeded after the last change"))
+        } else {
+            None
+        };
         let summary = final_summary(reads, unread);
         Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("final reads", reads)
     }
@@ -310,10 +326,12 @@ mod tests {
 
     #[test]
     fn reads_that_some_order_explains_are_valid() {
-        let (mut invalid, mut missed) = (0, 0);
+        let mut invalid = 0;
+        let mut missed = 0;
         for code in 0..3usize.pow(6) {
             let digit = |place: u32| (code / 3usize.pow(place) % 3) as i64;
-            let (unknown, reads) = ([digit(0) - 1, digit(1) + 1, -digit(2)], [digit(3), digit(4), digit(5)]);
+            let unknown = [digit(0) - 1, digit(1) + 1, -digit(2)];
+            let reads = [digit(3), digit(4), digit(5)];
             let changes =
                 unknown.iter().enumerate().map(|(at, by)| format!("{} inc {by} ?", ["C", "D", "E"][at]));
             let final_reads = reads.iter().map(|count| format!("B count {count}"));

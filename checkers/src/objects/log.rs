@@ -1,23 +1,26 @@
 //! Checks partitioned logs, such as Kafka's.
 //!
-//! Transactions send messages to logs and poll for new ones; every message has an offset in its log. The semantics
-//! are those of Jepsen's `kafka` workload. A transaction has *committed* if it succeeded, or if its outcome is unknown and a
-//! successful poll returned one of its messages. The offsets of sends count if they have committed. Those of polls always
-//! count, because a consumer may receive only committed messages, whatever becomes of its own transaction.
+//! Transactions send messages to logs and poll for new ones; every message has an offset in its log. The
+//! semantics are those of Jepsen's `kafka` workload. A transaction has *committed* if it succeeded, or if its
+//! outcome is unknown and a successful poll returned one of its messages. The offsets of sends count if they
+//! have committed. Those of polls always count, because a consumer may receive only committed messages,
+//! whatever becomes of its own transaction.
 //!
-//! * *inconsistent offset*: one offset holds several messages; *duplicate*: one message is at several offsets;
-//! * *aborted read* (G1a): a committed transaction polled a message although sending it had certainly failed; *unsent
-//!   message*: it was never sent;
-//! * *precommitted read*: a transaction polled its own message; *G1c*: transactions polled each other's messages; *future
-//!   read*: a transaction ended before one began on whose message it depends;
+//! * *inconsistent offset*: one offset holds several messages; *duplicate*: one message is at several
+//!   offsets;
+//! * *aborted read* (G1a): a committed transaction polled a message although sending it had certainly failed;
+//!   *unsent message*: it was never sent;
+//! * *precommitted read*: a transaction polled its own message; *G1c*: transactions polled each other's
+//!   messages; *future read*: a transaction ended before one began on whose message it depends;
 //! * *lost write*: no successful poll returned a committed message, although one returned a higher offset;
 //! * *skipped*, *went back*: the polls of one process skip an offset that has a message, or do not ascend;
 //! * *sends out of order*: the messages of one process do not ascend in their log.
 //!
-//! The sends of different transactions may interleave (G0). Unlike Jepsen, this checker accuses no system of what the end of
-//! the history or a crash of a consumer can explain. The verdict is unknown if an acknowledged message at the end of a log was
-//! never polled, which Jepsen calls *unseen*: an empty poll does not prove that a log has no more. The same holds for a lost write
-//! that a poll of unknown outcome may have taken. Takes O(n log n).
+//! The sends of different transactions may interleave (G0). Unlike Jepsen, this checker accuses no system of
+//! what the end of the history or a crash of a consumer can explain. The verdict is unknown if an
+//! acknowledged message at the end of a log was never polled, which Jepsen calls *unseen*: an empty poll does
+//! not prove that a log has no more. The same holds for a lost write that a poll of unknown outcome may have
+//! taken. Takes O(n log n).
 
 mod clients;
 mod contents;
@@ -32,8 +35,8 @@ use contents::{Contents, Logs, Message};
 use history::{History, Key, Mop, Value};
 use operations::Operation;
 
-/// Checks partitioned logs, such as Kafka's, for lost, duplicate, skipped and reordered messages, and for transactions that
-/// poll uncommitted ones.
+/// Checks partitioned logs, such as Kafka's, for lost, duplicate, skipped and reordered messages, and for
+/// transactions that poll uncommitted ones.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Log;
 
@@ -45,8 +48,8 @@ impl Checker for Log {
         "log"
     }
 
-    /// All anomalies are final except some: a message may still be polled or sent later, and a later subscription may
-    /// excuse what a subscriber polled within a transaction.
+    /// All anomalies are final except some: a message may still be polled or sent later, and a later
+    /// subscription may excuse what a subscriber polled within a transaction.
     fn supports_online(&self) -> bool {
         true
     }

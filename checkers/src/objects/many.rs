@@ -1,10 +1,11 @@
-//! Combines several objects of one kind into one, for guarantees that span objects, such as sequential consistency.
+//! Combines several objects of one kind into one, for guarantees that span objects, such as sequential
+//! consistency.
 
 use crate::{Interpretation, Model, Object};
 use history::{IdInfo, Key, Op};
 
-/// Combines one object of the model `O` for each key into a single object, to check guarantees that span several
-/// objects, such as sequential consistency.
+/// Combines one object of the model `O` for each key into a single object, to check guarantees that span
+/// several objects, such as sequential consistency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Many<O>(pub O);
 

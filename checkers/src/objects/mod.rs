@@ -2,11 +2,11 @@
 //! algorithms, and checkers for that kind alone.
 //!
 //! A model defines what an object does that serves one operation at a time ([`Model`](crate::Model)).
-//! [`Linearizable`] and [`Sequential`] check histories against any model. The fast algorithms decide special cases
-//! without a search, in O(n log n) whatever the concurrency; `tests` compares each with brute force.
+//! [`Linearizable`] and [`Sequential`] check histories against any model. The fast algorithms decide special
+//! cases without a search, in O(n log n) whatever the concurrency; `tests` compares each with brute force.
 //!
-//! To check another kind of object, implement [`Model`](crate::Model) and [`Object`](crate::Object), which has an
-//! example.
+//! To check another kind of object, implement [`Model`](crate::Model) and [`Object`](crate::Object), which
+//! has an example.
 //!
 //! [`Linearizable`]: crate::Linearizable
 //! [`Sequential`]: crate::Sequential

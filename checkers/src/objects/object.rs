@@ -4,8 +4,8 @@ use crate::{Budget, Model, Violation};
 use history::{Call, History, IdInfo, Key, Op, Value};
 use std::collections::BTreeSet;
 
-/// The return index of an operation without a known return, such as one of unknown outcome: it may take effect at any
-/// time after its invocation, or never.
+/// The return index of an operation without a known return, such as one of unknown outcome: it may take
+/// effect at any time after its invocation, or never.
 pub const NEVER: u32 = u32::MAX;
 
 /// One operation of a history, translated to an action of a [`Model`], with its invocation and return.
@@ -37,8 +37,8 @@ pub enum Interpretation<A> {
 pub enum FastPath {
     /// The operations are linearizable. The text is the name of the algorithm, for the report.
     Valid(&'static str),
-    /// The operations are not linearizable, because of this violation. The text is the name of the algorithm, for the
-    /// report.
+    /// The operations are not linearizable, because of this violation. The text is the name of the algorithm,
+    /// for the report.
     Invalid(&'static str, Violation),
     /// The algorithm cannot decide whether the operations are linearizable, so a search is needed.
     Undecided,
@@ -100,70 +100,75 @@ pub enum FastPath {
 /// assert_eq!(checker.check(&invalid, &Budget::default()).verdict, Verdict::Invalid);
 /// ```
 pub trait Object: Model + Send {
-    /// Translates an operation of a history to an action of the model, or returns why there is none. Treat a change with
-    /// an unknown outcome like any other: the caller takes into account that it may not have taken effect.
+    /// Translates an operation of a history to an action of the model, or returns why there is none. Treat a
+    /// change with an unknown outcome like any other: the caller takes into account that it may not have
+    /// taken effect.
     fn meaning(&self, op: &Op<'_>) -> Interpretation<Self::Action>;
 
-    /// Translates an operation like [`meaning`](Object::meaning), given what is known about the processes and values of the
-    /// history. Only objects that a client holds, such as locks, and those that compare values need this.
+    /// Translates an operation like [`meaning`](Object::meaning), given what is known about the processes and
+    /// values of the history. Only objects that a client holds, such as locks, and those that compare values
+    /// need this.
     fn meaning_with_ids(&self, op: &Op<'_>, _: &IdInfo) -> Interpretation<Self::Action> {
         self.meaning(op)
     }
 
-    /// Returns the key of the object that a call is about, or `None` if objects of this kind do not support the call.
+    /// Returns the key of the object that a call is about, or `None` if objects of this kind do not support
+    /// the call.
     fn key(&self, call: &Call) -> Option<Key> {
         call.key()
     }
 
-    /// Returns the part of the object that a call is about, such as an element of a set, or `None` if the call is about
-    /// the whole object. If all calls on a key are about single parts, each part is checked as an object of its own.
+    /// Returns the part of the object that a call is about, such as an element of a set, or `None` if the
+    /// call is about the whole object. If all calls on a key are about single parts, each part is checked as
+    /// an object of its own.
     fn part(&self, _: &Call) -> Option<Value> {
         None
     }
 
-    /// Returns whether [`part`](Object::part) returns parts for some calls. If not, the check saves a pass over the history.
+    /// Returns whether [`part`](Object::part) returns parts for some calls. If not, the check saves a pass
+    /// over the history.
     fn in_parts(&self) -> bool {
         false
     }
 
-    /// Decides by a fast algorithm whether the operations on one object are linearizable, if that is possible. They are in
-    /// the order of their invocation.
+    /// Decides by a fast algorithm whether the operations on one object are linearizable, if that is
+    /// possible. They are in the order of their invocation.
     fn quick(&self, _: &[Item<Self::Action>]) -> FastPath {
         FastPath::Undecided
     }
 
-    /// Looks for a violation if [`quick`](Object::quick) is undecided and a short search found no order. This is
-    /// cheaper than a full search, and the result is easier to explain. Returns the name of the algorithm and the
-    /// violation, or `None` if none was found.
+    /// Looks for a violation if [`quick`](Object::quick) is undecided and a short search found no order. This
+    /// is cheaper than a full search, and the result is easier to explain. Returns the name of the algorithm
+    /// and the violation, or `None` if none was found.
     fn refute(&self, _: &[Item<Self::Action>]) -> Option<(&'static str, Violation)> {
         None
     }
 
-    /// Decides by an exact algorithm that may take long whether the operations on one object are linearizable, if neither
-    /// `quick` nor `refute` has decided. Returns [`FastPath::Undecided`] when the budget is used up; then a full search
-    /// begins.
+    /// Decides by an exact algorithm that may take long whether the operations on one object are
+    /// linearizable, if neither `quick` nor `refute` has decided. Returns [`FastPath::Undecided`] when the
+    /// budget is used up; then a full search begins.
     fn decide(&self, _: &[Item<Self::Action>], _: &Budget) -> FastPath {
         FastPath::Undecided
     }
 
-    /// Returns the keys of the objects that have a violation whichever processes of the history belong to one client. `None`
-    /// if that does not matter, as for most objects. Called after a violation was found; those of other keys are then reported
-    /// as unknown.
+    /// Returns the keys of the objects that have a violation whichever processes of the history belong to one
+    /// client. `None` if that does not matter, as for most objects. Called after a violation was found; those
+    /// of other keys are then reported as unknown.
     fn certain_violations(&self, _: &History, _: &Budget) -> Option<BTreeSet<Key>> {
         None
     }
 
-    /// Removes changes with an unknown outcome that no operation can have observed, which makes a search faster. The
-    /// remaining items must have an order exactly if all of them had one.
+    /// Removes changes with an unknown outcome that no operation can have observed, which makes a search
+    /// faster. The remaining items must have an order exactly if all of them had one.
     fn prune(&self, items: Vec<Item<Self::Action>>) -> Vec<Item<Self::Action>> {
         items
     }
 
-    /// Returns what remains of an action if its result is ignored, or `None` if nothing remains, as for a read. This is used
-    /// to reduce a violation to the results that cause it. Every order that explains the original action must explain the
-    /// returned one.
+    /// Returns what remains of an action if its result is ignored, or `None` if nothing remains, as for a
+    /// read. This is used to reduce a violation to the results that cause it. Every order that explains the
+    /// original action must explain the returned one.
     fn relax(&self, action: &Self::Action) -> Option<Self::Action> {
-        (!self.observes(action)).then(|| action.clone())
+        if !self.observes(action) { Some(action.clone()) } else { None }
     }
 
     /// Returns the initial state as text, for explanations.

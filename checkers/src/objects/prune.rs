@@ -1,19 +1,23 @@
-//! Removes operations with an unknown outcome that no other operation observed: they need not have taken effect.
+//! Removes operations with an unknown outcome that no other operation observed: they need not have taken
+//! effect.
 
 use crate::objects::register::Action;
 use crate::{Item, NEVER};
 use history::Value;
 use rustc_hash::FxHashMap;
 
-/// Removes every register change with an unknown outcome that no operation can have observed. Of equal changes, keeps
-/// only as many as there are operations that could observe one. The rest is linearizable exactly if everything was.
+/// Removes every register change with an unknown outcome that no operation can have observed. Of equal
+/// changes, keeps only as many as there are operations that could observe one. The rest is linearizable
+/// exactly if everything was.
 pub(crate) fn prune_register(items: Vec<Item<Action>>) -> Vec<Item<Action>> {
     if items.iter().all(|item| item.returned != NEVER) {
         return items;
     }
     let mut kept: Vec<bool> = items.iter().map(|item| item.returned != NEVER).collect();
     let mut observers = FxHashMap::default();
-    items.iter().zip(&kept).filter(|(_, kept)| **kept).for_each(|(item, _)| note(item, &mut observers));
+    for (item, _) in items.iter().zip(&kept).filter(|(_, kept)| **kept) {
+        note(item, &mut observers);
+    }
     let mut grown = true;
     while grown {
         grown = false;
@@ -37,9 +41,10 @@ pub(crate) fn prune_register(items: Vec<Item<Action>>) -> Vec<Item<Action>> {
     kept.filter(|item| item.returned != NEVER || needed(item)).collect()
 }
 
-/// Removes every change of a list or text with an unknown outcome that no operation can have observed. Lists and texts
-/// are read as a whole and only grow until they are replaced, so the next read returns every piece written, unless the
-/// piece was replaced before. `left` returns the piece that a change wrote, `saw` the pieces that a read returned.
+/// Removes every change of a list or text with an unknown outcome that no operation can have observed. Lists
+/// and texts are read as a whole and only grow until they are replaced, so the next read returns every piece
+/// written, unless the piece was replaced before. `left` returns the piece that a change wrote, `saw` the
+/// pieces that a read returned.
 pub(crate) fn prune_sequence<A>(
     mut items: Vec<Item<A>>,
     left: impl Fn(&A) -> Option<Value>,
@@ -52,7 +57,9 @@ pub(crate) fn prune_sequence<A>(
         for item in &items {
             for piece in saw(&item.action) {
                 let last = read.get_mut(piece);
-                last.into_iter().for_each(|last| *last = item.returned.max(*last));
+                for last in last {
+                    *last = item.returned.max(*last);
+                }
             }
         }
     }

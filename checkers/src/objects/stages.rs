@@ -1,22 +1,24 @@
 //! Checks operations with a known order: by version, revision, fencing token or offset.
 //!
-//! Each operation gets a stage. Those of a lower stage come first; those of the same stage may come in any order. An
-//! order that respects real time exists exactly if no operation was invoked after one of a higher stage had returned.
+//! Each operation gets a stage. Those of a lower stage come first; those of the same stage may come in any
+//! order. An order that respects real time exists exactly if no operation was invoked after one of a higher
+//! stage had returned.
 
-/// An operation with its place in an order that is known, such as from the revision or fencing token in its result.
+/// An operation with its place in an order that is known, such as from the revision or fencing token in its
+/// result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Staged {
     /// The index of the event at which the operation was invoked.
     pub invoked: u32,
     /// The index of the event at which the operation returned, or [`NEVER`](crate::NEVER).
     pub returned: u32,
-    /// The operation's place in the known order, such as its revision. Operations of the same stage may come in any
-    /// order.
+    /// The operation's place in the known order, such as its revision. Operations of the same stage may come
+    /// in any order.
     pub stage: u64,
 }
 
-/// Two operations that contradict real time: the one that must come first was invoked only after the other had
-/// returned. The fields are event indexes.
+/// Two operations that contradict real time: the one that must come first was invoked only after the other
+/// had returned. The fields are event indexes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OrderViolation {
     /// The invocation of the operation that must come second.
@@ -27,11 +29,12 @@ pub struct OrderViolation {
     pub earlier: u32,
 }
 
-/// Checks whether operations can have taken effect in their known order, by [`Staged::stage`], between their invocations
-/// and returns. Takes O(n log n).
+/// Checks whether operations can have taken effect in their known order, by [`Staged::stage`], between their
+/// invocations and returns. Takes O(n log n).
 ///
 /// # Errors
-/// If an operation was invoked after one of a higher stage had returned. The error contains the first such operation.
+/// If an operation was invoked after one of a higher stage had returned. The error contains the first such
+/// operation.
 pub fn check_order(ops: &[Staged]) -> Result<(), OrderViolation> {
     let mut by_return: Vec<&Staged> = ops.iter().collect();
     by_return.sort_unstable_by_key(|op| op.returned);
@@ -46,7 +49,8 @@ pub fn check_order(ops: &[Staged]) -> Result<(), OrderViolation> {
             }
         }
         if let Some(highest) = highest.filter(|highest| op.stage < highest.stage) {
-            let (later, returned) = (highest.invoked, highest.returned);
+            let later = highest.invoked;
+            let returned = highest.returned;
             return Err(OrderViolation { later, returned, earlier: op.invoked });
         }
     }

@@ -1,7 +1,7 @@
 //! Checks that generated ids are unique.
 //!
-//! No id is returned twice (Jepsen's `unique-ids`). If the generator guarantees more, ids also ascend for each
-//! client, or in real time: a call that begins after another ended gets a larger id. Takes O(n log n).
+//! No id is returned twice (Jepsen's `unique-ids`). If the generator guarantees more, ids also ascend for
+//! each client, or in real time: a call that begins after another ended gets a larger id. Takes O(n log n).
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
@@ -38,7 +38,9 @@ impl Checker for UniqueIds {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut count, mut range) = (Vec::new(), 0, None::<(Value, Value)>);
+        let mut anomalies = Vec::new();
+        let mut count = 0;
+        let mut range = None::<(Value, Value)>;
         let mut unordered = None;
         for (key, ops) in history.by_key() {
             let id = |op: &Op<'_>| match (op.call, op.outcome, op.completed) {
@@ -82,7 +84,13 @@ impl Checker for UniqueIds {
             Some(id) => Some(format!(
                 "{id} is no 64-bit integer, so it is unknown whether the ids ascend; use --expect all"
             )),
-            None => (count == 0).then(|| hints::too_little("no call returned an id")),
+            None => {
+                if count == 0 {
+                    Some(hints::too_little("no call returned an id"))
+                } else {
+                    None
+                }
+            }
         };
         let report =
             Report::conclude(self.name(), anomalies, unknown_reason, format!("{count} ids, all different"));
@@ -97,7 +105,9 @@ fn descents(
 ) -> impl Iterator<Item = (Value, Value, [usize; 2])> + use<> {
     let mut ends: Vec<(usize, Value)> = ids.iter().map(|(_, value, _, end)| (*end, *value)).collect();
     ends.sort_unstable();
-    let (mut next, mut largest, mut found) = (0, None::<(Value, usize)>, Vec::new());
+    let mut next = 0;
+    let mut largest = None::<(Value, usize)>;
+    let mut found = Vec::new();
     for (_, value, begin, end) in ids {
         while let Some((ended, other)) = ends.get(next).filter(|(ended, _)| ended < begin) {
             largest = largest.filter(|(large, _)| large >= other).or(Some((*other, *ended)));

@@ -4,8 +4,8 @@ use crate::objects::register::RegisterViolation;
 use history::Value;
 
 /// The reason why the history of an object is not allowed, as found by a fast algorithm of an
-/// [`Object`](crate::Object). It refers to operations by the indexes of their events; the checker that has the
-/// history turns it into an explanation.
+/// [`Object`](crate::Object). It refers to operations by the indexes of their events; the checker that has
+/// the history turns it into an explanation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation(pub(crate) ViolationKind);
 
@@ -34,13 +34,14 @@ pub(crate) enum ExplanationPart {
 }
 
 impl Violation {
-    /// Creates a violation with the usual name of such an anomaly, such as `stale read`, and an empty explanation.
+    /// Creates a violation with the usual name of such an anomaly, such as `stale read`, and an empty
+    /// explanation.
     pub fn new(name: &'static str) -> Violation {
         Violation(ViolationKind::Described { name, parts: Vec::new() })
     }
 
-    /// Creates the violation that an operation returned `value`, which was never written, or only by operations that
-    /// certainly failed. `seen_by` is the index of an event of that operation.
+    /// Creates the violation that an operation returned `value`, which was never written, or only by
+    /// operations that certainly failed. `seen_by` is the index of an event of that operation.
     pub fn phantom(seen_by: u32, value: Value) -> Violation {
         Violation(ViolationKind::Phantom { seen_by, value })
     }
@@ -51,15 +52,15 @@ impl Violation {
         self.part(ExplanationPart::Text(words.into()))
     }
 
-    /// Appends a description of an operation to the explanation, with its events and times. `event` is the index of its
-    /// invocation or return.
+    /// Appends a description of an operation to the explanation, with its events and times. `event` is the
+    /// index of its invocation or return.
     #[must_use]
     pub fn op(self, event: u32) -> Violation {
         self.part(ExplanationPart::Op(event))
     }
 
-    /// Appends a description of an operation to the explanation, without its events and times. `event` is the index of its
-    /// invocation or return.
+    /// Appends a description of an operation to the explanation, without its events and times. `event` is the
+    /// index of its invocation or return.
     #[must_use]
     pub fn brief(self, event: u32) -> Violation {
         self.part(ExplanationPart::Brief(event))
@@ -71,7 +72,8 @@ impl Violation {
         self.part(ExplanationPart::At(event))
     }
 
-    /// Appends descriptions of several operations to the explanation, like [`Violation::op`], separated by semicolons.
+    /// Appends descriptions of several operations to the explanation, like [`Violation::op`], separated by
+    /// semicolons.
     #[must_use]
     pub fn ops(self, events: &[u32]) -> Violation {
         events.iter().enumerate().fold(self, |violation, (place, event)| {

@@ -1,8 +1,9 @@
 //! Checks that every watcher receives every change, once and in order.
 //!
-//! Each change has a revision, which orders the changes of a key. The changes that a watcher received must be a
-//! contiguous part of that order, from the requested revision on. Jepsen's etcd `watch` checker compares whole logs
-//! by edit distance and cannot distinguish gaps, repetitions and changes out of order. Takes O(n log n).
+//! Each change has a revision, which orders the changes of a key. The changes that a watcher received must be
+//! a contiguous part of that order, from the requested revision on. Jepsen's etcd `watch` checker compares
+//! whole logs by edit distance and cannot distinguish gaps, repetitions and changes out of order. Takes O(n
+//! log n).
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
@@ -24,7 +25,9 @@ impl Checker for Watch {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut logs, mut changes) = (Vec::new(), 0, 0);
+        let mut anomalies = Vec::new();
+        let mut logs = 0;
+        let mut changes = 0;
         for (key, ops) in history.by_key() {
             let mut known: BTreeMap<u64, (Value, usize)> = BTreeMap::new();
             for (op, log) in ops.iter().filter_map(log) {
@@ -44,7 +47,8 @@ impl Checker for Watch {
                 anomalies.extend(order_violations(key, op, log, &known));
             }
         }
-        let unknown_reason = (changes == 0).then(|| hints::too_little("no watcher received a change"));
+        let unknown_reason =
+            if changes == 0 { Some(hints::too_little("no watcher received a change")) } else { None };
         Report::conclude(
             self.name(),
             anomalies,

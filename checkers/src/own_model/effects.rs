@@ -1,5 +1,5 @@
-//! Decides whether a comparison of two spaces can show the effect of a write. If the write changes only masked fields, all its
-//! pairs agree, whatever they do.
+//! Decides whether a comparison of two spaces can show the effect of a write. If the write changes only
+//! masked fields, all its pairs agree, whatever they do.
 
 use super::fields::{Comparison, is_within};
 use super::noise::Noise;
@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Effects {
     /// Those whose change a mask would hide.
     maskable: BTreeSet<String>,
-    /// Those whose change shows despite a mask, such as the length of a list, or a value that the write has supplied.
+    /// Those whose change shows despite a mask, such as the length of a list, or a value that the write has
+    /// supplied.
     unmaskable: BTreeSet<String>,
 }
 

@@ -21,7 +21,8 @@ pub struct Evidence {
     /// The epoch, the event and the kind of each such fault.
     pub(super) faults: Vec<(u32, usize, String)>,
     in_force: BTreeSet<Kind>,
-    /// Whether the fault of an [`Interruption`] lacks its result, and whether its repair does. They come in any order.
+    /// Whether the fault of an [`Interruption`] lacks its result, and whether its repair does. They come in
+    /// any order.
     awaits_results: [bool; 2],
     /// The space for which that fault is meant.
     interrupted: Option<String>,
@@ -99,7 +100,8 @@ impl Evidence {
         }
     }
 
-    /// Returns whether a fault only makes the system slower. It widens the windows of races, and spoils nothing.
+    /// Returns whether a fault only makes the system slower. It widens the windows of races, and spoils
+    /// nothing.
     fn is_delay(fault: &Fault) -> bool {
         matches!(fault, Fault::Open(it) if it.kind.name() == HOLD || it.variant.as_deref() == Some("delay-reply"))
     }
@@ -230,7 +232,8 @@ impl Evidence {
         looks.map(|(before, after)| self.compare((space, after), (space, before))).unwrap_or_default()
     }
 
-    /// Returns the reads and the fields that differ between the looks before and after the last write of a space.
+    /// Returns the reads and the fields that differ between the looks before and after the last write of a
+    /// space.
     pub fn last_changes(&self, space: &Space) -> BTreeSet<(String, String)> {
         let Some((before, after)) = space.before.as_ref().zip(space.looks.last()) else {
             return BTreeSet::new();

@@ -14,7 +14,7 @@ const LONGEST_VALUE: usize = 160;
 const CONTENT_TYPE: &str = "Content-Type";
 
 pub fn excerpt(text: &str) -> String {
-    let line = Vec::from_iter(text.split_whitespace().take(LONGEST_VALUE)).join(" ");
+    let line = text.split_whitespace().take(LONGEST_VALUE).collect::<Vec<_>>().join(" ");
     line.char_indices().nth(LONGEST_VALUE).map_or(line.clone(), |(end, _)| format!("{}…", &line[..end]))
 }
 
@@ -23,7 +23,7 @@ fn shown(values: &[String]) -> String {
 }
 
 pub fn name_of_pair(subject: &Space, Difference { path, .. }: &Difference) -> String {
-    let mut operations = Vec::from_iter(subject.pair.iter().map(|it| &*it.step.operation));
+    let mut operations: Vec<_> = subject.pair.iter().map(|it| &*it.step.operation).collect();
     operations.sort_unstable();
     match (&operations[..], path.trim_end()) {
         ([one], field) if subject.is_interrupted => format!("not all or nothing: {one} in {field}"),
@@ -73,9 +73,9 @@ pub fn of_pair(
 }
 
 pub fn at_rest(evidence: &Evidence, space: &Space, look: &Look, differences: &[Difference]) -> Anomaly {
-    let faults =
-        Vec::from_iter(evidence.faults.iter().filter(|it| (space.epoch + 1..=look.epoch).contains(&it.0)));
-    let mut kinds = Vec::from_iter(faults.iter().map(|it| &*it.2));
+    let faults: Vec<_> =
+        evidence.faults.iter().filter(|it| (space.epoch + 1..=look.epoch).contains(&it.0)).collect();
+    let mut kinds: Vec<_> = faults.iter().map(|it| &*it.2).collect();
     kinds.dedup();
     let (name, when) = match look.epoch == space.epoch {
         true => ("replicas differ", String::new()),
@@ -83,10 +83,11 @@ pub fn at_rest(evidence: &Evidence, space: &Space, look: &Look, differences: &[D
         false => ("changed at rest", format!(", after {}", kinds.join(", "))),
     };
 
-    let fields = Vec::from_iter(differences.iter().take(SHOWN_FIELDS));
+    let fields: Vec<_> = differences.iter().take(SHOWN_FIELDS).collect();
     let mut story = script(evidence, space, look, &fields);
     for field in &fields {
-        let ([later, first], home) = (field.values.each_ref().map(|it| shown(it)), space.looks[0].node);
+        let [later, first] = field.values.each_ref().map(|it| shown(it));
+        let home = space.looks[0].node;
         let _ = write!(
             story,
             "\n{}\n    on {home}: {first}\n    on {}{when}: {later}",
@@ -112,10 +113,10 @@ fn events(space: &Space, look: &Look, fields: &[&Difference]) -> Vec<usize> {
 
 /// Returns the commands that repeat a space, and read these fields.
 fn script(evidence: &Evidence, space: &Space, look: &Look, fields: &[&Difference]) -> String {
-    let mut reads = Vec::from_iter(fields.iter().map(|it| &look.reads[it.read]));
+    let mut reads: Vec<_> = fields.iter().map(|it| &look.reads[it.read]).collect();
     reads.dedup_by_key(|it| it.event);
     let texts = space.writes().chain(reads.iter().copied()).map(|it| &*it.step.text);
-    let texts = String::from_iter(texts.chain(evidence.outline.headers.values().map(String::as_str)));
+    let texts: String = texts.chain(evidence.outline.headers.values().map(String::as_str)).collect();
 
     let mut lines = vec![
         "space=a$(od -An -N5 -tx1 /dev/urandom | tr -d ' ')".to_owned(),
@@ -159,8 +160,8 @@ fn function(evidence: &Evidence, space: &Space, look: &Look) -> String {
     }
 
     let has_cookies = evidence.logins.values().chain(&space.setup).any(|it| it.answer.cookie.is_some());
-    let (mut options, mut kind) =
-        (if has_cookies { " -b cookies -c cookies" } else { "" }.to_owned(), "application/json");
+    let mut options = if has_cookies { " -b cookies -c cookies" } else { "" }.to_owned();
+    let mut kind = "application/json";
     for (name, value) in &evidence.outline.headers {
         match name.eq_ignore_ascii_case(CONTENT_TYPE) {
             true => kind = value,

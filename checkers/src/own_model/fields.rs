@@ -1,7 +1,8 @@
 //! Compares the answers to reads, field by field.
 //!
-//! The path of a field is its operation, a space, and its place as jq writes it: `GET /issues .[].title`. A list has its length as its
-//! own value. The order of a list is never compared, because ties and hash tables make it random too often.
+//! The path of a field is its operation, a space, and its place as jq writes it: `GET /issues .[].title`. A
+//! list has its length as its own value. The order of a list is never compared, because ties and hash tables
+//! make it random too often.
 
 use super::space::{Look, Read};
 use super::{SPACE, Space};
@@ -158,7 +159,7 @@ impl Comparison<'_> {
             all.sort();
             all
         };
-        let paths = BTreeSet::from_iter(values.iter().flat_map(Values::keys)).into_iter();
+        let paths = values.iter().flat_map(Values::keys).collect::<BTreeSet<_>>().into_iter();
         let mut differences = Vec::from_iter(paths.map(|it| (it.clone(), [sorted(it, 0), sorted(it, 1)])));
         differences.retain(|(_, [one, other])| one != other);
         if differences.is_empty() {
@@ -185,7 +186,7 @@ impl Comparison<'_> {
 
         let text = match value {
             Json::Array(elements) => {
-                let own = Vec::from_iter(elements.iter().filter(|it| !self.is_foreign(it)));
+                let own: Vec<_> = elements.iter().filter(|it| !self.is_foreign(it)).collect();
                 for element in &own {
                     add(["[]", ""], element);
                 }

@@ -1,11 +1,12 @@
 //! Checks a system against itself, for interfaces without a model.
 //!
-//! Each experiment runs in a new name space of the running system, a [`Space`]. The *subject* gets two requests at once. Its *twins*
-//! get the same requests one after the other, and one of them must end with the same reads ([`pairs`]). A space that gets no more
-//! writes must also keep its reads across faults, and on other nodes ([`rest`]).
+//! Each experiment runs in a new name space of the running system, a [`Space`]. The *subject* gets two
+//! requests at once. Its *twins* get the same requests one after the other, and one of them must end with the
+//! same reads ([`pairs`]). A space that gets no more writes must also keep its reads across faults, and on
+//! other nodes ([`rest`]).
 //!
-//! The workload and the checker build the same [`Evidence`] from the history. A difference is only a suspicion as long as its
-//! [`Assessment`] names further requests, which the workload then makes.
+//! The workload and the checker build the same [`Evidence`] from the history. A difference is only a
+//! suspicion as long as its [`Assessment`] names further requests, which the workload then makes.
 
 mod effects;
 mod evidence;

@@ -1,4 +1,5 @@
-//! Learns which fields differ although they should not. Only serial executions teach that, after their background work.
+//! Learns which fields differ although they should not. Only serial executions teach that, after their
+//! background work.
 
 use super::fields::{Comparison, Difference, is_within};
 use super::space::{Look, are_alike};
@@ -9,8 +10,8 @@ use std::collections::BTreeSet;
 pub struct Noise {
     /// The fields with other values in equal executions, such as generated ids.
     pub masks: BTreeSet<String>,
-    /// The fields that differ despite the masks: in their number, or in values that requests have supplied. A difference in one of
-    /// them neither fails a pair nor lets it pass.
+    /// The fields that differ despite the masks: in their number, or in values that requests have supplied. A
+    /// difference in one of them neither fails a pair nor lets it pass.
     pub unsteady: BTreeSet<String>,
     /// The fields that change without a write, such as a remaining time.
     pub volatile: BTreeSet<String>,

@@ -1,8 +1,9 @@
 //! Decides whether a serial order of its requests explains the reads of a subject.
 //!
-//! Only the state counts. A service may refuse a request because of the other one, or acknowledge two deletions. A refused request
-//! may have had no effect, or that which it has in a serial order. A subject with a single refused request must show no effect,
-//! or its whole effect if the database has failed meanwhile.
+//! Only the state counts. A service may refuse a request because of the other one, or acknowledge two
+//! deletions. A refused request may have had no effect, or that which it has in a serial order. A subject
+//! with a single refused request must show no effect, or its whole effect if the database has failed
+//! meanwhile.
 
 use super::fields::Difference;
 use super::{Assessment, Evidence, Need, Space, Wait, explanation};
@@ -35,14 +36,15 @@ fn orders(subject: &Space) -> Vec<Vec<usize>> {
 
     let mut seen = BTreeSet::new();
     all.retain(|order| {
-        seen.insert(Vec::from_iter(order.iter().map(|place| &subject.pair[*place].step.text)))
+        seen.insert(order.iter().map(|place| &subject.pair[*place].step.text).collect::<Vec<_>>())
     });
     all
 }
 
 pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     let Some(look) = subject.look_after(Wait::None) else { return Assessment::Undecided };
-    let (mut tried, mut missing) = (Vec::new(), None);
+    let mut tried = Vec::new();
+    let mut missing = None;
     for places in orders(subject) {
         let has_order = |twin: &&Space| {
             twin.pair
@@ -53,8 +55,8 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
         // After a fault, a twin can get no settled look any more.
         let is_usable =
             |twin: &&Space| twin.epoch == evidence.epoch || twin.look_after(Wait::Settled).is_some();
-        let (mut twins, mut nearest) =
-            (Vec::from_iter(evidence.twins(subject).filter(has_order)), Vec::new());
+        let mut twins = Vec::from_iter(evidence.twins(subject).filter(has_order));
+        let mut nearest = Vec::new();
         for other in twins.iter().flat_map(|twin| twin.calm_looks().rev().map(move |it| (*twin, it))) {
             let mut differences = evidence.compare((subject, look), other);
             if differences.is_empty() {
@@ -95,7 +97,7 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
 /// Returns the next requests that could clear a subject, the cheapest first. The nearest order is the first.
 fn confirmation(subject: &Space, orders: &[Order<'_>], node: history::NodeId) -> Vec<Need> {
     let twins = orders.iter().flat_map(|it| &it.twins);
-    let mut needs = Vec::from_iter(twins.filter_map(|it| it.missing_look(Wait::Settled, node)));
+    let mut needs: Vec<_> = twins.filter_map(|it| it.missing_look(Wait::Settled, node)).collect();
     if needs.is_empty() && subject.look_after(Wait::Settled).is_some() {
         if orders[0].twins.len() < 2 {
             needs.push(Need::Twin(orders[0].places.clone()));

@@ -1,7 +1,8 @@
 //! The requests and answers of the workload, as a history has them.
 //!
-//! The text of a step is the same in each space. In it, `${space}` stands for the name of the space, and `${3/user/id}` for a field
-//! of the answer to step 3. The driver fills in `${node}`, `${ip}` and `${password}`.
+//! The text of a step is the same in each space. In it, `${space}` stands for the name of the space, and
+//! `${3/user/id}` for a field of the answer to step 3. The driver fills in `${node}`, `${ip}` and
+//! `${password}`.
 
 use history::{Call, Outcome};
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,8 @@ pub const SPACE: &str = "${space}";
 const OUTLINE: &str = "outline";
 const INTERRUPTION: &str = "interruption";
 
-/// What the workload tests. It is recorded as a call that sends nothing, so that the history alone can be checked.
+/// What the workload tests. It is recorded as a call that sends nothing, so that the history alone can be
+/// checked.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Outline {
@@ -102,7 +104,8 @@ pub struct Request {
     pub is_interrupted: bool,
 }
 
-/// Makes the harness fail one of the next writes that the database gets. Like an [`Outline`], it is a call that reaches no node.
+/// Makes the harness fail one of the next writes that the database gets. Like an [`Outline`], it is a call
+/// that reaches no node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Interruption {
@@ -182,7 +185,8 @@ impl Sent {
             return Sent { line: text.to_owned(), ..Sent::default() };
         };
 
-        let (mut body, mut headers) = (words.next().unwrap_or_default(), BTreeMap::new());
+        let mut body = words.next().unwrap_or_default();
+        let mut headers = BTreeMap::new();
         let is_name = |name: &str| {
             name.starts_with(char::is_uppercase)
                 && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-')
@@ -204,7 +208,8 @@ impl Sent {
 
 /// Replaces each `${NAME}` by what `value` returns for the name; `None` if it returns that for one.
 pub fn replace_symbols(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> Option<String> {
-    let (mut replaced, mut rest) = (String::new(), text);
+    let mut replaced = String::new();
+    let mut rest = text;
     while let Some((before, symbol)) = rest.split_once("${")
         && let Some((name, after)) = symbol.split_once('}')
     {

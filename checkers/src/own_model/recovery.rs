@@ -1,5 +1,5 @@
-//! Decides whether the system still works after the last fault. Reads of old data do not show that, so the workload repeats some
-//! serial experiments in new spaces. These must get the answers that they got before.
+//! Decides whether the system still works after the last fault. Reads of old data do not show that, so the
+//! workload repeats some serial experiments in new spaces. These must get the answers that they got before.
 
 use super::explanation::excerpt;
 use super::space::are_alike;
@@ -38,8 +38,8 @@ impl<'e> Repetition<'e> {
             })
     }
 
-    /// Returns whether the write at this place has succeeded in at least two earlier spaces, and failed in none. A write of a name
-    /// that all spaces share succeeds only once.
+    /// Returns whether the write at this place has succeeded in at least two earlier spaces, and failed in
+    /// none. A write of a name that all spaces share succeeds only once.
     fn had_succeeded(&self, place: usize) -> bool {
         let has_success =
             |space: &&Space| space.setup.get(place).is_some_and(|write| write.answer.is_success());
@@ -52,7 +52,8 @@ pub fn agrees(evidence: &Evidence, space: &Space) -> bool {
     Repetition::of(evidence, space).is_some_and(|repetition| repetition.agrees(evidence, &BTreeSet::new()))
 }
 
-/// Returns the evidence that the system works after the last fault. `of_process` are the fields that any restart changes.
+/// Returns the evidence that the system works after the last fault. `of_process` are the fields that any
+/// restart changes.
 ///
 /// # Errors
 /// What is missing, if there is no such evidence.

@@ -13,8 +13,8 @@ pub const NAME: &str = "own-model";
 pub const REMARKS: [&str; 8] =
     ["tested", "failing", "left out", "unobserved", "masked", "unsteady", "ignored", "suspected"];
 
-/// The names of the measures from which the claims about faults are decided. The first has `KIND: COUNT`, for each kind of fault
-/// that can affect data, and the others have the evidence or what is missing.
+/// The names of the measures from which the claims about faults are decided. The first has `KIND: COUNT`, for
+/// each kind of fault that can affect data, and the others have the evidence or what is missing.
 pub const COMPARED_ACROSS: &str = "spaces compared across";
 pub const NOT_COMPARED: &str = "not compared across faults";
 pub const RECOVERED: &str = "recovered";
@@ -38,7 +38,8 @@ struct Tally {
 }
 
 impl Tally {
-    /// Returns the suspected differences that are no known anomaly. The workload does not confirm an anomaly twice.
+    /// Returns the suspected differences that are no known anomaly. The workload does not confirm an anomaly
+    /// twice.
     fn unconfirmed(&self) -> impl Iterator<Item = (&String, &usize)> {
         self.suspected.iter().filter(|(name, _)| !self.anomalies.contains_key(*name))
     }
@@ -71,7 +72,8 @@ impl Checker for OwnModel {
 
         let [mut concurrent, mut serial, mut interrupted, mut at_rest] = [(); 4].map(|()| Tally::default());
         for subject in evidence.spaces.values().filter(|it| it.is_subject) {
-            let (is_single, assessment) = (subject.pair.len() < 2, pairs::assess(&evidence, subject));
+            let is_single = subject.pair.len() < 2;
+            let assessment = pairs::assess(&evidence, subject);
             let is_idle = !is_single && subject.pair.iter().all(|it| !it.answer.is_success());
             if subject.is_interrupted {
                 if subject.failure.is_some() {
@@ -158,7 +160,7 @@ fn remarks(
     let writes =
         if drawn > 0 { format!("; {accepted} of {drawn} generated writes succeeded") } else { String::new() };
     let noise = &evidence.noise;
-    let counters = String::from_iter(noise.counters.iter().flat_map(|it| [", .", it]));
+    let counters: String = noise.counters.iter().flat_map(|it| [", .", it]).collect();
     let remarks = [
         vec![format!("{tested}{writes}").trim_start_matches("; ").to_owned()],
         failing(evidence),
@@ -207,7 +209,8 @@ fn why_too_few_writes(evidence: &Evidence) -> Option<String> {
         |write: &&String| has_succeeded(evidence, write) && why_unobserved(evidence, write).is_none();
     let tested = writes.iter().filter(is_tested).count();
 
-    // Redis has hundreds of commands, some of which Tribunal must not send, and a run draws only some of the others.
+    // Redis has hundreds of commands, some of which Tribunal must not send, and a run draws only some of the
+    // others.
     let is_redis = writes.iter().all(|write| !write.contains('/'));
     let left_out = skipped.keys().filter(|name| !is_redis && !name.starts_with("GET ")).count();
     let all = writes.len() + left_out;
@@ -242,8 +245,14 @@ fn failing(Evidence { outline, counts, .. }: &Evidence) -> Vec<String> {
 }
 
 fn left_out(skipped: &BTreeMap<String, String>) -> Vec<String> {
-    let names = |why| Vec::from_iter(skipped.iter().filter(|it| it.1 == why).map(|it| &**it.0)).join(", ");
-    BTreeSet::from_iter(skipped.values()).into_iter().map(|why| format!("{}: {why}", names(why))).collect()
+    let names =
+        |why| skipped.iter().filter(|it| it.1 == why).map(|it| &**it.0).collect::<Vec<_>>().join(", ");
+    skipped
+        .values()
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .map(|why| format!("{}: {why}", names(why)))
+        .collect()
 }
 
 /// Describes the writes whose effects are not compared.

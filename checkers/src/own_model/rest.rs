@@ -6,10 +6,11 @@ use super::{Assessment, Evidence, Need, Space, Wait, explanation};
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the last look of each node and epoch that can be compared with the first settled ones, and its differences from them.
+/// Returns the last look of each node and epoch that can be compared with the first settled ones, and its
+/// differences from them.
 fn later_looks<'e>(evidence: &Evidence, space: &'e Space) -> Vec<(&'e Look, Vec<Difference>)> {
     let Some(first) = space.look_after(Wait::Again) else { return Vec::new() };
-    let mut last = BTreeMap::from_iter(space.looks.iter().map(|it| ((it.epoch, it.node), it)));
+    let mut last: BTreeMap<_, _> = space.looks.iter().map(|it| ((it.epoch, it.node), it)).collect();
     last.remove(&(first.epoch, first.node));
 
     let compared = last.into_values().map(|look| {
@@ -85,7 +86,8 @@ pub(super) fn assess_all(evidence: &Evidence) -> AtRest {
         let logged_out = look.reads.iter().find(|read| space.is_logged_out(&read.step, &read.answer));
 
         let assessment = match (differences.first(), logged_out) {
-            // The request that has logged in again may also have created something, or have begun the session of a new guest.
+            // The request that has logged in again may also have created something, or have begun the session
+            // of a new guest.
             (Some(first), _) if !space.logins.is_empty() => {
                 let field = first.path.trim_end();
                 unexplained =
@@ -127,7 +129,8 @@ pub(super) fn assess_all(evidence: &Evidence) -> AtRest {
 }
 
 impl AtRest {
-    /// Counts the faults between the writes of a space and a later look, unless the space has no data to lose.
+    /// Counts the faults between the writes of a space and a later look, unless the space has no data to
+    /// lose.
     fn count_faults(&mut self, evidence: &Evidence, space: &Space, look: &Look) {
         let has_write = space.setup.iter().any(|write| write.answer.is_success());
         let mut first_reads = space.looks[0].reads.iter();
@@ -142,7 +145,8 @@ impl AtRest {
     }
 }
 
-/// Returns the fields that describe a process: they change from one value to another, and these are the same in all spaces.
+/// Returns the fields that describe a process: they change from one value to another, and these are the same
+/// in all spaces.
 fn fields_of_process(evidence: &Evidence, all: &[LaterLook<'_>]) -> BTreeSet<String> {
     let mut changes = BTreeMap::<_, Vec<(&Space, &Difference)>>::new();
     for LaterLook { space, look, differences } in all {

@@ -131,13 +131,15 @@ impl Space {
         })
     }
 
-    /// Returns whether a request has had this value. A number counts only with the name of its field, since ids are numbers too.
+    /// Returns whether a request has had this value. A number counts only with the name of its field, since
+    /// ids are numbers too.
     pub(super) fn has_supplied(&self, field: &str, value: &str) -> bool {
         let is_part = |it: char| it.is_alphanumeric() || "${}".contains(it);
         let is_word = value.contains(char::is_alphabetic) && !["true", "false"].contains(&value);
         let has = |text: &str| {
             text.match_indices(value).any(|(at, _)| {
-                let (before, after) = (&text[..at], &text[at + value.len()..]);
+                let before = &text[..at];
+                let after = &text[at + value.len()..];
                 let name = before.trim_end_matches(['"', ':', '=', ' ']).strip_suffix(field);
                 let is_named = !field.is_empty() && name.is_some_and(|it| it.ends_with(['"', '?', '&', ' ']));
                 !before.ends_with(is_part)

@@ -1,8 +1,8 @@
 //! Availability: throughput, latency, outages, and how soon the system recovered from each fault.
 //!
-//! This checker only measures, and never returns *invalid*: no availability was promised. The cost of a fault is its
-//! recovery time: from when the fault was confirmed to be in force until the first success of a call that was made
-//! *after* that. A call that was already under way proves nothing.
+//! This checker only measures, and never returns *invalid*: no availability was promised. The cost of a fault
+//! is its recovery time: from when the fault was confirmed to be in force until the first success of a call
+//! that was made *after* that. A call that was already under way proves nothing.
 
 use crate::faults::fault_spans;
 use crate::{Budget, Checker, Report};
@@ -83,7 +83,8 @@ impl<'h> MeasuredRun<'h> {
             }
         };
 
-        let (mut since, mut open) = (None, 0usize);
+        let mut since = None;
+        let mut open = 0usize;
         for entry in self.history.entries().iter().take_while(|entry| entry.time <= self.end) {
             match &entry.event {
                 Event::Invoke { .. } => (since, open) = (since.or(Some(entry.time)), open + 1),
@@ -116,8 +117,8 @@ impl<'h> MeasuredRun<'h> {
         }
     }
 
-    /// Returns the recovery time of each change: until the first success of a call made after it; `None` if there was
-    /// none.
+    /// Returns the recovery time of each change: until the first success of a call made after it; `None` if
+    /// there was none.
     fn recoveries(&self) -> Vec<Option<Duration>> {
         let mut first = vec![usize::MAX; self.changes.len() + 1];
         for (op, completed) in self.successes() {
@@ -129,7 +130,7 @@ impl<'h> MeasuredRun<'h> {
             first[at - 1] = first[at - 1].min(first[at]);
         }
         let recovery = |(change, at): (&FaultChange<'_>, &usize)| {
-            (*at != usize::MAX).then(|| self.time(*at).since(change.time))
+            if *at != usize::MAX { Some(self.time(*at).since(change.time)) } else { None }
         };
         self.changes.iter().zip(&first[1..]).map(recovery).collect()
     }
@@ -141,7 +142,9 @@ impl<'h> MeasuredRun<'h> {
             let latency = self.time(completed).since(self.time(op.invoked));
             latencies.entry(CallName::of(op.call)).or_default().push(latency);
         }
-        latencies.values_mut().for_each(|latencies| latencies.sort_unstable());
+        for latencies in latencies.values_mut() {
+            latencies.sort_unstable();
+        }
         latencies
     }
 }
@@ -275,8 +278,8 @@ mod tests {
         Availability.check(history, &Budget::default()).measures.into_iter().collect()
     }
 
-    /// One success at 100 ms; a kill at 200 ms while a call is under way that then succeeds; a call that times out; a
-    /// repair at 900 ms; and a successful call from 1000 to 1500 ms.
+    /// One success at 100 ms; a kill at 200 ms while a call is under way that then succeeds; a call that
+    /// times out; a repair at 900 ms; and a successful call from 1000 to 1500 ms.
     fn outage() -> History {
         let mut history = History::new();
         history.push(Time::ZERO, Event::Phase(Phase::Main)).unwrap();

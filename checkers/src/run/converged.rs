@@ -1,19 +1,19 @@
-//! Strong eventual consistency of counters and sets: in the end all nodes return the same state, and it is the result
-//! of the acknowledged changes.
+//! Strong eventual consistency of counters and sets: in the end all nodes return the same state, and it is
+//! the result of the acknowledged changes.
 //!
-//! After Shapiro, Preguiça, Baquero and Zawirski, *Conflict-free Replicated Data Types* (SSS 2011): nodes that have
-//! received the same changes are in the same state, and in the end every node has received all of them. So only the
-//! last successful read of each node counts. Takes O(n log n) time.
+//! After Shapiro, Preguiça, Baquero and Zawirski, *Conflict-free Replicated Data Types* (SSS 2011): nodes
+//! that have received the same changes are in the same state, and in the end every node has received all of
+//! them. So only the last successful read of each node counts. Takes O(n log n) time.
 //!
-//! * All last reads return the same state. Nodes may differ until [`Converged::grace`] is over, counted from when the
-//!   final phase had begun and all faults were repaired; if the history ends before that, the verdict is unknown.
-//!   Until then, counters that lack different changes may also agree by coincidence.
-//! * The state is the result of the changes. Every acknowledged increment counts once, and every increment of unknown
-//!   outcome at most once. An element is present if it was added and every removal had ended before that addition; it
-//!   is absent if it was never added, or was added once and its removal was acknowledged.
+//! * All last reads return the same state. Nodes may differ until [`Converged::grace`] is over, counted from
+//!   when the final phase had begun and all faults were repaired; if the history ends before that, the
+//!   verdict is unknown. Until then, counters that lack different changes may also agree by coincidence.
+//! * The state is the result of the changes. Every acknowledged increment counts once, and every increment of
+//!   unknown outcome at most once. An element is present if it was added and every removal had ended before
+//!   that addition; it is absent if it was never added, or was added once and its removal was acknowledged.
 //!
-//! If a node acknowledged a change and is not read in the end, that change may be missing elsewhere: then nothing is
-//! reported as lost.
+//! If a node acknowledged a change and is not read in the end, that change may be missing elsewhere: then
+//! nothing is reported as lost.
 
 use crate::checker::early_end::ended_early;
 use crate::explanation::hints;
@@ -23,8 +23,8 @@ use history::{Call, History, Key, NodeId, Op, Outcome, Reply, Time, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Checks that in the end all nodes return the same state of each counter or set, and that this state is the result of
-/// the acknowledged changes.
+/// Checks that in the end all nodes return the same state of each counter or set, and that this state is the
+/// result of the acknowledged changes.
 #[derive(Debug, Clone, Copy)]
 pub struct Converged {
     /// How long nodes may still differ after the final phase began and everything was repaired.
@@ -59,10 +59,11 @@ enum State {
 enum Received {
     /// The acknowledged changes of all nodes, because the grace period was over before the read.
     All,
-    /// Only the changes that the node itself acknowledged, because the grace period was not over. If all nodes return
-    /// the same set, it must contain the changes of each. Counters may be equal by coincidence.
+    /// Only the changes that the node itself acknowledged, because the grace period was not over. If all
+    /// nodes return the same set, it must contain the changes of each. Counters may be equal by coincidence.
     OwnChanges,
-    /// Not known, because a node that acknowledged changes was not read in the end. Then no change is reported as lost.
+    /// Not known, because a node that acknowledged changes was not read in the end. Then no change is
+    /// reported as lost.
     Unknown,
 }
 
@@ -79,11 +80,15 @@ impl Checker for Converged {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        // The histories of other tools have no phases. A run that was interrupted before its final phase has not settled.
+        // The histories of other tools have no phases. A run that was interrupted before its final phase has
+        // not settled.
         let otherwise = if ended_early(history) { Time::NEVER } else { Time::ZERO + self.grace };
         let settled_at = settled(history, self.grace).unwrap_or(otherwise);
 
-        let (mut anomalies, mut unknown_reasons, mut agreed, mut read_count) = (Vec::new(), Vec::new(), 0, 0);
+        let mut anomalies = Vec::new();
+        let mut unknown_reasons = Vec::new();
+        let mut agreed = 0;
+        let mut read_count = 0;
         for (key, ops) in &history.by_key() {
             let reads = last_reads(ops);
             let Some(first) = reads.first() else {
@@ -152,8 +157,8 @@ fn last_reads(ops: &[Op<'_>]) -> Vec<FinalRead> {
     reads.into_values().collect()
 }
 
-/// Names the elements that the second set does not contain, or the first ones if there are many. Both sets are
-/// ascending.
+/// Names the elements that the second set does not contain, or the first ones if there are many. Both sets
+/// are ascending.
 fn only_in(one: &[Value], other: &[Value]) -> String {
     let only: Vec<String> =
         one.iter().filter(|value| other.binary_search(value).is_err()).map(ToString::to_string).collect();
@@ -180,7 +185,9 @@ impl ObjectCheck<'_, '_> {
     fn compare(&mut self, settled: &[&FinalRead]) {
         let Some(first) = settled.first() else { return };
         let Some(other) = settled.iter().find(|read| read.state != first.state) else { return };
-        let (key, one, two) = (self.key, first.node, other.node);
+        let key = self.key;
+        let one = first.node;
+        let two = other.node;
         let explanation = match (&first.state, &other.state) {
             (State::Count(a), State::Count(b)) => {
                 format!("In the end {key} is {a} on {one} and {b} on {two}.")
@@ -194,10 +201,11 @@ impl ObjectCheck<'_, '_> {
         let change = self.missed_change(&first.state, &other.state);
         let events = change.iter().flat_map(|op| op.completed.into_iter().chain([op.invoked]));
         let reads = [first.invoked, first.completed, other.invoked, other.completed];
-        self.report("diverged", explanation, Vec::from_iter(events.chain(reads)));
+        self.report("diverged", explanation, events.chain(reads).collect::<Vec<_>>());
     }
 
-    /// Returns the last change of the first element that only one of two sets has. The reads alone do not show when it was missed.
+    /// Returns the last change of the first element that only one of two sets has. The reads alone do not
+    /// show when it was missed.
     fn missed_change(&self, one: &State, other: &State) -> Option<&Op<'_>> {
         let (State::Set(one), State::Set(other)) = (one, other) else { return None };
         let differs = |it: &&Value| one.binary_search(it).is_ok() != other.binary_search(it).is_ok();
@@ -209,8 +217,8 @@ impl ObjectCheck<'_, '_> {
         })
     }
 
-    /// Checks a read against the changes that its node must have received. Returns whether the result is correct only
-    /// if more changes are still to arrive.
+    /// Checks a read against the changes that its node must have received. Returns whether the result is
+    /// correct only if more changes are still to arrive.
     fn check(&mut self, read: &FinalRead, received: Received) -> bool {
         match &read.state {
             State::Count(count) => self.check_count(read, *count, received),
@@ -228,7 +236,8 @@ impl ObjectCheck<'_, '_> {
             let (low, high) = self.bounds(read, Received::All);
             return received == Received::OwnChanges && !(low..=high).contains(&count);
         }
-        let (key, node) = (self.key, read.node);
+        let key = self.key;
+        let node = read.node;
         let explanation =
             format!("In the end {key} is {count} on {node}, but must be between {low} and {high}.");
         self.report("wrong count", explanation, [read.invoked, read.completed]);
@@ -237,7 +246,8 @@ impl ObjectCheck<'_, '_> {
 
     /// Returns the least and the greatest value that a counter may have.
     fn bounds(&self, read: &FinalRead, received: Received) -> (i128, i128) {
-        let (mut low, mut high) = (0, 0);
+        let mut low = 0;
+        let mut high = 0;
         for op in self.ops {
             let Call::Increment { by, .. } = op.call else { continue };
             if op.outcome.is_fail() || op.invoked > read.completed {
@@ -313,7 +323,7 @@ impl Element<'_> {
         if !found {
             // If all removals ended before some acknowledged addition, then also before the last one.
             let last = adds().rfind(|add| over(add, read.invoked))?;
-            return removes().all(|remove| over(remove, last.invoked)).then_some(LOST);
+            return if removes().all(|remove| over(remove, last.invoked)) { Some(LOST) } else { None };
         }
         let acknowledged =
             |remove: &Op<'_>| *remove.outcome == Outcome::Ok(Reply::Is(true)) && over(remove, read.invoked);
@@ -326,7 +336,8 @@ impl Element<'_> {
 
     fn summary(&self) -> String {
         let count = |ops: &[Op<'_>]| ops.iter().filter(|op| op.outcome.is_ok()).count();
-        let (adds, removes) = (count(&self.adds), count(&self.removes));
+        let adds = count(&self.adds);
+        let removes = count(&self.removes);
         format!("Additions acknowledged: {adds}, removals: {removes}.")
     }
 

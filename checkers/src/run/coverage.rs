@@ -1,16 +1,16 @@
 //! Coverage: did the run exercise enough for a *valid* of the other checkers to mean something?
 //!
-//! A checker that found no anomaly may have had nothing to check. This one never returns *invalid*; it returns
-//! *unknown* for each of these reasons:
+//! A checker that found no anomaly may have had nothing to check. This one never returns *invalid*; it
+//! returns *unknown* for each of these reasons:
 //!
 //! * The run never began, or was interrupted: the rest might have shown a violation.
-//! * Fewer than [`FEWEST`] calls succeeded in the main phase. Ten is not many: this rejects a cluster that hardly
-//!   served, and does not prescribe a load, which is among the measures.
+//! * Fewer than [`FEWEST`] calls succeeded in the main phase. Ten is not many: this rejects a cluster that
+//!   hardly served, and does not prescribe a load, which is among the measures.
 //! * Some kind of call that the workload makes never succeeded, so it was not tested.
-//! * A planned fault was never installed with evidence, so the system was not tested under that fault. Skipped and
-//!   doubtful attempts do not count.
-//! * No operation on some key of the final phase succeeded. Whether acknowledged writes were lost for good shows only
-//!   in reads after all faults were repaired.
+//! * A planned fault was never installed with evidence, so the system was not tested under that fault.
+//!   Skipped and doubtful attempts do not count.
+//! * No operation on some key of the final phase succeeded. Whether acknowledged writes were lost for good
+//!   shows only in reads after all faults were repaired.
 //! * Most operations had no answer although no fault was active (`quiet_failures.rs`).
 //! * Every node is down at the end. This follows from the above, and is reported because it explains it.
 
@@ -26,19 +26,20 @@ pub use crate::checker::early_end::{ended_early, withhold};
 #[doc(hidden)]
 pub use crate::run::few_successes::{OutcomeCount, hardly_succeeded};
 
-/// How many calls must succeed in the main phase, in which clients operate while faults are injected. With fewer,
-/// [`Coverage`] returns the verdict unknown.
+/// How many calls must succeed in the main phase, in which clients operate while faults are injected. With
+/// fewer, [`Coverage`] returns the verdict unknown.
 pub const MIN_SUCCESSES: usize = 10;
 
 /// The name of [`MIN_SUCCESSES`] in version 0.1.
 #[deprecated(note = "renamed to MIN_SUCCESSES")]
 pub const FEWEST: usize = MIN_SUCCESSES;
 
-/// Checks whether a run exercised enough for a valid verdict of other checkers to mean something. Returns unknown if not,
-/// and never invalid.
+/// Checks whether a run exercised enough for a valid verdict of other checkers to mean something. Returns
+/// unknown if not, and never invalid.
 #[derive(Debug, Clone, Default)]
 pub struct Coverage {
-    /// The kinds of fault that were planned. Each must have been injected at least once, with evidence of its effect.
+    /// The kinds of fault that were planned. Each must have been injected at least once, with evidence of its
+    /// effect.
     pub planned: Vec<FaultKind>,
     /// The kinds of call that the workload makes. Each must have succeeded at least once.
     pub calls: Vec<CallKind>,
@@ -73,8 +74,8 @@ struct Summary {
     /// The last reason why a fault of the kind was skipped or doubtful.
     reasons: BTreeMap<Kind, String>,
     nodes: BTreeSet<NodeId>,
-    /// The nodes that exited unexpectedly and were not started again, with the kind of fault that must be repaired to
-    /// start them.
+    /// The nodes that exited unexpectedly and were not started again, with the kind of fault that must be
+    /// repaired to start them.
     exited: BTreeMap<NodeId, Kind>,
     /// The nodes that a fault stopped and that were not started again.
     stopped: BTreeSet<NodeId>,
@@ -256,7 +257,8 @@ impl Coverage {
     }
 }
 
-/// The coverage of a run without operations, in which a program of the user works with the system: only its faults count.
+/// The coverage of a run without operations, in which a program of the user works with the system: only its
+/// faults count.
 #[derive(Debug, Clone)]
 pub struct FaultCoverage(pub Coverage);
 
@@ -266,18 +268,21 @@ impl Checker for FaultCoverage {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (summary, mut reasons) = (Summary::of(history), Vec::new());
+        let summary = Summary::of(history);
+        let mut reasons = Vec::new();
         self.0.check_faults(&summary, &mut reasons);
-        reasons.extend((!summary.phases.contains(&Phase::Done)).then(|| ENDED_EARLY.to_owned()));
+        if !summary.phases.contains(&Phase::Done) {
+            reasons.push(ENDED_EARLY.to_owned());
+        }
         let made: usize = summary.faults.values().map(|made| made[0]).sum();
-        let reasons = (!reasons.is_empty()).then(|| reasons.join("; "));
+        let reasons = if !reasons.is_empty() { Some(reasons.join("; ")) } else { None };
         let faults = if made == 1 { "fault" } else { "faults" };
         Report::conclude(self.name(), Vec::new(), reasons, format!("{made} {faults}"))
     }
 }
 
-/// Checks that each of these operations of the user ([`Call::own`]) has succeeded, and not only as a rare exception. Returns
-/// unknown if not.
+/// Checks that each of these operations of the user ([`Call::own`]) has succeeded, and not only as a rare
+/// exception. Returns unknown if not.
 #[derive(Debug, Clone)]
 pub struct EachSucceeds(pub Vec<String>);
 
@@ -314,7 +319,8 @@ impl Checker for Coverage {
         let summary = Summary::of(history);
         let mut unknown_reasons = self.unknown_reasons(history, &summary);
         unknown_reasons.extend(quiet_failures::unknown_reason(history));
-        let (main, last) = (summary.count(Phase::Main), summary.count(Phase::Final));
+        let main = summary.count(Phase::Main);
+        let last = summary.count(Phase::Final);
         let mut report = match unknown_reasons.is_empty() {
             true => {
                 let made: usize = summary.faults.values().map(|made| made[0]).sum();

@@ -1,9 +1,9 @@
 //! Errors that the client did not classify, grouped by kind of call and by message, the most frequent first.
 //!
-//! A client passes on an error that it does not recognise in the system's own words. Each is worth a look: it may
-//! hide an outcome that could be known, which weakens every other checker. Like Jepsen's `unhandled-exceptions`, this
-//! never returns *invalid*. Numbers in a message are replaced, so that errors that differ only in an address or an
-//! identifier are counted together.
+//! A client passes on an error that it does not recognise in the system's own words. Each is worth a look: it
+//! may hide an outcome that could be known, which weakens every other checker. Like Jepsen's
+//! `unhandled-exceptions`, this never returns *invalid*. Numbers in a message are replaced, so that errors
+//! that differ only in an address or an identifier are counted together.
 
 use crate::{Budget, Checker, Report};
 use history::internal::{CallName, Unfinished};
@@ -25,7 +25,8 @@ impl Checker for Errors {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut calls, mut all) = (0, 0);
+        let mut calls = 0;
+        let mut all = 0;
         let mut groups: BTreeMap<(CallName, &str, String), (usize, usize)> = BTreeMap::new();
         for op in history.ops() {
             calls += 1;
@@ -92,7 +93,9 @@ mod tests {
     fn errors_that_differ_only_in_numbers_are_counted_together() {
         let calls = script("A add 1 ok (; B add 2 ok (; C add 3 ok (; D add 4 ok (; E add 5 ok (");
         let mut history = History::new();
-        calls.entries().iter().for_each(|entry| history.push(entry.time, entry.event.clone()).unwrap());
+        for entry in calls.entries().iter() {
+            history.push(entry.time, entry.event.clone()).unwrap();
+        }
         let reset = |port: &str| Outcome::Unknown(UnknownReason::Other(format!("reset by 10.0.0.1:{port}")));
         for (process, outcome) in [
             reset("7001"),

@@ -1,7 +1,8 @@
 //! Kinds of operations that hardly ever succeeded.
 //!
-//! No rule is broken by operations that took no effect, so a valid verdict would mean little. A rejection can be the right answer,
-//! as for a seat that is sold. So it counts against a run only if very few successes are left.
+//! No rule is broken by operations that took no effect, so a valid verdict would mean little. A rejection can
+//! be the right answer, as for a seat that is sold. So it counts against a run only if very few successes are
+//! left.
 
 use super::coverage::commonest_failure;
 use super::quiet_failures::is_unanswered;
@@ -9,7 +10,8 @@ use history::internal::CallName;
 use history::{History, Op, Outcome};
 use std::collections::BTreeMap;
 
-/// A kind with fewer successes than this was hardly tested, if they are less than a twentieth of its operations.
+/// A kind with fewer successes than this was hardly tested, if they are less than a twentieth of its
+/// operations.
 const FEW: usize = 20;
 /// A kind with this many successes was tested, however many operations were lost.
 const MANY: usize = 200;
@@ -42,7 +44,8 @@ impl OutcomeCount {
         let OutcomeCount { all, ok, answered } = self;
         match name {
             CallName::Own(_) => (ok < FEW && 20 * ok < all) || (ok < MANY && 10 * answered < all),
-            // Built-in workloads provoke rejections, as of a compare-and-set, and their checkers learn from these too.
+            // Built-in workloads provoke rejections, as of a compare-and-set, and their checkers learn from
+            // these too.
             CallName::Basic(_) => answered < FEW && 20 * answered < all,
         }
     }
@@ -87,9 +90,10 @@ mod tests {
 
     #[test]
     fn few_successes_among_many_failures_are_no_test() {
-        let (buy, read) = (Call::own("buy", &Default::default()), Call::Read { key: Key(0) });
-        let (lost, sold) =
-            (Outcome::Unknown(UnknownReason::Timeout), Outcome::Fail(FailReason::Other("409".into())));
+        let buy = Call::own("buy", &Default::default());
+        let read = Call::Read { key: Key(0) };
+        let lost = Outcome::Unknown(UnknownReason::Timeout);
+        let sold = Outcome::Fail(FailReason::Other("409".into()));
         assert!(
             reason(&buy, 12, 600, &sold)
                 .unwrap()

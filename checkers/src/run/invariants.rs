@@ -1,13 +1,14 @@
 //! Invariants of a protocol, such as election safety.
 //!
-//! The simulator checks the state of all nodes after every step. A violation that it records proves a bug, whether or
-//! not a client could notice it.
+//! The simulator checks the state of all nodes after every step. A violation that it records proves a bug,
+//! whether or not a client could notice it.
 
 use crate::checker::SelectiveChecker;
 use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
 use history::{Event, History, TimedEvent};
 
-/// Reports an anomaly for every [`Event::Violated`]: a violation of a protocol's invariant that the simulator recorded.
+/// Reports an anomaly for every [`Event::Violated`]: a violation of a protocol's invariant that the simulator
+/// recorded.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Invariants;
 
@@ -19,7 +20,8 @@ impl Checker for Invariants {
     fn check(&self, history: &History, _: &Budget) -> Report {
         let anomaly = |(index, entry): (usize, &TimedEvent)| match &entry.event {
             Event::Violated(violation) => {
-                let (what, source) = (sentence(&violation.story), &violation.source);
+                let what = sentence(&violation.story);
+                let source = &violation.source;
                 let explanation = format!("{}: {what} This violates {source}.", entry.time);
                 Some(Anomaly::new(&violation.property, None, explanation, [index]))
             }

@@ -1,18 +1,20 @@
 //! Forbidden lines in the logs of the nodes.
 //!
-//! A line that matches a pattern, such as a panic, a data race or a failed assertion, is an anomaly, whatever the
-//! clients saw. A missing log makes the verdict unknown (Jepsen's `log-file-pattern` ignores it).
+//! A line that matches a pattern, such as a panic, a data race or a failed assertion, is an anomaly, whatever
+//! the clients saw. A missing log makes the verdict unknown (Jepsen's `log-file-pattern` ignores it).
 
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{History, NodeId};
 use regex::bytes::{Regex, RegexBuilder};
 
-/// Checks that no line in the logs of the nodes matches a pattern. The caller reads the logs: checkers do no input.
+/// Checks that no line in the logs of the nodes matches a pattern. The caller reads the logs: checkers do no
+/// input.
 #[derive(Debug, Clone)]
 pub struct LogPattern {
     /// The regular expression that no line may match.
     pub pattern: Regex,
-    /// The text of each node's log; `None` if it could not be read. A node that has both has a log with a gap.
+    /// The text of each node's log; `None` if it could not be read. A node that has both has a log with a
+    /// gap.
     pub logs: Vec<(NodeId, Option<String>)>,
 }
 
@@ -22,7 +24,8 @@ const MAX_LINES: usize = 5;
 const CONTEXT: usize = 2;
 
 impl LogPattern {
-    /// Creates a checker for these logs with a regular expression. `\b`, `\d`, `\s`, `\w` and `(?i)` mean ASCII.
+    /// Creates a checker for these logs with a regular expression. `\b`, `\d`, `\s`, `\w` and `(?i)` mean
+    /// ASCII.
     ///
     /// # Errors
     /// If `pattern` is not a valid regular expression.
@@ -32,7 +35,8 @@ impl LogPattern {
         Ok(LogPattern { pattern, logs })
     }
 
-    /// Returns whether a line matches as it is, or as a terminal shows it: users write patterns for what they see.
+    /// Returns whether a line matches as it is, or as a terminal shows it: users write patterns for what they
+    /// see.
     fn forbids(&self, line: &str) -> bool {
         let is_match = |line: &str| self.pattern.is_match(line.as_bytes());
         is_match(line) || line.contains('\x1b') && is_match(&plain(line))
@@ -50,8 +54,11 @@ impl Checker for LogPattern {
     }
 
     fn check(&self, _: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut hits, mut read) = (Vec::new(), 0, 0);
-        let (mut missing, mut shortened) = (Vec::new(), Vec::new());
+        let mut anomalies = Vec::new();
+        let mut hits = 0;
+        let mut read = 0;
+        let mut missing = Vec::new();
+        let mut shortened = Vec::new();
         for (node, log) in &self.logs {
             let Some(log) = log else {
                 let has_part = self.logs.iter().any(|(other, log)| other == node && log.is_some());
@@ -66,7 +73,7 @@ impl Checker for LogPattern {
                 if count < MAX_LINES {
                     let around =
                         &lines[place.saturating_sub(CONTEXT)..(place + CONTEXT + 1).min(lines.len())];
-                    let around = Vec::from_iter(around.iter().copied().map(plain));
+                    let around: Vec<_> = around.iter().copied().map(plain).collect();
                     let explanation = format!("Line {}{OF_LOG}{node}:\n  {}", place + 1, around.join("\n  "));
                     anomalies.push(Anomaly::new("forbidden line", None, explanation, []));
                 }
@@ -80,8 +87,13 @@ impl Checker for LogPattern {
                 "the log of {} became too large and was shortened, so a forbidden line may be lost; let the node log less",
                 shortened.join(", ")
             )),
-            (false, []) => (read == 0)
-                .then(|| "the logs are empty; let the nodes log to their standard output".to_owned()),
+            (false, []) => {
+                if read == 0 {
+                    Some("the logs are empty; let the nodes log to their standard output".to_owned())
+                } else {
+                    None
+                }
+            }
             (false, missing) => {
                 Some(format!("the log of {} is missing; restore its node.log", missing.join(", ")))
             }

@@ -14,7 +14,8 @@ impl Checker for OwnFaultCoverage {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (spans, mut counts) = (fault_spans(history), Vec::new());
+        let spans = fault_spans(history);
+        let mut counts = Vec::new();
         for name in &self.0 {
             let mut attempts = spans.iter().filter(|span| span.fault.label() == name);
             let installed = attempts.clone().filter(|span| span.is_installed()).count();
@@ -41,7 +42,8 @@ mod tests {
     fn each_fault_must_be_installed_and_a_skipped_one_does_not_end_an_equal_one() {
         let fault = || Box::new(Fault::own("restore", vec![NodeId(1)]));
         let result = |result| Event::Injected { fault: fault(), result: Box::new(result) };
-        let (mut history, skipped) = (History::new(), result(Injection::Skipped("busy".to_owned())));
+        let mut history = History::new();
+        let skipped = result(Injection::Skipped("busy".to_owned()));
         let verdict = |history: &History, name: &str| {
             OwnFaultCoverage(vec![name.to_owned()])
                 .check(history, &Budget::new(std::time::Duration::MAX, 0))

@@ -1,6 +1,7 @@
 //! Operations that failed although no fault was active.
 //!
-//! A system that does not serve its clients can hardly show an anomaly to them, so a valid verdict would mean little.
+//! A system that does not serve its clients can hardly show an anomaly to them, so a valid verdict would mean
+//! little.
 
 use crate::faults::{fault_requests, fault_spans};
 use history::{Event, FailReason, History, Op, Outcome, Phase, Time, UnknownReason};
@@ -11,8 +12,8 @@ const RECOVERY: Duration = Duration::from_secs(5);
 /// The number of operations without faults from which on their share of failures means something.
 const MIN_OPERATIONS: usize = 20;
 
-/// Returns why a valid verdict would mean little, if most operations had no answer although no fault was active; else
-/// `None`.
+/// Returns why a valid verdict would mean little, if most operations had no answer although no fault was
+/// active; else `None`.
 pub(crate) fn unknown_reason(history: &History) -> Option<String> {
     let entries = history.entries();
     let begin = history.began(Phase::Main)?;
@@ -37,21 +38,28 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
     }
     let is_quiet = |op: &Op<'_>| {
         // A fault during the call may be what prevents its answer.
-        let (from, to) = (entries[op.invoked].time, op.completed.map_or(Time::NEVER, |at| entries[at].time));
+        let from = entries[op.invoked].time;
+        let to = op.completed.map_or(Time::NEVER, |at| entries[at].time);
         let before = faults.partition_point(|(ordered, _)| *ordered <= to);
         (begin..end).contains(&from) && before.checked_sub(1).is_none_or(|last| faults[last].1 < from)
     };
-    let (mut quiet, mut unanswered) = (0, 0);
+    let mut quiet = 0;
+    let mut unanswered = 0;
     for op in history.ops().filter(is_quiet) {
         quiet += 1;
         unanswered += usize::from(is_unanswered(op.outcome));
     }
-    (quiet >= MIN_OPERATIONS && 2 * unanswered > quiet)
-        .then(|| format!("{unanswered} of {quiet} operations had no answer although no fault was active (raise --timeout or lower --rate)"))
+    if quiet >= MIN_OPERATIONS && 2 * unanswered > quiet {
+        Some(format!(
+            "{unanswered} of {quiet} operations had no answer although no fault was active (raise --timeout or lower --rate)"
+        ))
+    } else {
+        None
+    }
 }
 
-/// Returns when requests were in progress, with the time to recover. A repair reports at once that no node is down if an earlier
-/// start or repair is still waiting for that node.
+/// Returns when requests were in progress, with the time to recover. A repair reports at once that no node is
+/// down if an earlier start or repair is still waiting for that node.
 fn in_progress(history: &History) -> impl Iterator<Item = (Time, Time)> {
     let time = |event: usize| history.entries()[event].time;
     fault_requests(history).into_iter().filter(|request| !request.is_skipped()).map(move |request| {
@@ -73,7 +81,8 @@ mod tests {
     use super::*;
     use history::{Call, Evidence, Fault, FileCorruption, Injection, Key, NodeId, ProcessId, Reply};
 
-    /// Thirty operations, one per second, of which `unanswered` time out. A node has this fault, if any, from second 0 to 20.
+    /// Thirty operations, one per second, of which `unanswered` time out. A node has this fault, if any, from
+    /// second 0 to 20.
     fn run(unanswered: usize, fault: Option<Fault>) -> History {
         let mut history = History::new();
         let mut push = |millis, event| history.push(Time::from_millis(millis), event).unwrap();
@@ -108,7 +117,8 @@ mod tests {
     #[test]
     fn a_node_that_is_still_starting_after_the_repair_explains_unanswered_operations() {
         let nodes = vec![NodeId(1)];
-        let (kill, start) = (Fault::Kill { nodes: nodes.clone() }, Fault::Start { nodes });
+        let kill = Fault::Kill { nodes: nodes.clone() };
+        let start = Fault::Start { nodes };
         let repair = Fault::Repair { kind: kill.kind() };
         let reason = |start: &Fault, ready_ms| {
             let mut events = vec![(0, Event::Phase(Phase::Main))];
@@ -118,7 +128,8 @@ mod tests {
                 events.push((reported, Event::Injected { fault: Box::new(fault.clone()), result }));
             }
             for number in 0..30 {
-                let (process, at) = (ProcessId(number), 10_000 + 100 * u64::from(number));
+                let process = ProcessId(number);
+                let at = 10_000 + 100 * u64::from(number);
                 events
                     .push((at, Event::Invoke { process, node: NodeId(1), call: Call::Read { key: Key(0) } }));
                 events

@@ -1,7 +1,7 @@
 //! Number of calls by kind and outcome.
 //!
-//! A kind of call that never succeeded was not tested, whatever the other checkers return. Jepsen's `stats` returns
-//! invalid then, although its description says unknown; this one returns unknown.
+//! A kind of call that never succeeded was not tested, whatever the other checkers return. Jepsen's `stats`
+//! returns invalid then, although its description says unknown; this one returns unknown.
 
 use crate::{Budget, Checker, Report};
 use history::History;

@@ -1,9 +1,9 @@
 //! Unexpected exits: did a node end that no fault had stopped?
 //!
-//! A node that exits by itself has failed, whatever its clients saw: it crashed, gave up, or simply stopped. But some
-//! exits have causes outside the program. A SIGKILL that was not injected is most often the kernel, out of memory; a
-//! SIGTERM comes from a person or a service manager; and a node that reports a full disk or a port in use was stopped
-//! by its environment. Those make the verdict unknown, not invalid.
+//! A node that exits by itself has failed, whatever its clients saw: it crashed, gave up, or simply stopped.
+//! But some exits have causes outside the program. A SIGKILL that was not injected is most often the kernel,
+//! out of memory; a SIGTERM comes from a person or a service manager; and a node that reports a full disk or
+//! a port in use was stopped by its environment. Those make the verdict unknown, not invalid.
 //!
 //! Some exits follow from injected faults, and are only counted, like those of killed nodes: [`causes`]
 //! decides which. If an earlier fault may or may not be the cause, the verdict is unknown.
@@ -19,12 +19,13 @@ use history::{Event, History, NodeId, Phase};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// Reports nodes that crashed or exited although no fault had stopped them. Returns unknown if an exit may have had a
-/// cause outside the program, such as a full disk.
+/// Reports nodes that crashed or exited although no fault had stopped them. Returns unknown if an exit may
+/// have had a cause outside the program, such as a full disk.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct UnexpectedExits;
 
-/// Signals that a process causes by its own errors: SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV, SIGSYS.
+/// Signals that a process causes by its own errors: SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV,
+/// SIGSYS.
 const CRASH_SIGNALS: [u32; 7] = [4, 5, 6, 7, 8, 11, 31];
 
 /// What stands in place of the status if a control run has shown that the cluster comes up without this kill.
@@ -71,8 +72,8 @@ fn anomaly(exit: &Exit<'_>, injections: &Injections<'_>, history: &History) -> A
         return Anomaly::new("unexpected exit", None, explanation, [*index]);
     };
 
-    let (cut, files) =
-        (history.entries()[losses.requested_at].time, losses.files.unwrap_or("nothing was lost"));
+    let cut = history.entries()[losses.requested_at].time;
+    let files = losses.files.unwrap_or("nothing was lost");
     let _ = write!(explanation, "{POWER_CUT} at {cut}: {files}.");
     let name = if losses.include_first_start() && !has_recovered {
         explanation.push_str(" With `--first-start synced`, the files of the first start survive.");
@@ -97,8 +98,11 @@ impl Checker for UnexpectedExits {
             _ => None,
         });
 
-        let (mut injected, mut rejected) = (BTreeMap::new(), BTreeMap::new());
-        let (mut own, mut other, injections) = (Vec::new(), Vec::new(), Injections::of(history));
+        let mut injected = BTreeMap::new();
+        let mut rejected = BTreeMap::new();
+        let mut own = Vec::new();
+        let mut other = Vec::new();
+        let injections = Injections::of(history);
         for exit in exits {
             match injections.explain(&exit) {
                 Some(Explanation::Fault(cause)) => {
@@ -140,7 +144,8 @@ impl Checker for UnexpectedExits {
 const BEFORE_STATUS: &str = "had stopped it: ";
 const POWER_CUT: &str = " It had a power cut";
 
-/// Returns the last log line of a node from the explanation of its exit, or else its status. Users' known findings contain it.
+/// Returns the last log line of a node from the explanation of its exit, or else its status. Users' known
+/// findings contain it.
 #[doc(hidden)]
 pub fn message_of_exit(explanation: &str) -> &str {
     let parts =
@@ -228,7 +233,8 @@ mod tests {
             UnexpectedExits.check(&history, &Budget::default()).verdict
         };
         let checked = |fault: &Fault, repaired, how: &str| checked_after(fault, repaired, how, NOTICE_DELAY);
-        let (refuses, panics) = ("exit status: 65; last log line: damaged at byte 9", "exit status: 101");
+        let refuses = "exit status: 65; last log line: damaged at byte 9";
+        let panics = "exit status: 101";
         let killed = "signal: 9 (SIGKILL); last log line: none";
         assert_eq!(checked(&damage, false, refuses), Verdict::Valid);
         assert_eq!(

@@ -1,15 +1,15 @@
 //! Decides sequential consistency.
 //!
-//! A history is sequentially consistent if some order of all operations explains them and keeps the order of each
-//! process. It need not agree with real time (Lamport, *How to Make a Multiprocessor Computer That Correctly Executes
-//! Multiprocess Programs*, IEEE ToC C-28(9), 1979). Unlike linearizability, this is not a property of each object
-//! alone, so all objects are searched together. Long histories of registers or lists in which no value was written
-//! twice need no search, see [`transactions`].
+//! A history is sequentially consistent if some order of all operations explains them and keeps the order of
+//! each process. It need not agree with real time (Lamport, *How to Make a Multiprocessor Computer That
+//! Correctly Executes Multiprocess Programs*, IEEE ToC C-28(9), 1979). Unlike linearizability, this is not a
+//! property of each object alone, so all objects are searched together. Long histories of registers or lists
+//! in which no value was written twice need no search, see [`transactions`].
 //!
-//! A linearizable history is sequentially consistent as well, so that is checked first. If it is not linearizable,
-//! each object is searched alone: if one is not sequentially consistent, neither is the whole. Only then are all
-//! searched together. The search is exact, but the problem is NP-complete (Gibbons and Korach, *Testing Shared
-//! Memories*, SIAM J. Comput. 26(4), 1997), so the search is limited by the budget.
+//! A linearizable history is sequentially consistent as well, so that is checked first. If it is not
+//! linearizable, each object is searched alone: if one is not sequentially consistent, neither is the whole.
+//! Only then are all searched together. The search is exact, but the problem is NP-complete (Gibbons and
+//! Korach, *Testing Shared Memories*, SIAM J. Comput. 26(4), 1997), so the search is limited by the budget.
 
 mod transactions;
 
@@ -25,8 +25,8 @@ use crate::{
 use history::{History, Key, ProcessId};
 use rustc_hash::FxHashMap;
 
-/// Checks sequential consistency: some order of all operations keeps the order of each process and explains all
-/// results.
+/// Checks sequential consistency: some order of all operations keeps the order of each process and explains
+/// all results.
 #[derive(Debug, Clone, Copy)]
 pub struct Sequential<O = Register> {
     /// The kind of object that every key identifies, such as a register or a queue.
@@ -57,8 +57,9 @@ enum SearchResult {
     Order,
     /// No order that keeps the order of each process explains all results.
     NoOrder,
-    /// The search stopped for the reason `stop`, after it had entered this many configurations. A configuration is a
-    /// state of the objects, with the number of operations of each process that took effect before.
+    /// The search stopped for the reason `stop`, after it had entered this many configurations. A
+    /// configuration is a state of the objects, with the number of operations of each process that took
+    /// effect before.
     OutOfBudget { configurations: usize, stop: StopReason },
 }
 
@@ -70,7 +71,8 @@ impl<O: Object + Clone> Sequential<O> {
 
     /// Returns the operations of all clients, on one object or on all.
     fn threads(&self, history: &History, only: Option<Key>) -> Threads<(Key, O::Action)> {
-        let (many, mut threads) = (Many(self.model.clone()), Vec::new());
+        let many = Many(self.model.clone());
+        let mut threads = Vec::new();
         let mut known: FxHashMap<ProcessId, usize> = FxHashMap::default();
         let clients = history.ops().filter(|op| op.process != ProcessId::INITIAL_VALUES);
         for op in clients.filter(|op| only.is_none() || self.model.key(op.call) == only) {
@@ -127,7 +129,8 @@ impl<O: Object + Clone> Sequential<O> {
     /// Converts a report on the history as transactions to one on its operations.
     fn report_on_operations(&self, report: Report, prepared: &Prepared<O::Action>) -> Report {
         if report.verdict == Verdict::Valid {
-            let (keys, ops) = (prepared.objects.len(), prepared.ops);
+            let keys = prepared.objects.len();
+            let ops = prepared.ops;
             return Report::valid(self.name(), phrase::checked(keys, ops) + ", as transactions");
         }
         let converted = |mut anomaly: Anomaly| {
@@ -234,7 +237,9 @@ impl<O: Object + Clone> Sequential<O> {
         let mut keys: Vec<Key> = prepared.objects.iter().map(|(key, _)| *key).collect();
         keys.sort_unstable();
         keys.dedup();
-        let (objects, mut unknown_reason, mut anomalies) = (self.objects(history), None, Vec::new());
+        let objects = self.objects(history);
+        let mut unknown_reason = None;
+        let mut anomalies = Vec::new();
         let alone = keys.iter().map(|key| Some(*key)).filter(|_| keys.len() > 1);
         for only in alone.chain([None]) {
             if only.is_none() && (!anomalies.is_empty() || unknown_reason.is_some()) {
@@ -315,7 +320,8 @@ struct Search<'a> {
 }
 
 fn search<M: Model>(objects: &M, threads: &Threads<M::Action>, shared: &SharedBudget) -> SearchResult {
-    let (mut actions, mut known) = (Vec::new(), FxHashMap::default());
+    let mut actions = Vec::new();
+    let mut known = FxHashMap::default();
     let mut numbered = |item: &Item<M::Action>| {
         let action = *known.entry(item.action.clone()).or_insert_with(|| {
             actions.push(item.action.clone());
@@ -332,15 +338,16 @@ fn search<M: Model>(objects: &M, threads: &Threads<M::Action>, shared: &SharedBu
     result
 }
 
-/// Searches for an order of operations that are given by the numbers of their actions. Returns it as the process of each
-/// operation.
+/// Searches for an order of operations that are given by the numbers of their actions. Returns it as the
+/// process of each operation.
 fn search_numbered(
     model: &NumberedModel<'_>,
     threads: &Threads<u32>,
     shared: &SharedBudget,
 ) -> (SearchResult, Vec<u32>) {
     let left = threads.iter().flatten().filter(|item| item.returned != NEVER).count();
-    let (states, at) = (StateCache::new(model, shared), vec![0; threads.len()]);
+    let states = StateCache::new(model, shared);
+    let at = vec![0; threads.len()];
     let mut search = Search { states, threads, at, state: 0, left, steps: Vec::new() };
     let mut visited = ConfigurationSet::new(1 + threads.len().div_ceil(2), shared);
     let result = match search.run(&mut visited, shared) {
@@ -398,7 +405,8 @@ impl Search<'_> {
         let mut choices = Vec::new();
         for thread in 0..self.at.len() {
             let Some(Item { action, invoked, returned }) = self.next(thread) else { continue };
-            let (after, unknown) = (self.states.step(self.state, action), returned == NEVER);
+            let after = self.states.step(self.state, action);
+            let unknown = returned == NEVER;
             if after != IMPOSSIBLE_STEP && !(unknown && after == self.state) {
                 choices.push((unknown, invoked, thread as u32));
             }
@@ -430,10 +438,11 @@ impl Search<'_> {
     }
 }
 
-/// Applies an order to the objects themselves, and returns whether it explains the whole history. The order consists
-/// of the process of each operation.
+/// Applies an order to the objects themselves, and returns whether it explains the whole history. The order
+/// consists of the process of each operation.
 fn explains<M: Model>(objects: &M, threads: &Threads<M::Action>, order: &[u32]) -> bool {
-    let (mut state, mut at) = (objects.initial(), vec![0; threads.len()]);
+    let mut state = objects.initial();
+    let mut at = vec![0; threads.len()];
     for thread in order {
         let thread = *thread as usize;
         let Some(item) = threads[thread].get(at[thread]) else { return false };

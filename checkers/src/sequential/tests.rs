@@ -10,12 +10,12 @@ use history::{
 };
 use std::collections::BTreeMap;
 
-/// One operation for the brute-force checker: the key, the value written, the value read, and whether the operation
-/// certainly took effect.
+/// One operation for the brute-force checker: the key, the value written, the value read, and whether the
+/// operation certainly took effect.
 type OracleOp = (u64, Option<i64>, Option<Option<i64>>, bool);
 
-/// Returns whether some order that keeps the order of each process explains these operations on registers or on
-/// queues.
+/// Returns whether some order that keeps the order of each process explains these operations on registers or
+/// on queues.
 fn explains(processes: &mut [Vec<OracleOp>], state: &BTreeMap<u64, Vec<i64>>, queues: bool) -> bool {
     if processes.iter().flatten().all(|op| !op.3) {
         return true;
@@ -89,9 +89,13 @@ fn is_valid<O: Object + Clone>(object: O, history: &History) -> bool {
 
 #[test]
 fn verdicts_on_random_histories_agree_with_brute_force() {
-    let (mut rng, mut yes, mut no, mut only) = (Rng::new(9), 0, 0, 0);
+    let mut rng = Rng::new(9);
+    let mut yes = 0;
+    let mut no = 0;
+    let mut only = 0;
     for round in 0..cases(20_000) {
-        let (queues, keys) = (round % 3 == 0, rng.between(1, 2));
+        let queues = round % 3 == 0;
+        let keys = rng.between(1, 2);
         let mut fresh = 0;
         let mut op = |rng: &mut Rng, last: bool| {
             let certain = !(last && rng.below(4) == 0);
@@ -148,7 +152,7 @@ fn named_histories_have_the_expected_verdict() {
         let fields: Vec<&str> = line.split(" | ").collect();
         let number: Option<u32> = fields[0][1..].parse().ok();
         let Some(number) = number.filter(|number| *number <= 36) else { continue };
-        let initial = (fields[1] != "nil").then(|| Value(fields[1].parse().unwrap()));
+        let initial = if fields[1] != "nil" { Some(Value(fields[1].parse().unwrap())) } else { None };
         let expected = ![4, 6, 15, 16, 18].contains(&number);
         assert_eq!(is_valid(Register { initial }, &text::parse(fields[2]).unwrap()), expected, "{line}");
         checked += 1;

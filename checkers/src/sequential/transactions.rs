@@ -1,12 +1,12 @@
 //! Decides sequential consistency of registers and lists as an isolation level of transactions.
 //!
-//! Each operation becomes a transaction of one micro-operation, or of two for a compare-and-set that took effect.
-//! Then sequential consistency is serializability with the order of each session. If every value was written once,
-//! the checkers of transactions know which write each read returned, and draw conclusions where a search would have
-//! to try all orders. So long histories of registers or lists are checked in this way.
+//! Each operation becomes a transaction of one micro-operation, or of two for a compare-and-set that took
+//! effect. Then sequential consistency is serializability with the order of each session. If every value was
+//! written once, the checkers of transactions know which write each read returned, and draw conclusions where
+//! a search would have to try all orders. So long histories of registers or lists are checked in this way.
 //!
-//! The translation loses no information: a compare-and-set that found another value becomes a read of it; one of
-//! unknown outcome took effect if its value was read, and otherwise its outcome stays unknown.
+//! The translation loses no information: a compare-and-set that found another value becomes a read of it; one
+//! of unknown outcome took effect if its value was read, and otherwise its outcome stays unknown.
 
 use crate::transactions::Isolation;
 use crate::{Budget, Checker, ListAppend, Report, RwRegister};
@@ -20,8 +20,8 @@ enum Kind {
     Lists,
 }
 
-/// Returns the report of a transaction checker for a history of initially empty registers, or of lists, in which no
-/// value was written twice. Returns `None` for other histories.
+/// Returns the report of a transaction checker for a history of initially empty registers, or of lists, in
+/// which no value was written twice. Returns `None` for other histories.
 pub(super) fn check(history: &History, beginning: &str, budget: &Budget) -> Option<Report> {
     let kind = kind(history)?;
     if kind == Kind::Registers && beginning != "nil" {
@@ -42,7 +42,7 @@ fn kind(history: &History) -> Option<Kind> {
         _ => None,
     });
     let first = kinds.next()??;
-    kinds.all(|kind| kind == Some(first)).then_some(first)
+    if kinds.all(|kind| kind == Some(first)) { Some(first) } else { None }
 }
 
 /// Returns the key and the value that an operation writes, if it writes one.
@@ -57,8 +57,8 @@ fn put(call: &Call) -> Option<(Key, Value)> {
     }
 }
 
-/// Returns the values of registers that were read. A compare-and-set of unknown outcome counts as a read if its own
-/// value was read.
+/// Returns the values of registers that were read. A compare-and-set of unknown outcome counts as a read if
+/// its own value was read.
 fn seen(history: &History) -> FxHashSet<(Key, Value)> {
     let mut seen = FxHashSet::default();
     for op in history.ops() {
@@ -131,7 +131,8 @@ fn translate(history: &History) -> Option<History> {
 
 /// Translates an operation to a transaction with its outcome. `seen` contains the values that were read.
 fn transaction(op: &Op<'_>, seen: &FxHashSet<(Key, Value)>) -> (Call, Outcome) {
-    let (call, outcome) = (op.call.clone(), op.outcome.clone());
+    let call = op.call.clone();
+    let outcome = op.outcome.clone();
     match (&call, &outcome) {
         (Call::Cas { key, .. }, Outcome::Fail(FailReason::Mismatch { found })) => {
             (Call::Read { key: *key }, Outcome::Ok(Reply::Read(*found)))
@@ -173,9 +174,11 @@ mod tests {
 
     /// A random history of three clients and two registers, in most cases invalid.
     fn random(rng: &mut Rng) -> String {
-        let (mut ops, mut next) = (Vec::new(), 1);
+        let mut ops = Vec::new();
+        let mut next = 1;
         for step in 0..9 {
-            let (client, key) = (rng.below(3), rng.below(2));
+            let client = rng.below(3);
+            let key = rng.below(2);
             let known = rng.below(next);
             let old = if known == 0 { "nil".to_owned() } else { known.to_string() };
             let end =

@@ -43,8 +43,8 @@ pub(super) struct LoggedOperation<I, O> {
     pub result: Option<(O, u64)>,
 }
 
-/// A call that has started. If this is dropped without [`end`](OpenCall::end), as after a timeout or a panic, the
-/// outcome is unknown: the call may have taken effect, may still do so, or never will.
+/// A call that has started. If this is dropped without [`end`](OpenCall::end), as after a timeout or a panic,
+/// the outcome is unknown: the call may have taken effect, may still do so, or never will.
 #[derive(Debug)]
 #[must_use = "without `end`, the outcome of the call is unknown"]
 pub struct OpenCall<'l, I, O> {
@@ -58,8 +58,8 @@ impl<I, O> OperationLog<I, O> {
         OperationLog { begin: Instant::now(), state: Mutex::new(State { operations: Vec::new(), last: 0 }) }
     }
 
-    /// Records the start of a call. Make the call after this, and then record its output with [`OpenCall::end`].
-    /// Times are nanoseconds since the log was created.
+    /// Records the start of a call. Make the call after this, and then record its output with
+    /// [`OpenCall::end`]. Times are nanoseconds since the log was created.
     pub fn start(&self, input: I) -> OpenCall<'_, I, O> {
         let mut state = self.state();
         let start = state.now(self.begin);
@@ -67,14 +67,15 @@ impl<I, O> OperationLog<I, O> {
         OpenCall { log: self, place: state.operations.len() - 1 }
     }
 
-    /// Adds a call that has ended, with its start and end, such as from the log of another program. Times may have any
-    /// unit, but must come from one clock. Calls may be added in any order. If one ends at the time at which another
-    /// starts, they count as concurrent.
+    /// Adds a call that has ended, with its start and end, such as from the log of another program. Times may
+    /// have any unit, but must come from one clock. Calls may be added in any order. If one ends at the time
+    /// at which another starts, they count as concurrent.
     pub fn add(&self, input: I, output: O, (start, end): (u64, u64)) {
         self.state().operations.push(LoggedOperation { input, start, result: Some((output, end)) });
     }
 
-    /// Adds a call of unknown outcome, such as after a timeout: it took effect at any time after its start, or never.
+    /// Adds a call of unknown outcome, such as after a timeout: it took effect at any time after its start,
+    /// or never.
     pub fn add_unknown(&self, input: I, start: u64) {
         self.state().operations.push(LoggedOperation { input, start, result: None });
     }

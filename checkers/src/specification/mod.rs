@@ -29,14 +29,15 @@ type StepFunction<S, I, O> = dyn Fn(&S, &I, Option<&O>) -> Vec<S> + Send + Sync;
 /// Returns whether an input never changes the state.
 type ReadFunction<I> = dyn Fn(&I) -> bool + Send + Sync;
 
-/// What an object does if it serves one call at a time, for inputs and outputs of any type. Calls that overlapped are
-/// linearizable if some order of them, which respects real time, has the same outputs.
+/// What an object does if it serves one call at a time, for inputs and outputs of any type. Calls that
+/// overlapped are linearizable if some order of them, which respects real time, has the same outputs.
 ///
-/// The check may take time that is exponential in the number of calls that overlap. Parts that do not depend on each
-/// other, such as the keys of a map, are checked much faster with a log for each.
+/// The check may take time that is exponential in the number of calls that overlap. Parts that do not depend
+/// on each other, such as the keys of a map, are checked much faster with a log for each.
 ///
-/// [`Specification::new`] takes a plain implementation, [`Specification::nondeterministic`] a relation between
-/// states, inputs and outputs. Explanations show inputs, outputs and states by their [`Debug`] output.
+/// [`Specification::new`] takes a plain implementation, [`Specification::nondeterministic`] a relation
+/// between states, inputs and outputs. Explanations show inputs, outputs and states by their [`Debug`]
+/// output.
 ///
 /// ```
 /// # use tribunal_checkers as checkers;
@@ -77,7 +78,8 @@ pub struct Specification<S, I, O> {
 }
 
 impl<S: Clone, I, O: PartialEq> Specification<S, I, O> {
-    /// A specification by a plain implementation: `apply` changes the state and returns the output of the call.
+    /// A specification by a plain implementation: `apply` changes the state and returns the output of the
+    /// call.
     pub fn new(
         initial: S,
         apply: impl Fn(&mut S, &I) -> O + Send + Sync + 'static,
@@ -85,16 +87,16 @@ impl<S: Clone, I, O: PartialEq> Specification<S, I, O> {
         let step = move |state: &S, input: &I, output: Option<&O>| {
             let mut after = state.clone();
             let returned = apply(&mut after, input);
-            output.is_none_or(|output| *output == returned).then_some(after)
+            if output.is_none_or(|output| *output == returned) { Some(after) } else { None }
         };
         Specification { is_deterministic: true, ..Specification::nondeterministic(initial, step) }
     }
 }
 
 impl<S, I, O> Specification<S, I, O> {
-    /// A specification by a step function. It gets a state, an input and an output, and returns every state that is
-    /// possible after such a call: none if the object cannot return that output. The output is `None` if the outcome
-    /// of the call is unknown: then return every state that is possible with any output.
+    /// A specification by a step function. It gets a state, an input and an output, and returns every state
+    /// that is possible after such a call: none if the object cannot return that output. The output is `None`
+    /// if the outcome of the call is unknown: then return every state that is possible with any output.
     ///
     /// ```
     /// # use tribunal_checkers as checkers;
@@ -120,8 +122,9 @@ impl<S, I, O> Specification<S, I, O> {
         Specification { initial, step: Box::new(step), is_deterministic: false, is_read: Box::new(|_| false) }
     }
 
-    /// Declares which inputs never change the state. Of those, the check tries no different orders, which makes it much
-    /// faster if many calls overlap. Only has an effect on a specification made by [`new`](Specification::new).
+    /// Declares which inputs never change the state. Of those, the check tries no different orders, which
+    /// makes it much faster if many calls overlap. Only has an effect on a specification made by
+    /// [`new`](Specification::new).
     ///
     /// ```
     /// # use tribunal_checkers as checkers;
@@ -145,14 +148,14 @@ where
     I: Eq + Hash + Debug + Sync,
     O: Eq + Hash + Debug + Sync,
 {
-    /// Checks whether the calls are linearizable, within a minute and 2 GiB of memory. Threads that record a call in the
-    /// log meanwhile have to wait.
+    /// Checks whether the calls are linearizable, within a minute and 2 GiB of memory. Threads that record a
+    /// call in the log meanwhile have to wait.
     pub fn report(&self, log: &OperationLog<I, O>) -> Report {
         self.check(log, &Budget::default())
     }
 
-    /// Checks whether the calls are linearizable, within `budget`. The `events` of an anomaly are not event indexes, but
-    /// positions in the list of all calls, sorted by their start.
+    /// Checks whether the calls are linearizable, within `budget`. The `events` of an anomaly are not event
+    /// indexes, but positions in the list of all calls, sorted by their start.
     pub fn check(&self, log: &OperationLog<I, O>, budget: &Budget) -> Report {
         log.read(|operations| self.check_operations(operations, budget))
     }

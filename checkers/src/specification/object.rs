@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// An input with its output, if that is known.
 type Action<'l, I, O> = (&'l I, Option<&'l O>);
 
-/// A specification with the distinct actions of a log. The search gets their numbers, so inputs and outputs are never
-/// copied.
+/// A specification with the distinct actions of a log. The search gets their numbers, so inputs and outputs
+/// are never copied.
 pub(super) struct SpecifiedObject<'l, S, I, O> {
     specification: &'l Specification<S, I, O>,
     actions: Vec<Action<'l, I, O>>,
@@ -26,8 +26,8 @@ pub(super) struct SpecifiedObject<'l, S, I, O> {
 }
 
 impl<'l, S, I: Eq + Hash, O: Eq + Hash> SpecifiedObject<'l, S, I, O> {
-    /// Returns the object, and the operations as items for the search. The action of an item is the number of a
-    /// distinct input and output. The operations must be sorted by start.
+    /// Returns the object, and the operations as items for the search. The action of an item is the number of
+    /// a distinct input and output. The operations must be sorted by start.
     pub fn new(
         specification: &'l Specification<S, I, O>,
         operations: &[&'l LoggedOperation<I, O>],
@@ -73,11 +73,11 @@ impl<'l, S, I: Eq + Hash, O: Eq + Hash> SpecifiedObject<'l, S, I, O> {
         number
     }
 
-    /// Returns an input that was declared to be a read, but changed the state during the search; `None` if there was
-    /// none.
+    /// Returns an input that was declared to be a read, but changed the state during the search; `None` if
+    /// there was none.
     pub fn wrong_read(&self) -> Option<&'l I> {
         let action = self.wrong_read.load(Ordering::Relaxed);
-        (action != NEVER).then(|| self.actions[action as usize].0)
+        if action != NEVER { Some(self.actions[action as usize].0) } else { None }
     }
 }
 
@@ -107,7 +107,7 @@ where
         if self.reads[*action as usize] && !after.is_empty() && after != *states {
             self.wrong_read.store(*action, Ordering::Relaxed);
         }
-        (!after.is_empty()).then_some(after)
+        if !after.is_empty() { Some(after) } else { None }
     }
 
     fn observes(&self, action: &u32) -> bool {
@@ -132,11 +132,15 @@ where
     }
 
     fn relax(&self, action: &u32) -> Option<u32> {
-        (!self.observes(action)).then(|| self.without_output[*action as usize])
+        if self.observes(action) {
+            return None;
+        }
+        Some(self.without_output[*action as usize])
     }
 }
 
-/// Counts the bytes that a value passes to a hasher: about the memory that it takes, including what it points to.
+/// Counts the bytes that a value passes to a hasher: about the memory that it takes, including what it points
+/// to.
 struct HashedSize(usize);
 
 impl Hasher for HashedSize {

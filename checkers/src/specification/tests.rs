@@ -23,7 +23,8 @@ enum Input {
     Look,
 }
 
-/// Tries every order of the calls, and every state that `step` allows after each. Shares no code with the checker.
+/// Tries every order of the calls, and every state that `step` allows after each. Shares no code with the
+/// checker.
 fn explains(calls: &[Call], done: u32, state: &[u8], step: &Steps) -> bool {
     let left = || (0..calls.len()).filter(|at| done >> at & 1 == 0);
     if left().all(|at| calls[at].result.is_none()) {
@@ -108,10 +109,10 @@ fn random_calls(rng: &mut Rng) -> Vec<Call> {
     let count = 2 + rng.below(6);
     let call = |number: u64| {
         let input = [Input::Put(rng.below(2) as u8), Input::Take, Input::Look][rng.below(3) as usize];
-        let value = rng.coin(0.8).then(|| rng.below(2) as u8);
+        let value = if rng.coin(0.8) { Some(rng.below(2) as u8) } else { None };
         let output = if let Input::Put(_) = input { None } else { value };
         let start = 2 * number + rng.below(4);
-        let result = (number == 0 || rng.coin(0.85)).then(|| (output, start + rng.below(6)));
+        let result = if number == 0 || rng.coin(0.85) { Some((output, start + rng.below(6))) } else { None };
         Call { input, result, start }
     };
     (0..count).map(call).collect()
@@ -130,7 +131,8 @@ fn log(calls: &[Call]) -> OperationLog<Input, Output> {
 
 /// Compares verdicts with those of all orders. At least `least` histories must be valid, and as many invalid.
 fn agrees(specification: &Specification<Vec<u8>, Input, Output>, step: &Steps, least: usize) {
-    let (mut rng, mut invalid) = (Rng::new(15), 0);
+    let mut rng = Rng::new(15);
+    let mut invalid = 0;
     for _ in 0..3_000 {
         let calls = random_calls(&mut rng);
         let report = specification.report(&log(&calls));
@@ -177,7 +179,8 @@ fn an_explanation_names_the_calls_and_the_state() {
 
 #[test]
 fn a_call_that_was_not_ended_may_have_taken_effect() {
-    let (stack, log) = (Specification::new(Vec::new(), stack), OperationLog::new());
+    let stack = Specification::new(Vec::new(), stack);
+    let log = OperationLog::new();
     drop(log.start(Input::Put(1)));
     assert_eq!(stack.report(&log).verdict, Verdict::Unknown, "nothing is known to have returned");
     log.start(Input::Take).end(None);
@@ -209,7 +212,9 @@ fn a_call_that_ends_before_it_starts_is_refused() {
 #[test]
 fn a_small_budget_gives_an_unknown_verdict() {
     let log = OperationLog::new();
-    (0..100).for_each(|value| log.add(Input::Put(value), None, (0, 10)));
+    for value in 0..100 {
+        log.add(Input::Put(value), None, (0, 10));
+    }
     let budget = Budget::default().at_most(std::time::Duration::from_secs(60), 1000);
     assert_eq!(Specification::new(Vec::new(), stack).check(&log, &budget).verdict, Verdict::Unknown);
 }

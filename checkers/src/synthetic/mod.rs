@@ -1,5 +1,5 @@
-//! Generates histories of any length with known verdicts, from simulated objects and databases with random concurrent
-//! clients. The results are correct, or contain one deliberate violation.
+//! Generates histories of any length with known verdicts, from simulated objects and databases with random
+//! concurrent clients. The results are correct, or contain one deliberate violation.
 //!
 //! ```
 //! # use tribunal_checkers as checkers;

@@ -1,5 +1,5 @@
-//! Generates histories of simulated queues, sets, lists, counters and locks. They are linearizable: every operation takes
-//! effect at one instant.
+//! Generates histories of simulated queues, sets, lists, counters and locks. They are linearizable: every
+//! operation takes effect at one instant.
 
 use super::{EventEmitter, Listener, collect};
 use history::{
@@ -30,8 +30,8 @@ pub enum Kind {
     SignedCounter,
     /// A lock with fencing tokens.
     Lock,
-    /// A lock with fencing tokens that is acquired half of the time with a lease, which may expire whenever another
-    /// client tries to acquire it.
+    /// A lock with fencing tokens that is acquired half of the time with a lease, which may expire whenever
+    /// another client tries to acquire it.
     Leased,
 }
 
@@ -73,8 +73,8 @@ struct SimulatedObject {
     fresh: i64,
 }
 
-/// Simulates an object with concurrent clients, and returns the history, which is linearizable. The same seed gives the same
-/// history.
+/// Simulates an object with concurrent clients, and returns the history, which is linearizable. The same seed
+/// gives the same history.
 pub fn simulate(shape: Shape, seed: u64) -> History {
     collect(|listener| generate(shape, seed, listener))
 }
@@ -85,13 +85,16 @@ pub fn tell<'l>(shape: Shape, seed: u64, listener: &'l mut Listener<'l>) {
     generate(shape, seed, listener);
 }
 
-/// Generates the same history as [`simulate`], but passes each event to `listener` instead of collecting them.
+/// Generates the same history as [`simulate`], but passes each event to `listener` instead of collecting
+/// them.
 pub fn generate<'l>(shape: Shape, seed: u64, listener: &'l mut Listener<'l>) {
-    let (mut rng, mut events, mut simulation) =
-        (Rng::new(seed), EventEmitter::new(listener), SimulatedObject::default());
+    let mut rng = Rng::new(seed);
+    let mut events = EventEmitter::new(listener);
+    let mut simulation = SimulatedObject::default();
     let mut clients: Vec<(ProcessId, Client)> =
         (0..shape.clients).map(|id| (ProcessId(id), Client::Idle)).collect();
-    let (mut invoked, mut next) = (0, shape.clients);
+    let mut invoked = 0;
+    let mut next = shape.clients;
     let mut late: Vec<(ProcessId, Call)> = Vec::new();
     while invoked < shape.ops || clients.iter().any(|(_, client)| !matches!(client, Client::Idle)) {
         if rng.permille(100) && !late.is_empty() {
@@ -123,7 +126,8 @@ pub fn generate<'l>(shape: Shape, seed: u64, listener: &'l mut Listener<'l>) {
 
 impl SimulatedObject {
     fn call(&mut self, shape: &Shape, process: ProcessId, rng: &mut Rng) -> Call {
-        let (key, looks) = (Key(0), rng.permille(shape.looks));
+        let key = Key(0);
+        let looks = rng.permille(shape.looks);
         self.fresh += 1;
         let element = Value(rng.below(shape.elements.max(1)) as i64);
         match shape.kind {

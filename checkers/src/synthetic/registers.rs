@@ -1,5 +1,5 @@
-//! Generates histories of simulated registers. They are linearizable: every operation takes effect at one instant, except
-//! for one deliberate stale read if requested.
+//! Generates histories of simulated registers. They are linearizable: every operation takes effect at one
+//! instant, except for one deliberate stale read if requested.
 
 use super::{EventEmitter, Listener, collect};
 use history::{
@@ -7,7 +7,8 @@ use history::{
 };
 use std::collections::BTreeMap;
 
-/// A value for [`Shape::rotate`], with which clients use the same registers to the end instead of changing to new ones.
+/// A value for [`Shape::rotate`], with which clients use the same registers to the end instead of changing to
+/// new ones.
 pub const NEVER_ROTATE: usize = usize::MAX;
 
 /// The name of [`NEVER_ROTATE`] in version 0.1.
@@ -47,14 +48,14 @@ struct RegisterSimulation<'t> {
     fresh: i64,
 }
 
-/// Simulates registers with concurrent clients, and returns the history, which is linearizable. The same seed gives the same
-/// history. Every register is initially nil.
+/// Simulates registers with concurrent clients, and returns the history, which is linearizable. The same seed
+/// gives the same history. Every register is initially nil.
 pub fn simulate(shape: Shape, seed: u64) -> History {
     collect(|listener| generate(shape, None, seed, listener))
 }
 
-/// Returns a history like [`simulate`] with one stale read near its end: `values` are written to the first register one
-/// after the other, and then the first of them is read.
+/// Returns a history like [`simulate`] with one stale read near its end: `values` are written to the first
+/// register one after the other, and then the first of them is read.
 pub fn simulate_stale(shape: Shape, values: [i64; 2], seed: u64) -> History {
     collect(|listener| generate(shape, Some(values), seed, listener))
 }
@@ -65,14 +66,15 @@ pub fn tell<'l>(shape: Shape, stale: Option<[i64; 2]>, seed: u64, listener: &'l 
     generate(shape, stale, seed, listener);
 }
 
-/// Generates the same history as [`simulate`], but passes each event to `listener` instead of collecting them. If `stale`
-/// contains two values, the history contains a stale read, see [`simulate_stale`].
+/// Generates the same history as [`simulate`], but passes each event to `listener` instead of collecting
+/// them. If `stale` contains two values, the history contains a stale read, see [`simulate_stale`].
 pub fn generate<'l>(shape: Shape, stale: Option<[i64; 2]>, seed: u64, listener: &'l mut Listener<'l>) {
     let events = EventEmitter::new(listener);
     let mut simulation = RegisterSimulation { rng: Rng::new(seed), events, held: BTreeMap::new(), fresh: 0 };
     let mut clients: Vec<(ProcessId, Client)> =
         (0..shape.clients).map(|id| (ProcessId(id), Client::Idle)).collect();
-    let (mut invoked, mut next) = (0, shape.clients);
+    let mut invoked = 0;
+    let mut next = shape.clients;
     // Calls that timed out and may still take effect.
     let mut late: Vec<Call> = Vec::new();
     while invoked < shape.ops || clients.iter().any(|(_, client)| !matches!(client, Client::Idle)) {
@@ -114,7 +116,8 @@ pub fn generate<'l>(shape: Shape, stale: Option<[i64; 2]>, seed: u64, listener: 
 
 impl RegisterSimulation<'_> {
     fn read_stale(&mut self, values: [i64; 2]) {
-        let (key, process) = (Key(0), ProcessId(u32::MAX - 1));
+        let key = Key(0);
+        let process = ProcessId(u32::MAX - 1);
         let [first, second] = values.map(Value);
         let write = |value| (Call::Write { key, value }, Reply::Done);
         let read = (Call::Read { key }, Reply::Read(Some(first)));

@@ -1,4 +1,5 @@
-//! Generates histories of databases whose reads lag behind the commits, so that they satisfy only weak levels.
+//! Generates histories of databases whose reads lag behind the commits, so that they satisfy only weak
+//! levels.
 
 use super::transactions::Objects;
 use super::{EventEmitter, collect};
@@ -108,7 +109,8 @@ impl Database {
 
     fn write(&mut self, place: u64, now: u64) -> (Mop, MopResult) {
         let object = self.active[place as usize];
-        let (key, value) = (Key(object as u64), Value(self.commits[object].len() as i64));
+        let key = Key(object as u64);
+        let value = Value(self.commits[object].len() as i64);
         self.commits[object].push(now);
         if self.commits[object].len() == APPENDS {
             self.active[place as usize] = self.commits.len();

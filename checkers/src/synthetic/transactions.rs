@@ -16,10 +16,11 @@ const PLANTED: Key = Key(1 << 40);
 /// How the simulated database executes transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Database {
-    /// Strict serializability: each transaction takes effect at one instant between its invocation and its completion.
+    /// Strict serializability: each transaction takes effect at one instant between its invocation and its
+    /// completion.
     Strict,
-    /// Snapshot isolation: each transaction reads from a snapshot taken at its invocation, and the first committer
-    /// wins.
+    /// Snapshot isolation: each transaction reads from a snapshot taken at its invocation, and the first
+    /// committer wins.
     Snapshot,
     /// No isolation level: reads may miss up to this many of the latest appends.
     Stale(u64),
@@ -30,8 +31,8 @@ pub enum Database {
 pub enum Objects {
     /// Lists with appends.
     Lists,
-    /// Registers with writes. The transactions are those for lists, but appends are writes, and reads return only the
-    /// last value.
+    /// Registers with writes. The transactions are those for lists, but appends are writes, and reads return
+    /// only the last value.
     Registers,
 }
 
@@ -44,8 +45,8 @@ pub struct Shape {
     pub objects: Objects,
     /// How the database executes transactions.
     pub database: Database,
-    /// Whether two transactions lose an update near the end of the history: both read an object that no others use
-    /// while it is empty, and both change it. A third one reads it.
+    /// Whether two transactions lose an update near the end of the history: both read an object that no
+    /// others use while it is empty, and both change it. A third one reads it.
     pub planted: bool,
 }
 
@@ -67,8 +68,8 @@ struct DatabaseSimulation<'t> {
     events: EventEmitter<'t>,
 }
 
-/// Simulates a database with concurrent clients, and returns the history. [`Shape::database`] and [`Shape::planted`] decide
-/// which anomalies it may contain. The same seed gives the same history.
+/// Simulates a database with concurrent clients, and returns the history. [`Shape::database`] and
+/// [`Shape::planted`] decide which anomalies it may contain. The same seed gives the same history.
 pub fn simulate(shape: Shape, seed: u64) -> History {
     collect(|listener| generate(shape, seed, listener))
 }
@@ -85,7 +86,8 @@ pub(crate) fn simulate_clients(clients: u64, shape: Shape, seed: u64) -> History
     collect(|listener| generate_clients(clients, shape, seed, listener))
 }
 
-/// Generates the same history as [`simulate`], but passes each event to `listener` instead of collecting them.
+/// Generates the same history as [`simulate`], but passes each event to `listener` instead of collecting
+/// them.
 pub fn generate<'l>(shape: Shape, seed: u64, listener: &'l mut Listener<'l>) {
     generate_clients(CLIENTS, shape, seed, listener);
 }
@@ -105,7 +107,8 @@ fn generate_clients<'l>(count: u64, shape: Shape, seed: u64, listener: &'l mut L
     let mut invoked = 0;
     while invoked < shape.txns || clients.iter().any(|client| !matches!(client, Client::Idle)) {
         let number = simulation.rng.below(count);
-        let (client, process) = (&mut clients[number as usize], ProcessId(number as u32));
+        let client = &mut clients[number as usize];
+        let process = ProcessId(number as u32);
         match std::mem::replace(client, Client::Idle) {
             Client::Idle if invoked == shape.txns => {}
             Client::Idle => {
@@ -216,8 +219,9 @@ impl DatabaseSimulation<'_> {
     }
 
     fn lose_an_update(&mut self) {
-        let (one, other, third) =
-            (ProcessId(self.clients as u32), ProcessId(u32::MAX - 2), ProcessId(u32::MAX - 1));
+        let one = ProcessId(self.clients as u32);
+        let other = ProcessId(u32::MAX - 2);
+        let third = ProcessId(u32::MAX - 1);
         let key = PLANTED;
         let read = Mop::Read { key };
         let change = |value| vec![read.clone(), Mop::Append { key, value: Value(value) }];
@@ -250,7 +254,8 @@ mod tests {
     #[test]
     fn each_database_satisfies_its_isolation_level_only() {
         use Isolation::{ReadCommitted, Serializable, SnapshotIsolation, StrictSerializable};
-        let (valid, invalid) = (Verdict::Valid, Verdict::Invalid);
+        let valid = Verdict::Valid;
+        let invalid = Verdict::Invalid;
         for (database, promise, verdict) in [
             (Database::Strict, StrictSerializable, valid),
             (Database::Snapshot, SnapshotIsolation, valid),

@@ -31,7 +31,8 @@ impl Database {
 
     /// Returns a random call of the kind that a model checks.
     fn call(&mut self, model: &str, rng: &mut Rng) -> Call {
-        let (key, first) = (Key(0), rng.permille(500));
+        let key = Key(0);
+        let first = rng.permille(500);
         match model {
             "counter" | "exact-counter" if first => Call::Increment { key, by: rng.between(0, 3) as i64 - 1 },
             "counter" | "exact-counter" => Call::Count { key },
@@ -201,9 +202,11 @@ impl Database {
     }
 }
 
-/// Returns a random history for a model. Each call takes effect at its invocation, at its completion, or not at all.
+/// Returns a random history for a model. Each call takes effect at its invocation, at its completion, or not
+/// at all.
 fn random(model: &str, rng: &mut Rng) -> History {
-    let (mut database, mut history) = (Database::default(), History::new());
+    let mut database = Database::default();
+    let mut history = History::new();
     let mut written: BTreeSet<Key> = BTreeSet::new();
     let mut open: BTreeMap<ProcessId, (Call, Option<Reply>)> = BTreeMap::new();
     let mut workers: Vec<u32> = (0..4).collect();
@@ -220,7 +223,7 @@ fn random(model: &str, rng: &mut Rng) -> History {
                 {
                     continue;
                 }
-                let early = rng.permille(500).then(|| database.answer(&call, false, rng));
+                let early = if rng.permille(500) { Some(database.answer(&call, false, rng)) } else { None };
                 open.insert(process, (call.clone(), early));
                 Event::Invoke { process, node: NodeId(worker as u16 % 3 + 1), call }
             }
@@ -245,13 +248,14 @@ fn checkers(entry: &ModelInfo) -> impl Iterator<Item = Box<dyn Checker>> {
     entry.levels(true).into_iter().filter_map(|level| entry.checker(Some(level), true).ok())
 }
 
-/// Returns for how many random histories this checker reports a violation before their end. Its verdict on all of
-/// those must be invalid in the end.
+/// Returns for how many random histories this checker reports a violation before their end. Its verdict on
+/// all of those must be invalid in the end.
 fn violations_reported(check: &dyn Checker, model: &str, histories: u64) -> usize {
     let mut reported = 0;
     for seed in 0..histories {
         // A budget ends at a certain time, so each history needs its own.
-        let (history, budget) = (random(model, &mut Rng::new(seed)), Budget::default());
+        let history = random(model, &mut Rng::new(seed));
+        let budget = Budget::default();
         let mut running = online(check);
         let mut violation = None;
         for (index, event) in history.entries().iter().enumerate() {

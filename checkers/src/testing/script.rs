@@ -1,8 +1,8 @@
 //! Parses histories for tests, one call after the other: `A add 1 ok; B elements [1]`.
 //!
-//! `A call (` begins a call that `A )` completes. The outcome is `ok`, `fail`, `?` (unknown), a number, `nil`, `[1
-//! 2]`, or another result of the call. The key is 0 unless the process is written `A@3`, the node n1 unless it is
-//! written `A#2`.
+//! `A call (` begins a call that `A )` completes. The outcome is `ok`, `fail`, `?` (unknown), a number,
+//! `nil`, `[1 2]`, or another result of the call. The key is 0 unless the process is written `A@3`, the node
+//! n1 unless it is written `A#2`.
 
 use history::MopResult;
 use history::{
@@ -10,9 +10,11 @@ use history::{
 };
 use std::collections::BTreeMap;
 
-/// Parses a history in the format that the documentation of this module describes. Panics if `text` is malformed.
+/// Parses a history in the format that the documentation of this module describes. Panics if `text` is
+/// malformed.
 pub fn script(text: &str) -> History {
-    let (mut history, mut open) = (History::new(), BTreeMap::new());
+    let mut history = History::new();
+    let mut open = BTreeMap::new();
     let mut push = |event| {
         let time = Time(history.len() as u64 * 1_000_000);
         history.push(time, event).unwrap_or_else(|malformed| panic!("{text}: {malformed}"));
@@ -116,10 +118,12 @@ fn outcome(call: &Call, result: &str) -> Outcome {
     Outcome::Ok(reply)
 }
 
-/// Parses `w0=1 a4=1 r1=nil r2=5 s3=7@2 p3@2=7,3@3=8 !`. It ends with `!` if the transaction failed, with `?` if its
-/// outcome is unknown.
+/// Parses `w0=1 a4=1 r1=nil r2=5 s3=7@2 p3@2=7,3@3=8 !`. It ends with `!` if the transaction failed, with `?`
+/// if its outcome is unknown.
 fn transaction(text: &str) -> (Call, Outcome) {
-    let (mut mops, mut gots, mut end) = (Vec::new(), Vec::new(), None);
+    let mut mops = Vec::new();
+    let mut gots = Vec::new();
+    let mut end = None;
     let key = |text: &str| Key(text.parse().unwrap_or_else(|_| panic!("{text:?} is no key")));
     for word in text.split_whitespace() {
         let (kind, rest) = word.split_at(1);

@@ -1,25 +1,25 @@
 //! Atomic commitment: every transaction commits on all participants or on none.
 //!
-//! Checks the properties of atomic commitment (Bernstein, Hadzilacos and Goodman, *Concurrency Control and Recovery
-//! in Database Systems*, 1987, §7.3) against the logs of the nodes and the results that clients got. The logs are
-//! given, or they are in the history: a client can read the ledger of a node ([`Call::Ledger`]), which contains what
-//! the node logged. Takes O(n log n) time.
+//! Checks the properties of atomic commitment (Bernstein, Hadzilacos and Goodman, *Concurrency Control and
+//! Recovery in Database Systems*, 1987, §7.3) against the logs of the nodes and the results that clients got.
+//! The logs are given, or they are in the history: a client can read the ledger of a node ([`Call::Ledger`]),
+//! which contains what the node logged. Takes O(n log n) time.
 //!
 //! * **AC1** all decisions on a transaction are equal, including the result that the client got;
 //! * **AC2** a node never reverses its decision;
 //! * **AC3** a transaction commits only if every participant had durably voted yes before;
-//! * **AC4** if all vote yes and nothing fails, it commits; a fault counts until its repair and [`SETTLING`] after
-//!   it;
+//! * **AC4** if all vote yes and nothing fails, it commits; a fault counts until its repair and [`SETTLING`]
+//!   after it;
 //! * **AC5** once everything is repaired, every participant decides.
 //!
-//! A protocol that promises not to block must also satisfy **NB** (§7.4): no node aborts once another is past the
-//! point from which it can only commit. Waiting for a crashed coordinator is no violation in two-phase commit; the
-//! time in doubt is measured. Two more anomalies: a vote that another node received and that its own node's log lacks
-//! (*forgotten prepare*), and a commit that was applied twice, or committed twice because its client retried
-//! (*duplicate effect*).
+//! A protocol that promises not to block must also satisfy **NB** (§7.4): no node aborts once another is past
+//! the point from which it can only commit. Waiting for a crashed coordinator is no violation in two-phase
+//! commit; the time in doubt is measured. Two more anomalies: a vote that another node received and that its
+//! own node's log lacks (*forgotten prepare*), and a commit that was applied twice, or committed twice
+//! because its client retried (*duplicate effect*).
 //!
-//! If the ledger of a node was not read to its end, missing records are not held against it, and the verdict is
-//! unknown. Wall clocks decide nothing: within one log, the order of the records counts.
+//! If the ledger of a node was not read to its end, missing records are not held against it, and the verdict
+//! is unknown. Wall clocks decide nothing: within one log, the order of the records counts.
 
 use crate::explanation::hints;
 use crate::faults::{fault_spans, settled};
@@ -34,24 +34,25 @@ use std::time::Duration;
 pub struct Atomicity {
     /// Votes and decisions that the nodes logged, in addition to the logs that clients read during the run.
     pub records: Vec<Record>,
-    /// Whether to check also that no node aborts after another has pre-committed. Protocols that promise not to block
-    /// when nodes crash, such as three-phase commit, must satisfy this.
+    /// Whether to check also that no node aborts after another has pre-committed. Protocols that promise not
+    /// to block when nodes crash, such as three-phase commit, must satisfy this.
     pub nonblocking: bool,
-    /// The time that nodes have to decide on open transactions, counted from the start of the final phase and the
-    /// repair of all faults. A node that is still undecided after it violates the property AC5: every participant
-    /// decides.
+    /// The time that nodes have to decide on open transactions, counted from the start of the final phase and
+    /// the repair of all faults. A node that is still undecided after it violates the property AC5: every
+    /// participant decides.
     pub grace: Duration,
 }
 
-/// Everything recorded about one attempt to commit a transaction: the records of the nodes, and the result that the
-/// client got.
+/// Everything recorded about one attempt to commit a transaction: the records of the nodes, and the result
+/// that the client got.
 #[derive(Default)]
 struct Attempt<'r> {
     participants: BTreeSet<NodeId>,
     steps: Vec<&'r Record>,
     /// Whether the client got the result committed; `None` if the outcome is unknown.
     client: Option<bool>,
-    /// The events of the client's call, and the last read of a ledger with one of its records. Only that read makes an anomaly visible.
+    /// The events of the client's call, and the last read of a ledger with one of its records. Only that read
+    /// makes an anomaly visible.
     events: Vec<usize>,
     /// When the client invoked it, and when the call ended.
     span: Option<(Time, Option<Time>)>,
@@ -62,8 +63,8 @@ struct Attempt<'r> {
 /// A transaction and the number of the attempt.
 type AttemptId = (Value, u64);
 
-/// How long the effects of a fault may outlast its repair: nodes start, elect a leader, retry lost requests and work
-/// off their backlog. A transaction that aborts in this time is no anomaly.
+/// How long the effects of a fault may outlast its repair: nodes start, elect a leader, retry lost requests
+/// and work off their backlog. A transaction that aborts in this time is no anomaly.
 pub const SETTLING: Duration = Duration::from_secs(5);
 
 /// From how many milliseconds on a vote in doubt counts as blocked.
@@ -82,7 +83,8 @@ impl<'r> NodeLogs<'r> {
     fn collect(given: &'r [Record], history: &'r History) -> NodeLogs<'r> {
         let mut ledgers: BTreeMap<NodeId, BTreeMap<u64, &Record>> = BTreeMap::new();
         let mut ends: BTreeMap<NodeId, (u64, Time)> = BTreeMap::new();
-        let (mut has_ledgers, mut last_reads) = (false, BTreeMap::new());
+        let mut has_ledgers = false;
+        let mut last_reads = BTreeMap::new();
         for op in history.ops() {
             let Call::Ledger { after } = *op.call else { continue };
             has_ledgers = true;
@@ -99,9 +101,9 @@ impl<'r> NodeLogs<'r> {
         }
         let whole = |(node, (end, read_at)): (NodeId, (u64, Time))| {
             let length = ledgers.get(&node).map_or(0, BTreeMap::len) as u64;
-            (length >= end).then_some((node, read_at))
+            if length >= end { Some((node, read_at)) } else { None }
         };
-        let read_at = has_ledgers.then(|| ends.into_iter().filter_map(whole).collect());
+        let read_at = if has_ledgers { Some(ends.into_iter().filter_map(whole).collect()) } else { None };
         let records = given.iter().chain(ledgers.values().flat_map(|ledger| ledger.values().copied()));
         NodeLogs { records: records.collect(), read_at, last_reads }
     }
@@ -122,7 +124,8 @@ impl Checker for Atomicity {
     }
 }
 
-/// Checks all rules of [`Atomicity`] but AC4, for a network that delays messages beyond the timeouts without any fault.
+/// Checks all rules of [`Atomicity`] but AC4, for a network that delays messages beyond the timeouts without
+/// any fault.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct AtomicityWithAborts(pub Atomicity);
@@ -200,7 +203,8 @@ impl Atomicity {
     }
 }
 
-/// Returns the longest time for which a running node had voted yes and lacked the decision; `None` if the history has no such votes.
+/// Returns the longest time for which a running node had voted yes and lacked the decision; `None` if the
+/// history has no such votes.
 #[doc(hidden)]
 pub fn longest_time_in_doubt(history: &History) -> Option<Duration> {
     let attempts = attempts(&NodeLogs::collect(&[], history), history);
@@ -264,8 +268,8 @@ fn lost(logs: &NodeLogs<'_>, attempts: &BTreeMap<AttemptId, Attempt<'_>>, histor
     if !nodes.iter().all(|node| read_at.contains_key(node)) {
         return Vec::new();
     }
-    // The nodes of an object are known only from the records of transactions that changed it. A node that no client
-    // contacted and whose ledger was not read may have the record.
+    // The nodes of an object are known only from the records of transactions that changed it. A node that no
+    // client contacted and whose ledger was not read may have the record.
     let is_read = |attempt: &Attempt<'_>| {
         !attempt.participants.is_empty() && attempt.participants.iter().all(|node| read_at.contains_key(node))
     };
@@ -287,11 +291,13 @@ fn lost(logs: &NodeLogs<'_>, attempts: &BTreeMap<AttemptId, Attempt<'_>>, histor
         let after_txn =
             read_at.values().all(|read_at| *read_at > history.entries()[op.completed.unwrap_or(0)].time);
         let known = attempts.range((txn, 0)..=(txn, u64::MAX)).next().is_some();
-        (after_txn && !known).then(|| {
+        if after_txn && !known {
             let explanation =
                 format!("Transaction {txn}: its client got the result committed, but no log contains it.");
-            Anomaly::new("AC1", None, explanation, [op.invoked].into_iter().chain(last_read))
-        })
+            Some(Anomaly::new("AC1", None, explanation, [op.invoked].into_iter().chain(last_read)))
+        } else {
+            None
+        }
     };
     history.ops().filter_map(lost).collect()
 }
@@ -300,7 +306,9 @@ fn lost(logs: &NodeLogs<'_>, attempts: &BTreeMap<AttemptId, Attempt<'_>>, histor
 fn committed_twice(attempts: &BTreeMap<AttemptId, Attempt<'_>>) -> Vec<Anomaly> {
     let committed = attempts.iter().filter(|(_, attempt)| !attempt.nodes(&Step::Committed).is_empty());
     let mut counts: BTreeMap<Value, usize> = BTreeMap::new();
-    committed.for_each(|((txn, _), _)| *counts.entry(*txn).or_default() += 1);
+    for ((txn, _), _) in committed {
+        *counts.entry(*txn).or_default() += 1;
+    }
     let committed_twice = counts.into_iter().filter(|(_, count)| *count > 1);
     committed_twice
         .map(|(txn, count)| {
@@ -375,7 +383,8 @@ impl Attempt<'_> {
 
     /// Checks AC1: all decisions are equal, including the result that the client got.
     fn agreement(&self, logs: &NodeLogs<'_>, report: &mut impl FnMut(&str, String)) {
-        let (committed, aborted) = (self.nodes(&Step::Committed), self.nodes(&Step::Aborted));
+        let committed = self.nodes(&Step::Committed);
+        let aborted = self.nodes(&Step::Aborted);
         if let (Some(yes), Some(no)) =
             (committed.iter().next(), aborted.iter().find(|node| !committed.contains(node)))
         {
@@ -448,7 +457,8 @@ impl Attempt<'_> {
 
     /// Checks AC4 for a transaction without faults: if all participants voted yes, it commits.
     fn nontriviality(&self, report: &mut impl FnMut(&str, String)) {
-        let (voted, aborted) = (self.nodes(&Step::VotedYes), self.nodes(&Step::Aborted));
+        let voted = self.nodes(&Step::VotedYes);
+        let aborted = self.nodes(&Step::Aborted);
         let all_yes = !self.participants.is_empty() && self.participants.is_subset(&voted);
         if all_yes && !aborted.is_empty() && self.nodes(&Step::Committed).is_empty() {
             let nodes = names(&aborted);
@@ -477,7 +487,8 @@ impl Attempt<'_> {
 
     /// Checks NB: no node aborts once another has pre-committed.
     fn nonblocking(&self, report: &mut impl FnMut(&str, String)) {
-        let (pre_committed, aborted) = (self.nodes(&Step::PreCommitted), self.nodes(&Step::Aborted));
+        let pre_committed = self.nodes(&Step::PreCommitted);
+        let aborted = self.nodes(&Step::Aborted);
         if let (Some(first), Some(other)) =
             (pre_committed.iter().find(|node| !aborted.contains(node)), aborted.iter().next())
         {

@@ -1,5 +1,5 @@
-//! Finds the cycles of dependent transactions in a history: how many there are of each class, and examples for the
-//! report.
+//! Finds the cycles of dependent transactions in a history: how many there are of each class, and examples
+//! for the report.
 
 use super::graph::cycle_finder::{Cycle, CycleFinder};
 use super::graph::cycles::{CycleFinding, classify, mask};
@@ -14,8 +14,8 @@ const MAX_CYCLES: usize = 20;
 /// The cycles of dependent transactions in a history, by class.
 #[derive(Debug)]
 pub(crate) struct CycleAnalysis {
-    /// The number of strongly connected components of the graph, by the worst class of cycles in them. A component is counted
-    /// again if process order or real time shows a worse class.
+    /// The number of strongly connected components of the graph, by the worst class of cycles in them. A
+    /// component is counted again if process order or real time shows a worse class.
     pub counts: BTreeMap<Phenomenon, usize>,
     /// A few cycles as evidence for the report, each with its class, the worst first.
     pub cycles: Vec<(Phenomenon, Cycle)>,
@@ -25,8 +25,8 @@ pub(crate) struct CycleAnalysis {
 }
 
 impl CycleAnalysis {
-    /// Finds and classifies the cycles in the graph with `vertices` vertices and these edges. The first vertices are
-    /// the transactions, by number; the others are auxiliary: they replace many edges by a few.
+    /// Finds and classifies the cycles in the graph with `vertices` vertices and these edges. The first
+    /// vertices are the transactions, by number; the others are auxiliary: they replace many edges by a few.
     pub fn of(vertices: usize, edges: &[Edge]) -> CycleAnalysis {
         let graph = Graph::new(vertices, edges);
         let all = graph.components(mask(Class::G2Item, Order::Realtime));
@@ -51,8 +51,8 @@ impl CycleAnalysis {
         analysis
     }
 
-    /// Returns the numbers of the `committed` transactions in a serial order that agrees with all dependencies and with
-    /// the order that `respects` adds, or `None` if there is no such order.
+    /// Returns the numbers of the `committed` transactions in a serial order that agrees with all
+    /// dependencies and with the order that `respects` adds, or `None` if there is no such order.
     pub fn order(&self, table: &TxnTable, committed: &[bool], respects: Order) -> Option<Vec<u32>> {
         let order = match &self.real_time_order {
             Some(order) => order.clone(),

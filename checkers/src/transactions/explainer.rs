@@ -17,25 +17,28 @@ const LISTED: usize = 8;
 /// The number of cycles that an explanation lists if several together rule out every order.
 const MAX_CYCLES: usize = 4;
 
-/// Describes the transactions of a history and the dependencies between them. Lists and registers each have an
-/// implementation.
+/// Describes the transactions of a history and the dependencies between them. Lists and registers each have
+/// an implementation.
 pub(crate) trait Explainer {
     /// Returns the transactions of the history.
     fn table(&self) -> &TxnTable;
 
-    /// Describes the micro-operation at position `at` of the transaction `txn`, with its result: `read k0 [1 2]`.
+    /// Describes the micro-operation at position `at` of the transaction `txn`, with its result:
+    /// `read k0 [1 2]`.
     fn describe_mop(&self, txn: u32, at: usize) -> String;
 
-    /// Explains why `from` must come before `to`, by a dependency of this [`kind`]. Each transaction is given by its
-    /// number and its name in the explanation (`T1`). Returns the number of the object concerned and the reason, or
-    /// `None` if there is no such dependency.
+    /// Explains why `from` must come before `to`, by a dependency of this [`kind`]. Each transaction is given
+    /// by its number and its name in the explanation (`T1`). Returns the number of the object concerned and
+    /// the reason, or `None` if there is no such dependency.
     fn because(&self, from: (u32, &str), to: (u32, &str), kind: u32) -> Option<(u32, String)>;
 }
 
 /// Describes the transaction with this number: its process, node, micro-operations, events and times.
 pub(crate) fn txn(explainer: &dyn Explainer, number: u32) -> String {
-    let (table, mops) = (explainer.table(), describe_mops(explainer, number).join(", "));
-    let (process, node) = (table.process_name(number), table.node(number).location_suffix());
+    let table = explainer.table();
+    let mops = describe_mops(explainer, number).join(", ");
+    let process = table.process_name(number);
+    let node = table.node(number).location_suffix();
     format!("{process}{node}: {mops} ({})", when(table, number))
 }
 
@@ -65,11 +68,12 @@ fn when(table: &TxnTable, number: u32) -> String {
     }
 }
 
-/// Returns a transaction as one step of a cycle that is to be drawn. `name` is its name in the explanation (`T1`).
-/// `kind` and `why` describe the dependency that leads to the next transaction.
+/// Returns a transaction as one step of a cycle that is to be drawn. `name` is its name in the explanation
+/// (`T1`). `kind` and `why` describe the dependency that leads to the next transaction.
 pub(crate) fn link(explainer: &dyn Explainer, number: u32, name: &str, kind: u32, why: String) -> CycleStep {
     let table = explainer.table();
-    let (process, node) = (table.process_name(number), table.node(number).location_suffix());
+    let process = table.process_name(number);
+    let node = table.node(number).location_suffix();
     let description = format!("{process}{node}, {}", when(table, number));
     let kind = match kind {
         kind::WW => "ww",
@@ -91,8 +95,8 @@ pub(crate) fn events(table: &TxnTable, txns: &[u32]) -> Vec<usize> {
     events
 }
 
-/// Returns the names that an explanation uses for two transactions: `T1` for the one that was invoked first, `T2` for
-/// the other.
+/// Returns the names that an explanation uses for two transactions: `T1` for the one that was invoked first,
+/// `T2` for the other.
 pub(crate) fn names(table: &TxnTable, [one, other]: [u32; 2]) -> [&'static str; 2] {
     match [one, other] {
         _ if one == other => ["T1", "T1"],
@@ -102,8 +106,8 @@ pub(crate) fn names(table: &TxnTable, [one, other]: [u32; 2]) -> [&'static str; 
     }
 }
 
-/// Creates the anomaly of kind `what` on `key` that is visible without a cycle. Its text consists of `reason` and a
-/// description of each transaction in `both`, one of which may be `NEVER`.
+/// Creates the anomaly of kind `what` on `key` that is visible without a cycle. Its text consists of `reason`
+/// and a description of each transaction in `both`, one of which may be `NEVER`.
 pub(crate) fn direct_anomaly(
     explainer: &dyn Explainer,
     key: Key,
@@ -111,7 +115,8 @@ pub(crate) fn direct_anomaly(
     reason: &str,
     both: [u32; 2],
 ) -> Anomaly {
-    let (table, what) = (explainer.table(), what.into());
+    let table = explainer.table();
+    let what = what.into();
     let mut txns: Vec<u32> = both.into_iter().filter(|txn| *txn != NEVER).collect();
     txns.sort_by_key(|txn| table.invoked(*txn));
     txns.dedup();
@@ -121,13 +126,14 @@ pub(crate) fn direct_anomaly(
     Anomaly::new(&what.to_string(), key, lines(reasons, named), events(table, &txns))
 }
 
-/// Joins the reasons of an anomaly and the descriptions of its transactions to one text, each on a line of its own.
+/// Joins the reasons of an anomaly and the descriptions of its transactions to one text, each on a line of
+/// its own.
 pub(crate) fn lines(reasons: Vec<String>, txns: impl Iterator<Item = String>) -> String {
     reasons.into_iter().chain(txns).collect::<Vec<_>>().join("\n")
 }
 
-/// Returns a hint if one of these transactions failed for a reason that does not say whether it took effect. Begins
-/// with a space.
+/// Returns a hint if one of these transactions failed for a reason that does not say whether it took effect.
+/// Begins with a space.
 fn misrecorded(table: &TxnTable, txns: &[u32]) -> String {
     hints::misrecorded(txns.iter().find_map(|txn| table.unclear(*txn)))
 }
@@ -141,21 +147,25 @@ pub(crate) fn rules_out(what: Finding) -> String {
 /// Creates the anomaly for a cycle of dependent transactions of the class `what`. The text explains why each
 /// transaction must come before the next one.
 pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: &Cycle) -> Anomaly {
-    let (table, what) = (explainer.table(), what.into());
+    let table = explainer.table();
+    let what = what.into();
     let names: Vec<String> = (1..=cycle.len()).map(|number| format!("T{number}")).collect();
     let mut explanation: Vec<String> = Vec::new();
-    let (mut links, mut key, mut several) = (Vec::new(), None::<Key>, false);
+    let mut links = Vec::new();
+    let mut key = None::<Key>;
+    let mut several = false;
     for (place, (from, kind)) in cycle.iter().enumerate() {
         let next = (place + 1) % cycle.len();
-        let (one, other) = (&names[place], &names[next]);
+        let one = &names[place];
+        let other = &names[next];
         let to = cycle[next].0;
         let (why, of_what) = match *kind {
             kind::PROCESS => {
                 (format!("both are of {}, one after the other", table.process_name(to)), "process")
             }
             kind::REALTIME => {
-                let (completed, invoked) =
-                    (EventNumber::from(table.completed(*from)), EventNumber::from(table.invoked(to)));
+                let completed = EventNumber::from(table.completed(*from));
+                let invoked = EventNumber::from(table.invoked(to));
                 let why = format!(
                     "{one} had completed at event {completed} before {other} was invoked at event {invoked}"
                 );
@@ -187,15 +197,15 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
     });
     explanation.push(rules_out(what));
     let txns: Vec<u32> = cycle.iter().map(|(txn, _)| *txn).collect();
-    let key = key.filter(|_| !several);
+    let key = if !several { key } else { None };
     let named =
         txns.iter().zip(&names).map(|(number, name)| format!("{name} is {}.", txn(explainer, *number)));
     let anomaly = Anomaly::new(&what.to_string(), key, lines(explanation, named), events(table, &txns));
     Anomaly { circles: vec![links], ..anomaly }
 }
 
-/// Creates the anomaly that no order of the versions explains the history. Whatever the order, at least one of `cycles`
-/// closes; the text explains the first few of them.
+/// Creates the anomaly that no order of the versions explains the history. Whatever the order, at least one
+/// of `cycles` closes; the text explains the first few of them.
 pub(crate) fn no_version_order(explainer: &dyn Explainer, what: Finding, cycles: &[Cycle]) -> Anomaly {
     no_version_order_by(explainer, what, cycles, &[])
 }
@@ -212,12 +222,15 @@ pub(crate) fn no_version_order_by(
     txns.sort_unstable();
     txns.dedup();
     let name = |number: u32| format!("T{}", txns.partition_point(|txn| *txn < number) + 1);
-    let (mut explanation, mut drawn) = (Vec::new(), Vec::new());
+    let mut explanation = Vec::new();
+    let mut drawn = Vec::new();
     for (number, cycle) in cycles.iter().enumerate() {
         let explainer = of_cycles.get(number).copied().unwrap_or(explainer);
         let edge = |place: usize| {
-            let ((from, kind), (to, _)) = (cycle[place], cycle[(place + 1) % cycle.len()]);
-            let (one, other) = (name(from), name(to));
+            let (from, kind) = cycle[place];
+            let (to, _) = cycle[(place + 1) % cycle.len()];
+            let one = name(from);
+            let other = name(to);
             let why = match kind {
                 kind::PROCESS => Some("the same process".to_owned()),
                 kind::REALTIME => Some("completed before the other was invoked".to_owned()),

@@ -16,7 +16,8 @@ pub(crate) enum Finding {
     Phenomenon(Phenomenon),
     /// A transaction wrote an object, and then read it without that write.
     MissedOwnWrite,
-    /// A transaction saw one effect of another and afterwards missed one (Bailis's "observed transaction vanishes").
+    /// A transaction saw one effect of another and afterwards missed one (Bailis's "observed transaction
+    /// vanishes").
     VanishedTransaction,
     /// Another transaction wrote an object between a read of it and the reader's write.
     GCursor,

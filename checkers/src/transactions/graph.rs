@@ -1,16 +1,17 @@
 //! A compact directed graph whose edges have kinds, and its strongly connected components.
 //!
-//! Components are computed here instead of by petgraph, because every check of transactions needs them several times on
-//! graphs of millions of vertices. petgraph's Tarjan is recursive and overflows the stack on long chains. Its Kosaraju
-//! is five times as slow (a test prints the ratio), and the tests compare the results.
+//! Components are computed here instead of by petgraph, because every check of transactions needs them
+//! several times on graphs of millions of vertices. petgraph's Tarjan is recursive and overflows the stack on
+//! long chains. Its Kosaraju is five times as slow (a test prints the ratio), and the tests compare the
+//! results.
 
 pub(crate) mod cycle_finder;
 pub(crate) mod cycles;
 pub(crate) mod fan_out;
 pub(crate) mod order;
 
-/// The kinds of edges in a dependency graph: why the later transaction comes after the earlier one. They are numbers, which
-/// take three bits of an edge; [`mask_of`] makes bit masks of them.
+/// The kinds of edges in a dependency graph: why the later transaction comes after the earlier one. They are
+/// numbers, which take three bits of an edge; [`mask_of`] makes bit masks of them.
 pub(crate) mod kind {
     /// The later transaction replaced a version that the earlier one wrote (write-write).
     pub const WW: u32 = 0;
@@ -22,8 +23,8 @@ pub(crate) mod kind {
     pub const PROCESS: u32 = 3;
     /// The later transaction was invoked after the earlier one had completed.
     pub const REALTIME: u32 = 4;
-    /// The edge leaves an auxiliary vertex, which stands for no transaction and only saves edges (see `FanOut`). A path
-    /// through such vertices has the kind of its first edge.
+    /// The edge leaves an auxiliary vertex, which stands for no transaction and only saves edges (see
+    /// `FanOut`). A path through such vertices has the kind of its first edge.
     pub const CONTINUATION: u32 = 5;
 }
 
@@ -36,16 +37,16 @@ pub(crate) fn mask_of(kinds: &[u32]) -> u32 {
 /// The largest number of vertices that a graph can have.
 pub(crate) const MAX_VERTICES: usize = 1 << 29;
 
-/// A directed graph with a [`kind`] for each edge. It is stored in compressed sparse rows: the edges of one vertex
-/// after those of another.
+/// A directed graph with a [`kind`] for each edge. It is stored in compressed sparse rows: the edges of one
+/// vertex after those of another.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Graph {
     row: Vec<u32>,
     edges: Vec<u32>,
 }
 
-/// The strongly connected components of a graph, numbered so that every edge between two of them leads to the lower
-/// number.
+/// The strongly connected components of a graph, numbered so that every edge between two of them leads to the
+/// lower number.
 #[derive(Debug, Clone)]
 pub(crate) struct Components {
     /// For each vertex, the number of its component.
@@ -100,7 +101,8 @@ impl Graph {
 
     /// Returns the target and the [`kind`] of each edge that leaves a vertex.
     pub fn out(&self, vertex: u32) -> impl DoubleEndedIterator<Item = (u32, u32)> + '_ {
-        let (from, to) = (self.row[vertex as usize] as usize, self.row[vertex as usize + 1] as usize);
+        let from = self.row[vertex as usize] as usize;
+        let to = self.row[vertex as usize + 1] as usize;
         self.edges[from..to].iter().map(|edge| (edge >> 3, edge & 7))
     }
 
@@ -113,7 +115,8 @@ impl Graph {
         components(self.len(), |vertex| self.row[vertex as usize], step)
     }
 
-    /// Returns the first edge of `vertex`, from position `at` on, whose kind is in `mask`, and the position after it.
+    /// Returns the first edge of `vertex`, from position `at` on, whose kind is in `mask`, and the position
+    /// after it.
     fn step(&self, vertex: u32, mut at: u32, mask: u32) -> Option<(u32, u32)> {
         let end = self.row[vertex as usize + 1];
         while at < end {
@@ -126,16 +129,18 @@ impl Graph {
         None
     }
 
-    /// Returns the strongly connected components of the doubled graph, using only edges whose kind is in `mask` (see
-    /// [`mask_of`]). Its cycles have no two consecutive read-write edges: these are the cycles that snapshot isolation
-    /// forbids. Vertex `v` exists twice there: as `2v + 1` when it is reached by a read-write edge, else as `2v`. No
-    /// read-write edge leaves `2v + 1`.
+    /// Returns the strongly connected components of the doubled graph, using only edges whose kind is in
+    /// `mask` (see [`mask_of`]). Its cycles have no two consecutive read-write edges: these are the cycles
+    /// that snapshot isolation forbids. Vertex `v` exists twice there: as `2v + 1` when it is reached by a
+    /// read-write edge, else as `2v`. No read-write edge leaves `2v + 1`.
     pub fn doubled_components(&self, mask: u32) -> Components {
         let step = |vertex: u32, mut at: u32| {
-            let (end, layer) = (self.row[vertex as usize / 2 + 1], vertex & 1);
+            let end = self.row[vertex as usize / 2 + 1];
+            let layer = vertex & 1;
             while at < end {
                 let edge = self.edges[at as usize];
-                let (to, kind) = (edge >> 3, edge & 7);
+                let to = edge >> 3;
+                let kind = edge & 7;
                 at += 1;
                 if mask >> kind & 1 == 0 {
                     continue;
@@ -152,8 +157,8 @@ impl Graph {
         components(2 * self.len(), |vertex| self.row[vertex as usize / 2], step)
     }
 
-    /// Returns the part of this graph that lies on cycles: the vertices of `components` with more than one vertex, and
-    /// the edges inside them.
+    /// Returns the part of this graph that lies on cycles: the vertices of `components` with more than one
+    /// vertex, and the edges inside them.
     pub fn cyclic_part(&self, components: &Components) -> CyclicPart {
         let mut new = vec![u32::MAX; self.len()];
         let mut original = Vec::new();
@@ -194,8 +199,8 @@ pub(crate) struct CyclicPart {
     pub graph: Graph,
     /// For each vertex, its number in the whole graph.
     pub original: Vec<u32>,
-    /// For each vertex, the number of its component. Components are numbered from 0 in the order of their first
-    /// vertices.
+    /// For each vertex, the number of its component. Components are numbered from 0 in the order of their
+    /// first vertices.
     pub component: Vec<u32>,
     /// The number of components.
     pub components: usize,
@@ -209,10 +214,12 @@ fn components(
     first: impl Fn(u32) -> u32,
     step: impl Fn(u32, u32) -> Option<(u32, u32)>,
 ) -> Components {
-    // Until its component is complete, the lowest number that a vertex reaches; then DONE minus its component.
+    // Until its component is complete, the lowest number that a vertex reaches; then DONE minus its
+    // component.
     let mut low = vec![0u32; vertices];
     let mut sizes: Vec<u32> = Vec::new();
-    let (mut frames, mut stack): (Vec<(u32, u32, u32)>, Vec<u32>) = (Vec::new(), Vec::new());
+    let mut frames: Vec<(u32, u32, u32)> = Vec::new();
+    let mut stack: Vec<u32> = Vec::new();
     let mut number = 0u32;
     for root in 0..vertices as u32 {
         if low[root as usize] != 0 {
@@ -234,7 +241,8 @@ fn components(
                 }
                 continue;
             }
-            let (vertex, own) = (*vertex, *own);
+            let vertex = *vertex;
+            let own = *own;
             frames.pop();
             let lowest = low[vertex as usize];
             if lowest == own {
@@ -349,8 +357,8 @@ mod tests {
             (0..edges).map(|_| (rng.below(vertices) as u32, rng.below(vertices) as u32)).collect();
         let edge = |(from, to): &(u32, u32)| Edge::new(*from, *to, kind::WW);
         let reversed = |(from, to): &(u32, u32)| Edge::new(*to, *from, kind::WW);
-        let (edges, back) =
-            (ends.iter().map(edge).collect::<Vec<_>>(), ends.iter().map(reversed).collect::<Vec<_>>());
+        let edges = ends.iter().map(edge).collect::<Vec<_>>();
+        let back = ends.iter().map(reversed).collect::<Vec<_>>();
         [Graph::new(vertices as usize, &edges), Graph::new(vertices as usize, &back)]
     }
 
@@ -358,7 +366,8 @@ mod tests {
     fn components_are_those_of_petgraph() {
         for seed in 0..500 {
             let mut rng = Rng::new(seed);
-            let (vertices, edges) = (1 + rng.below(20), rng.below(40) as usize);
+            let vertices = 1 + rng.below(20);
+            let edges = rng.below(40) as usize;
             let [graph, reversed] = random(vertices, edges, &mut rng);
             let components = graph.components(u32::MAX);
             let mut sets = vec![BTreeSet::new(); components.sizes.len()];
@@ -377,13 +386,15 @@ mod tests {
         }
     }
 
-    /// `cargo test --release -p tribunal-checkers --lib -- --nocapture large_graphs` also prints the ratio of times.
+    /// `cargo test --release -p tribunal-checkers --lib -- --nocapture large_graphs` also prints the ratio of
+    /// times.
     #[test]
     fn large_graphs_have_as_many_components_as_petgraph_finds() {
         let [graph, reversed] = random(200_000, 400_000, &mut Rng::new(1));
         let begin = Instant::now();
         let own = graph.components(u32::MAX).sizes.len();
-        let (own_time, begin) = (begin.elapsed(), Instant::now());
+        let own_time = begin.elapsed();
+        let begin = Instant::now();
         assert_eq!(kosaraju_scc(Both(&graph, &reversed)).len(), own);
         println!(
             "petgraph takes {:.1} times as long",

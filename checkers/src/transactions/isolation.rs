@@ -7,16 +7,16 @@ use crate::names::{did_you_mean, normalize};
 use std::fmt;
 use std::str::FromStr;
 
-/// A consistency model of transactions: an isolation level, for some models together with session order (the order of
-/// the transactions of each process) or real-time order.
+/// A consistency model of transactions: an isolation level, for some models together with session order (the
+/// order of the transactions of each process) or real-time order.
 ///
-/// After Adya, *Weak Consistency* (1999), Cerone, Bernardi and Gotsman (CONCUR 2015), and the lattice that Elle
-/// (Kingsbury and Alvaro, VLDB 2020) made of them. Snapshot isolation is the generalised one: a transaction may read
-/// from any older snapshot. Models that include session or real-time order have it in their name, except
-/// [`RcAtomicVisibility`](Isolation::RcAtomicVisibility), [`ReadAtomic`](Isolation::ReadAtomic),
-/// [`Causal`](Isolation::Causal) and [`PrefixConsistency`](Isolation::PrefixConsistency), which are the models of
-/// Biswas and Enea (OOPSLA 2019) and include session order, and [`UpdateAtomic`](Isolation::UpdateAtomic), which
-/// builds on them.
+/// After Adya, *Weak Consistency* (1999), Cerone, Bernardi and Gotsman (CONCUR 2015), and the lattice that
+/// Elle (Kingsbury and Alvaro, VLDB 2020) made of them. Snapshot isolation is the generalised one: a
+/// transaction may read from any older snapshot. Models that include session or real-time order have it in
+/// their name, except [`RcAtomicVisibility`](Isolation::RcAtomicVisibility),
+/// [`ReadAtomic`](Isolation::ReadAtomic), [`Causal`](Isolation::Causal) and
+/// [`PrefixConsistency`](Isolation::PrefixConsistency), which are the models of Biswas and Enea (OOPSLA 2019)
+/// and include session order, and [`UpdateAtomic`](Isolation::UpdateAtomic), which builds on them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Isolation {
     /// Read uncommitted (PL-1): transactions do not overwrite each other's writes in opposite orders (no G0).
@@ -27,44 +27,47 @@ pub enum Isolation {
     StrongSessionReadUncommitted,
     /// Read committed (PL-2), and transactions of one process take effect in their order.
     StrongSessionReadCommitted,
-    /// Read uncommitted (PL-1) in real time: a transaction takes effect before those that begin after its completion.
+    /// Read uncommitted (PL-1) in real time: a transaction takes effect before those that begin after its
+    /// completion.
     StrongReadUncommitted,
-    /// Read committed (PL-2) in real time: a transaction takes effect before those that begin after its completion.
+    /// Read committed (PL-2) in real time: a transaction takes effect before those that begin after its
+    /// completion.
     StrongReadCommitted,
-    /// The read committed of Biswas and Enea: after a transaction has read from another one, its later reads return no
-    /// version that is older than what the other one wrote.
+    /// The read committed of Biswas and Enea: after a transaction has read from another one, its later reads
+    /// return no version that is older than what the other one wrote.
     RcAtomicVisibility,
     /// Cursor stability (PL-CS): read committed, and no update through a cursor is lost.
     CursorStability,
     /// Monotonic atomic view: once a transaction has seen one effect of another, it sees all of them.
     MonotonicAtomicView,
-    /// Read atomic: a transaction sees all effects of another one or none of them, and all effects of earlier ones in
-    /// its session.
+    /// Read atomic: a transaction sees all effects of another one or none of them, and all effects of earlier
+    /// ones in its session.
     ReadAtomic,
-    /// Update atomic: read atomic, and of two writers of an object one sees the other, so that no update is lost.
+    /// Update atomic: read atomic, and of two writers of an object one sees the other, so that no update is
+    /// lost.
     UpdateAtomic,
-    /// Causal consistency (causal convergence): a transaction that sees an effect also sees everything on which that
-    /// effect depends.
+    /// Causal consistency (causal convergence): a transaction that sees an effect also sees everything on
+    /// which that effect depends.
     Causal,
     /// Consistent view (PL-2+): a transaction never misses an effect on which it depends.
     ConsistentView,
-    /// Forward consistent view (PL-FCV): snapshot isolation, except that a transaction may also see later commits if
-    /// its view stays consistent. A history does not show the start times that the database chose, so the same
-    /// histories satisfy it as [`ConsistentView`](Isolation::ConsistentView).
+    /// Forward consistent view (PL-FCV): snapshot isolation, except that a transaction may also see later
+    /// commits if its view stays consistent. A history does not show the start times that the database chose,
+    /// so the same histories satisfy it as [`ConsistentView`](Isolation::ConsistentView).
     ForwardConsistentView,
     /// Repeatable read (PL-2.99): serializable except for predicate reads, which these histories do not have.
     RepeatableRead,
-    /// Parallel snapshot isolation (PSI): snapshot isolation, except that transactions may see independent commits in
-    /// different orders, as on replicas in different data centres.
+    /// Parallel snapshot isolation (PSI): snapshot isolation, except that transactions may see independent
+    /// commits in different orders, as on replicas in different data centres.
     ParallelSnapshotIsolation,
-    /// Prefix consistency: every transaction sees a prefix of one order of commits, including all earlier ones of its
-    /// session.
+    /// Prefix consistency: every transaction sees a prefix of one order of commits, including all earlier
+    /// ones of its session.
     PrefixConsistency,
-    /// Snapshot isolation (PL-SI): a transaction reads from one snapshot, and of concurrent writers of an object only
-    /// the first to commit succeeds.
+    /// Snapshot isolation (PL-SI): a transaction reads from one snapshot, and of concurrent writers of an
+    /// object only the first to commit succeeds.
     SnapshotIsolation,
-    /// Update serializable (PL-3U): the transactions that write are serializable; those that only read may disagree on
-    /// the order.
+    /// Update serializable (PL-3U): the transactions that write are serializable; those that only read may
+    /// disagree on the order.
     UpdateSerializable,
     /// Serializable (PL-3): equivalent to some serial order.
     Serializable,
@@ -74,8 +77,8 @@ pub enum Isolation {
     StrongSnapshotIsolation,
     /// Serializable, with the transactions of each process in their order.
     StrongSessionSerializable,
-    /// Strictly serializable: equivalent to a serial order that respects real time. Each transaction takes effect
-    /// between its invocation and its completion.
+    /// Strictly serializable: equivalent to a serial order that respects real time. Each transaction takes
+    /// effect between its invocation and its completion.
     StrictSerializable,
 }
 
@@ -140,7 +143,8 @@ impl Isolation {
         }
     }
 
-    /// Returns the strongest of the other models that this model implies. It implies further ones through them.
+    /// Returns the strongest of the other models that this model implies. It implies further ones through
+    /// them.
     pub fn weaker(self) -> &'static [Isolation] {
         match self {
             ReadUncommitted => &[],
@@ -174,8 +178,8 @@ impl Isolation {
         self == other || self.weaker().iter().any(|weaker| weaker.implies(other))
     }
 
-    /// Returns the order of transactions that the model requires in addition to their reads and writes: none, that of
-    /// each process, or real time.
+    /// Returns the order of transactions that the model requires in addition to their reads and writes: none,
+    /// that of each process, or real time.
     pub(crate) fn respects(self) -> Order {
         match self {
             StrongReadUncommitted | StrongReadCommitted | StrongSnapshotIsolation | StrictSerializable => {
@@ -194,22 +198,22 @@ impl Isolation {
         }
     }
 
-    /// Returns whether a violation can be reported while the history goes on. The versions that committed transactions
-    /// read only accumulate. If a transaction was read before it completed and then fails, that is a dirty read, which
-    /// every model from read committed on forbids.
+    /// Returns whether a violation can be reported while the history goes on. The versions that committed
+    /// transactions read only accumulate. If a transaction was read before it completed and then fails, that
+    /// is a dirty read, which every model from read committed on forbids.
     pub(crate) fn supports_online(self) -> bool {
         self.implies(ReadCommitted)
     }
 
-    /// Returns whether an anomaly of this name remains a violation whatever events follow. Only a garbage read may not:
-    /// the value may still be written, which is a violation only if real time counts.
+    /// Returns whether an anomaly of this name remains a violation whatever events follow. Only a garbage
+    /// read may not: the value may still be written, which is a violation only if real time counts.
     pub(crate) fn is_final(self, anomaly: &str) -> bool {
         let timely = self.respects() == Order::Realtime && self.implies(SnapshotIsolation);
         timely || anomaly != Phenomenon::GarbageRead.to_string()
     }
 
-    /// Returns the kind of execution that must exist for a history to satisfy the model: serial or with snapshots.
-    /// Returns `None` if the model is not defined by such an execution.
+    /// Returns the kind of execution that must exist for a history to satisfy the model: serial or with
+    /// snapshots. Returns `None` if the model is not defined by such an execution.
     pub(crate) fn execution(self) -> Option<ExecutionKind> {
         match self {
             PrefixConsistency => Some(ExecutionKind::Prefixes),
@@ -278,7 +282,8 @@ const OTHER_NAMES: &[(&str, Isolation)] = &[
     ("prefix-consistency", PrefixConsistency),
 ];
 
-/// The names of two levels of Adya that [`Isolation`] has no variant for. The first of each is that in reports.
+/// The names of two levels of Adya that [`Isolation`] has no variant for. The first of each is that in
+/// reports.
 pub(super) const MONOTONIC_VIEW: [&str; 2] = ["monotonic-view", "pl-2l"];
 pub(super) const MONOTONIC_SNAPSHOT_READ: [&str; 2] = ["monotonic-snapshot-read", "pl-msr"];
 
@@ -294,8 +299,8 @@ const AMBIGUOUS: &[(&str, &str)] = &[
     ("pram", "it applies to single objects: use the model sessions"),
 ];
 
-/// Returns advice on what to use instead of an ambiguous name, or `None` if the name is not known to be ambiguous.
-/// `plain` is the name in normal form.
+/// Returns advice on what to use instead of an ambiguous name, or `None` if the name is not known to be
+/// ambiguous. `plain` is the name in normal form.
 pub(crate) fn ambiguous_name_advice(plain: &str) -> Option<&'static str> {
     AMBIGUOUS.iter().find(|(name, _)| *name == plain).map(|(_, instead)| *instead)
 }

@@ -15,11 +15,11 @@ use std::str::FromStr;
 pub enum Level {
     /// A level that [`Isolation`] has.
     Isolation(Isolation),
-    /// Monotonic view (PL-2L): after a transaction has read or replaced a version, it misses nothing on which that
-    /// version depends.
+    /// Monotonic view (PL-2L): after a transaction has read or replaced a version, it misses nothing on which
+    /// that version depends.
     MonotonicView,
-    /// Monotonic snapshot reads (PL-MSR): each read returns a snapshot of one order of commits, and no snapshot is
-    /// older than an earlier one of the same transaction.
+    /// Monotonic snapshot reads (PL-MSR): each read returns a snapshot of one order of commits, and no
+    /// snapshot is older than an earlier one of the same transaction.
     MonotonicSnapshotRead,
 }
 
@@ -69,8 +69,8 @@ impl Level {
         }
     }
 
-    /// Returns whether a transaction must read its own writes. As in Elle, read committed and read uncommitted do not
-    /// require it.
+    /// Returns whether a transaction must read its own writes. As in Elle, read committed and read
+    /// uncommitted do not require it.
     pub(crate) fn requires_own_writes(self) -> bool {
         !Level::from(Isolation::StrongReadCommitted).implies(self)
     }
@@ -111,7 +111,8 @@ impl FromStr for Level {
     }
 }
 
-/// A checker of transactions that expects `level`. Its own field `expect` is the [base](Level::base) of that level.
+/// A checker of transactions that expects `level`. Its own field `expect` is the [base](Level::base) of that
+/// level.
 struct AtLevel<C> {
     checker: C,
     level: Level,

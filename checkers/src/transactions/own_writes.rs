@@ -1,7 +1,7 @@
 //! Finds reads that miss an earlier write of their own transaction.
 //!
-//! Such a read is one case of the anomaly `internal`. The other case, a read that is not repeatable, is allowed by more
-//! levels, so these levels need to tell the two apart.
+//! Such a read is one case of the anomaly `internal`. The other case, a read that is not repeatable, is
+//! allowed by more levels, so these levels need to tell the two apart.
 
 use super::explainer::{Explainer, direct_anomaly};
 use super::finding::{Failure, Finding};
@@ -10,8 +10,8 @@ use super::txn_table::{MicroOp, NEVER, UNREAD};
 /// The number of anomalies that are explained.
 const EXPLAINED: usize = 20;
 
-/// Checks that every read of an object after a write of the same transaction shows the last such write. `shows` gets the
-/// read and the write, and returns whether the read ends with that write.
+/// Checks that every read of an object after a write of the same transaction shows the last such write.
+/// `shows` gets the read and the write, and returns whether the read ends with that write.
 pub(super) fn check(
     explainer: &dyn Explainer,
     shows: impl Fn(MicroOp, MicroOp) -> bool,

@@ -32,23 +32,23 @@ pub enum Phenomenon {
     FracturedRead,
     /// A transaction saw an effect and missed one on which it depends.
     CausalityViolation,
-    /// Dependencies between transactions form a cycle of this class. With [`Order::Process`] or [`Order::Realtime`],
-    /// the cycle also uses process order or real time.
+    /// Dependencies between transactions form a cycle of this class. With [`Order::Process`] or
+    /// [`Order::Realtime`], the cycle also uses process order or real time.
     Cycle(Class, Order),
-    /// No execution under snapshot isolation explains all reads and respects this [`Order`], although no single cycle
-    /// shows it. The search for an order of the versions reports this.
+    /// No execution under snapshot isolation explains all reads and respects this [`Order`], although no
+    /// single cycle shows it. The search for an order of the versions reports this.
     NoSnapshots(Order),
-    /// No order of commits lets every transaction read from a prefix of it, as prefix consistency requires. The search
-    /// for an order of the versions reports this.
+    /// No order of commits lets every transaction read from a prefix of it, as prefix consistency requires.
+    /// The search for an order of the versions reports this.
     NoPrefixes,
-    /// No serial order of the transactions explains all reads and respects this [`Order`], although no single cycle
-    /// shows it. The search for an order of the versions reports this.
+    /// No serial order of the transactions explains all reads and respects this [`Order`], although no single
+    /// cycle shows it. The search for an order of the versions reports this.
     NoOrder(Order),
 }
 
-/// Classes of cycles of dependent transactions, the worst first: each rules out every model that a later one rules out.
-/// A transaction depends on another if it replaced a version that the other wrote (`ww`), read what the other wrote
-/// (`wr`), or replaced what the other read (`rw`).
+/// Classes of cycles of dependent transactions, the worst first: each rules out every model that a later one
+/// rules out. A transaction depends on another if it replaced a version that the other wrote (`ww`), read
+/// what the other wrote (`wr`), or replaced what the other read (`rw`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
     /// Cycles of `ww` dependencies only: transactions overwrite each other's writes in opposite orders.
@@ -59,7 +59,8 @@ pub enum Class {
     GSingle,
     /// Cycles with several `rw` dependencies, never two in a row. Snapshot isolation forbids them.
     GNonadjacent,
-    /// Cycles with several `rw` dependencies, two of them in a row, such as write skew. Snapshot isolation allows them.
+    /// Cycles with several `rw` dependencies, two of them in a row, such as write skew. Snapshot isolation
+    /// allows them.
     G2Item,
 }
 
@@ -85,7 +86,8 @@ impl Order {
 }
 
 impl Phenomenon {
-    /// Returns the weakest models that forbid this anomaly. The anomaly rules out these models and every stronger one.
+    /// Returns the weakest models that forbid this anomaly. The anomaly rules out these models and every
+    /// stronger one.
     pub fn refutes(self) -> &'static [Isolation] {
         match self {
             Phenomenon::DuplicateElements | Phenomenon::GarbageRead | Phenomenon::CyclicVersions => {

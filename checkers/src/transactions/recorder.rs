@@ -6,34 +6,36 @@ use crate::checker::violation;
 use crate::{Budget, Checker, OnlineChecker, Report};
 use history::{Call, Event, History, Outcome, ProcessId, Reply, TimedEvent};
 
-/// Records what a checker of transactions needs of a history, event by event. Lists and registers each have an
-/// implementation.
+/// Records what a checker of transactions needs of a history, event by event. Lists and registers each have
+/// an implementation.
 pub(crate) trait TxnRecorder: Default {
     /// The end of the message about an unsupported call. The message begins with the call.
     const UNSUPPORTED: &'static str;
 
-    /// Returns the recorded transactions, and the index of the first event that cannot be checked, with the reason;
-    /// `None` if there is no such event.
+    /// Returns the recorded transactions, and the index of the first event that cannot be checked, with the
+    /// reason; `None` if there is no such event.
     fn txns_and_error(&mut self) -> (&mut TxnTable, &mut Option<(usize, String)>);
 
-    /// Adds the micro-operations of a call to the transaction that has just begun. Fails with the description of one
-    /// that is not supported.
+    /// Adds the micro-operations of a call to the transaction that has just begun. Fails with the description
+    /// of one that is not supported.
     fn call(&mut self, call: &Call) -> Result<(), String>;
 
-    /// Records a write by [`ProcessId::INITIAL_VALUES`] as the initial state. Returns false if that is not possible; then it
-    /// is recorded as a transaction.
+    /// Records a write by [`ProcessId::INITIAL_VALUES`] as the initial state. Returns false if that is not
+    /// possible; then it is recorded as a transaction.
     fn initialize(&mut self, _: &Call) -> bool {
         false
     }
 
-    /// Records the results of the successful transaction with the number `txn`. Fails with the reason if they do not
-    /// fit its micro-operations.
+    /// Records the results of the successful transaction with the number `txn`. Fails with the reason if they
+    /// do not fit its micro-operations.
     fn reply(&mut self, txn: u32, reply: &Reply) -> Result<(), String>;
 
     /// Records a whole history.
     fn of(history: &History) -> Self {
         let mut recorded = Self::default();
-        history.entries().iter().enumerate().for_each(|(index, entry)| recorded.observe(index, entry));
+        for (index, entry) in history.entries().iter().enumerate() {
+            recorded.observe(index, entry);
+        }
         recorded
     }
 
@@ -83,7 +85,8 @@ pub(crate) trait TxnChecker: Checker + Copy + 'static {
     fn check_recorded(self, level: Level, recorded: &Self::Recorded, budget: &Budget) -> Report;
 }
 
-/// Records a history event by event for a checker of transactions, which can check what was recorded at any time.
+/// Records a history event by event for a checker of transactions, which can check what was recorded at any
+/// time.
 pub(crate) struct OnlineTxnChecker<J: TxnChecker> {
     checker: J,
     level: Level,

@@ -1,10 +1,10 @@
 //! Commit timestamps reported by the system, checked against the results of the transactions.
 //!
-//! The transactions are executed in the order of their timestamps; for snapshot isolation and prefix consistency each
-//! reads as of its start timestamp, if all have one. If this explains every read, it proves the history valid in
-//! linear time, without a search. If not, the timestamps are not the order, but another order may still explain
-//! everything: the verdict is found as if there were no timestamps, and the measure `timestamps` reports the first
-//! transaction that does not fit.
+//! The transactions are executed in the order of their timestamps; for snapshot isolation and prefix
+//! consistency each reads as of its start timestamp, if all have one. If this explains every read, it proves
+//! the history valid in linear time, without a search. If not, the timestamps are not the order, but another
+//! order may still explain everything: the verdict is found as if there were no timestamps, and the measure
+//! `timestamps` reports the first transaction that does not fit.
 
 use super::explainer::{self, Explainer};
 use super::phenomenon::Order;
@@ -15,8 +15,8 @@ use crate::Report;
 use history::Stamp;
 use std::cmp::Ordering;
 
-/// Whether the commit timestamps that the system reported prove a history valid. The transactions are executed in the
-/// order of these timestamps.
+/// Whether the commit timestamps that the system reported prove a history valid. The transactions are
+/// executed in the order of these timestamps.
 #[derive(Debug)]
 pub(crate) enum TimestampCheck {
     /// There are no timestamps, or the expected model is not defined by an order of commits.
@@ -28,10 +28,11 @@ pub(crate) enum TimestampCheck {
 }
 
 impl TimestampCheck {
-    /// Executes the transactions in the order of their timestamps, and returns whether this explains all reads.
-    /// `explainer` contains the transactions, `committed` for each whether it took effect, and `objects` the objects in
-    /// their initial state. The expected model requires an execution of the kind `execution` that respects `respects`.
-    /// If `execution` is `None`, because the model only forbids anomalies, returns [`TimestampCheck::Absent`].
+    /// Executes the transactions in the order of their timestamps, and returns whether this explains all
+    /// reads. `explainer` contains the transactions, `committed` for each whether it took effect, and
+    /// `objects` the objects in their initial state. The expected model requires an execution of the kind
+    /// `execution` that respects `respects`. If `execution` is `None`, because the model only forbids
+    /// anomalies, returns [`TimestampCheck::Absent`].
     pub fn check_order(
         explainer: &dyn Explainer,
         committed: &[bool],
@@ -86,13 +87,15 @@ struct Stamped(Vec<Option<Stamp>>);
 impl Stamped {
     fn of(table: &TxnTable) -> Stamped {
         let mut stamps = vec![None; table.len()];
-        table.stamps().iter().for_each(|(txn, stamp)| stamps[*txn as usize] = Some(*stamp));
+        for (txn, stamp) in table.stamps().iter() {
+            stamps[*txn as usize] = Some(*stamp);
+        }
         Stamped(stamps)
     }
 
-    /// Returns when the transactions begin and commit; both at once unless `from` is set, which uses the start
-    /// timestamps. At equal timestamps those commit first that began before, then follow transactions that begin and
-    /// commit at this time, writers first, then those begin that commit later.
+    /// Returns when the transactions begin and commit; both at once unless `from` is set, which uses the
+    /// start timestamps. At equal timestamps those commit first that began before, then follow transactions
+    /// that begin and commit at this time, writers first, then those begin that commit later.
     fn steps(&self, table: &TxnTable, committed: &[bool], from: bool) -> Vec<ExecutionStep> {
         let mut steps: Vec<(u64, u8, u32, ExecutionStep)> = Vec::new();
         for txn in (0..table.len() as u32).filter(|txn| committed[*txn as usize]) {
@@ -149,7 +152,8 @@ impl Stamped {
             SnapshotError::Conflict { txn, key } => {
                 let mut commits = before(ExecutionStep::Commit(txn)).filter(commits).map(ExecutionStep::txn);
                 let other = commits.find(|other| writes(*other, key)).map(|other| name("T2", other));
-                let (key, other) = (table.key(key), other.unwrap_or_default());
+                let key = table.key(key);
+                let other = other.unwrap_or_default();
                 format!(
                     "they are not the order of commits: {}; meanwhile another transaction wrote \
                      {key}: {other}",

@@ -39,8 +39,8 @@ impl<'r> ReportBuilder<'r> {
         self.found.keys().any(|what| what.forbidden_by(self.expect))
     }
 
-    /// Returns the report. It is invalid with these anomalies if the expected model forbids any that was found; else
-    /// unknown if `unknown_reason` contains a reason; else valid.
+    /// Returns the report. It is invalid with these anomalies if the expected model forbids any that was
+    /// found; else unknown if `unknown_reason` contains a reason; else valid.
     pub fn report(&self, anomalies: Vec<Anomaly>, unknown_reason: Option<String>) -> Report {
         let forbidden = self.found.iter().filter(|(what, _)| what.forbidden_by(self.expect));
         let names: Vec<String> = forbidden.map(|(what, count)| counted(*what, *count)).collect();
@@ -51,7 +51,8 @@ impl<'r> ReportBuilder<'r> {
             }
             Some(unknown_reason) => Report::unknown(self.checker, unknown_reason),
             None => {
-                let (txns, keys) = (self.table.len(), self.table.keys());
+                let txns = self.table.len();
+                let keys = self.table.keys();
                 Report::valid(self.checker, format!("{}: {txns} transactions on {keys} keys", self.expect))
             }
         };

@@ -4,7 +4,8 @@ use crate::explanation::hints;
 use history::{Event, Key, Outcome, ProcessId, Stamp, Time};
 use rustc_hash::FxHashMap;
 
-/// Stands for the index of an event that does not exist, such as the completion of a transaction that never completed.
+/// Stands for the index of an event that does not exist, such as the completion of a transaction that never
+/// completed.
 pub(crate) const NEVER: u32 = u32::MAX;
 
 /// The value of [`MicroOp::arg`] for a read whose result is not known.
@@ -22,7 +23,8 @@ pub(crate) enum TxnOutcome {
 }
 
 /// All transactions of a history with their micro-operations. Transactions are numbered in the order of their
-/// invocations; objects and processes have numbers, too. Takes about 37 bytes a transaction and 8 a micro-operation.
+/// invocations; objects and processes have numbers, too. Takes about 37 bytes a transaction and 8 a
+/// micro-operation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TxnTable {
     first: Vec<u32>,
@@ -98,7 +100,8 @@ impl TxnTable {
         self.keys[number as usize]
     }
 
-    /// Returns the number of the object with this key. At its first use, the object gets the next free number.
+    /// Returns the number of the object with this key. At its first use, the object gets the next free
+    /// number.
     pub fn key_number(&mut self, key: Key) -> u32 {
         let keys = &mut self.keys;
         *self.key_numbers.entry(key).or_insert_with(|| {
@@ -107,8 +110,8 @@ impl TxnTable {
         })
     }
 
-    /// Records the invocation of a transaction, which is the event at `index`, and returns the transaction's number.
-    /// The caller then adds the micro-operations with `push`.
+    /// Records the invocation of a transaction, which is the event at `index`, and returns the transaction's
+    /// number. The caller then adds the micro-operations with `push`.
     pub fn begin(&mut self, index: usize, time: Time, event: &Event) -> u32 {
         let number = self.len() as u32;
         let Event::Invoke { process, node, .. } = event else { return number };
@@ -140,8 +143,8 @@ impl TxnTable {
         self.stamps.extend(open.filter(|txn| *txn != NEVER).map(|txn| (txn, stamp)));
     }
 
-    /// Records the completion of this process's open transaction. Returns the transaction's number, or `None` if the
-    /// process has no open transaction.
+    /// Records the completion of this process's open transaction. Returns the transaction's number, or `None`
+    /// if the process has no open transaction.
     pub fn end(&mut self, index: usize, time: Time, process: ProcessId, outcome: &Outcome) -> Option<u32> {
         let process = *self.processes.get(&process)?;
         let number = std::mem::replace(&mut self.open[process as usize], NEVER);
@@ -204,8 +207,8 @@ impl TxnTable {
         self.outcomes[txn as usize]
     }
 
-    /// Returns the reason of a transaction that was recorded as failed, if it may have taken effect all the same, as
-    /// after a timeout; otherwise `None`.
+    /// Returns the reason of a transaction that was recorded as failed, if it may have taken effect all the
+    /// same, as after a timeout; otherwise `None`.
     pub fn unclear(&self, txn: u32) -> Option<&str> {
         // They are in the order of their completions.
         let (_, reason) = self.unclear.iter().find(|(number, _)| *number == txn)?;
@@ -222,13 +225,14 @@ impl TxnTable {
         self.completed[txn as usize]
     }
 
-    /// Returns the times of a transaction's invocation and completion; the former twice if it never completed.
+    /// Returns the times of a transaction's invocation and completion; the former twice if it never
+    /// completed.
     pub fn times(&self, txn: u32) -> (Time, Time) {
         self.times[txn as usize]
     }
 
-    /// Returns the number of the process that invoked a transaction. Processes are numbered from 0 in the order of
-    /// their first invocations.
+    /// Returns the number of the process that invoked a transaction. Processes are numbered from 0 in the
+    /// order of their first invocations.
     pub fn process(&self, txn: u32) -> u32 {
         self.process[txn as usize]
     }

@@ -6,8 +6,9 @@ use super::level::Level;
 use crate::{Budget, Report};
 use std::collections::BTreeMap;
 
-/// Adds to an invalid report the strongest level below `expect` that is proved to hold, if there is one. `found` has the
-/// anomalies of the history. `proves` gets levels that allow all of them, and returns whether it has a proof of the level.
+/// Adds to an invalid report the strongest level below `expect` that is proved to hold, if there is one.
+/// `found` has the anomalies of the history. `proves` gets levels that allow all of them, and returns whether
+/// it has a proof of the level.
 pub(super) fn add_to(
     mut report: Report,
     expect: Level,
@@ -20,7 +21,8 @@ pub(super) fn add_to(
         .rev()
         .filter(|level| Level::from(*level) != expect && expect.implies(*level));
     let mut left = weaker.filter(|level| !found.keys().any(|what| what.forbidden_by(*level)));
-    // Without its anomalies, the dependencies of reads on writes have no cycle, and versions can be in their order.
+    // Without its anomalies, the dependencies of reads on writes have no cycle, and versions can be in their
+    // order.
     let strongest = budget.for_explanation(|limit| {
         left.find(|level| *level == Isolation::ReadCommitted || !limit.is_over() && proves(*level, limit))
     });

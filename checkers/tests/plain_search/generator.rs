@@ -43,12 +43,16 @@ enum Client {
     Done(Outcome),
 }
 
-/// Returns a history in which every operation takes effect at one instant, after which some results may be exchanged.
+/// Returns a history in which every operation takes effect at one instant, after which some results may be
+/// exchanged.
 pub fn generate(object: &Object, shape: &Shape, rng: &mut Rng) -> History {
-    let (mut events, mut state, mut late) = (Vec::new(), State::new(), Vec::new());
+    let mut events = Vec::new();
+    let mut state = State::new();
+    let mut late = Vec::new();
     let mut clients: Vec<(ProcessId, Client)> =
         (0..shape.clients as u32).map(|id| (ProcessId(id), Client::Idle)).collect();
-    let (mut invoked, mut next) = (0, shape.clients as u32);
+    let mut invoked = 0;
+    let mut next = shape.clients as u32;
     while invoked < shape.ops || clients.iter().any(|(_, client)| !matches!(client, Client::Idle)) {
         if rng.permille(50) && !late.is_empty() {
             let (process, call) = late.swap_remove(rng.below(late.len() as u64) as usize);
@@ -58,7 +62,9 @@ pub fn generate(object: &Object, shape: &Shape, rng: &mut Rng) -> History {
         match std::mem::replace(client, Client::Idle) {
             Client::Idle if invoked == shape.ops => {}
             Client::Idle => {
-                let (values, reads, drawn) = (shape.values, shape.reads, 2 * invoked as i64);
+                let values = shape.values;
+                let reads = shape.reads;
+                let drawn = 2 * invoked as i64;
                 let mut caller = Caller { rng, values, reads, drawn, state: &state, process: *process };
                 let call = (object.call)(&mut caller);
                 events.push(Event::Invoke { process: *process, node: NodeId(1), call: call.clone() });
@@ -81,7 +87,9 @@ pub fn generate(object: &Object, shape: &Shape, rng: &mut Rng) -> History {
             Client::Done(outcome) => events.push(Event::Complete { process: *process, outcome }),
         }
     }
-    (0..shape.exchanged).for_each(|_| exchange(&mut events, rng));
+    for _ in 0..shape.exchanged {
+        exchange(&mut events, rng);
+    }
     let mut history = History::new();
     for (at, event) in (0..).zip(events) {
         history.push(Time(at), event).expect("each process makes one call after the other");

@@ -1,10 +1,11 @@
-//! Compares the checkers with a plain search on random histories of many shapes: 1 to 200 clients, one value to unique
-//! ones, many or no unknown outcomes, valid and damaged. Wherever the plain search finds the answer in a limited number
-//! of steps, the checkers must find the same one.
+//! Compares the checkers with a plain search on random histories of many shapes: 1 to 200 clients, one value
+//! to unique ones, many or no unknown outcomes, valid and damaged. Wherever the plain search finds the answer
+//! in a limited number of steps, the checkers must find the same one.
 //!
-//! Each object is checked with the model of `tribunal check`, and as an object of the user with a [`Specification`].
-//! `TRIBUNAL_CASES=5000 cargo test --release -p tribunal-checkers --test plain_search -- --nocapture` checks more
-//! histories, and prints those on which a checker takes much longer than the plain search.
+//! Each object is checked with the model of `tribunal check`, and as an object of the user with a
+//! [`Specification`]. `TRIBUNAL_CASES=5000 cargo test --release -p tribunal-checkers --test plain_search --
+//! --nocapture` checks more histories, and prints those on which a checker takes much longer than the plain
+//! search.
 
 mod generator;
 mod objects;
@@ -16,8 +17,8 @@ use objects::{OBJECTS, Object, State};
 use std::time::{Duration, Instant};
 use tribunal_checkers::{Budget, OperationLog, Report, Specification, Verdict, catalog};
 
-/// The limits of the checkers: far more time than the plain search needs, and the least memory that `tribunal check` uses by
-/// default.
+/// The limits of the checkers: far more time than the plain search needs, and the least memory that
+/// `tribunal check` uses by default.
 const LIMITS: (Duration, usize) = (Duration::from_secs(120), 2 << 30);
 
 /// A checker is slow if it takes more than this, and ten times as long as the plain search.
@@ -63,14 +64,19 @@ fn fault(report: &Report, expected: bool) -> Option<String> {
     // Without any known effect or result there is nothing to check.
     let vacuous = ["vacuous", "no dequeue succeeded"].iter().any(|words| report.summary.starts_with(words));
     let right = report.verdict == if expected { Verdict::Valid } else { Verdict::Invalid };
-    (!right && !vacuous).then(|| format!("{}, although an order exists: {expected}", report.summary))
+    if !right && !vacuous {
+        Some(format!("{}, although an order exists: {expected}", report.summary))
+    } else {
+        None
+    }
 }
 
 #[test]
 fn the_checkers_find_what_a_plain_search_finds() {
     // The steps of the plain search. A limit of few leaves only small histories for the checkers.
     let steps = if cases() > 100 { 200_000 } else { 300 };
-    let (mut faults, mut decided) = (Vec::new(), [0; 2]);
+    let mut faults = Vec::new();
+    let mut decided = [0; 2];
     for seed in 0..cases() {
         let mut rng = Rng::new(seed).split("plain search");
         let object = &OBJECTS[seed as usize % OBJECTS.len()];
@@ -87,8 +93,8 @@ fn the_checkers_find_what_a_plain_search_finds() {
         for (name, check) in checkers {
             let begin = Instant::now();
             let report = check();
-            let (took, case) =
-                (begin.elapsed(), format!("seed {seed}, {:?}, {shape:?}, {name}", object.model));
+            let took = begin.elapsed();
+            let case = format!("seed {seed}, {:?}, {shape:?}, {name}", object.model);
             if took > SLOW && took > 10 * plain {
                 println!("{case}: {took:?}, the plain search {plain:?}");
             }

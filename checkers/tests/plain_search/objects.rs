@@ -1,4 +1,5 @@
-//! Plain implementations of all kinds of objects, which serve one call at a time. They share no code with the checkers.
+//! Plain implementations of all kinds of objects, which serve one call at a time. They share no code with the
+//! checkers.
 
 use history::{Call, FailReason, Key, Mop, MopResult, Outcome, ProcessId, Reply, Rng, Value};
 
@@ -168,8 +169,8 @@ fn queue(state: &mut State, call: &Call, next: fn(&State) -> usize) -> Outcome {
 
 fn unordered_queue(state: &mut State, _: ProcessId, call: &Call, seen: Option<&Reply>) -> Outcome {
     if let (Call::Drain { .. }, Some(Reply::List(seen))) = (call, seen) {
-        let (mut found, mut held): (State, State) =
-            (seen.iter().map(|value| value.0).collect(), state.clone());
+        let mut found: State = seen.iter().map(|value| value.0).collect();
+        let mut held: State = state.clone();
         found.sort_unstable();
         held.sort_unstable();
         if found == held {
@@ -269,8 +270,10 @@ fn lock(
     seen: Option<&Reply>,
     reentrant: bool,
 ) -> Outcome {
-    let ([holder, last, depth], own) = (lock_state(state), i64::from(process.0));
-    let (again, refused) = (holder == own && reentrant, Outcome::Fail(FailReason::NotHeld));
+    let [holder, last, depth] = lock_state(state);
+    let own = i64::from(process.0);
+    let again = holder == own && reentrant;
+    let refused = Outcome::Fail(FailReason::NotHeld);
     if let Call::Acquire { .. } = call {
         if holder >= 0 && !again {
             return refused;

@@ -1,5 +1,5 @@
-//! The plain search: depth first, in the order of the invocations, with a memory of the configurations that it has
-//! entered (Wing and Gong 1993, Lowe 2017).
+//! The plain search: depth first, in the order of the invocations, with a memory of the configurations that
+//! it has entered (Wing and Gong 1993, Lowe 2017).
 
 use crate::objects::{Object, State};
 use history::{Call, FailReason, History, Op, Outcome, ProcessId, Reply};
@@ -34,10 +34,11 @@ pub fn step(
     call: &Call,
     outcome: Option<&Outcome>,
 ) -> Option<State> {
-    let (mut after, seen) = (state.clone(), outcome.and_then(reply));
+    let mut after = state.clone();
+    let seen = outcome.and_then(reply);
     let actual = (object.apply)(&mut after, process, call, seen);
     let possible = outcome.map_or(actual.is_ok(), |outcome| actual == *outcome);
-    possible.then_some(after)
+    if possible { Some(after) } else { None }
 }
 
 fn reply(outcome: &Outcome) -> Option<&Reply> {
@@ -52,18 +53,21 @@ struct Events {
 
 impl Events {
     fn remove(&mut self, at: usize) {
-        let (before, after) = (self.previous[at], self.next[at]);
+        let before = self.previous[at];
+        let after = self.next[at];
         (self.next[before], self.previous[after]) = (after, before);
     }
 
     /// Inserts the event that was removed last.
     fn restore(&mut self, at: usize) {
-        let (before, after) = (self.previous[at], self.next[at]);
+        let before = self.previous[at];
+        let after = self.next[at];
         (self.next[before], self.previous[after]) = (at, at);
     }
 }
 
-/// Returns whether an order of the operations explains all results, or `None` if that takes more than `most` steps.
+/// Returns whether an order of the operations explains all results, or `None` if that takes more than `most`
+/// steps.
 pub fn explains(object: &Object, history: &History, most: usize) -> Option<bool> {
     let operations: Vec<(Op<'_>, Operation<'_>)> =
         history.ops().filter_map(|op| Some((op, Operation::of(&op)?))).collect();
@@ -85,9 +89,11 @@ pub fn explains(object: &Object, history: &History, most: usize) -> Option<bool>
         previous: (0..count + 2).map(|at: usize| at.saturating_sub(1)).collect(),
     };
     let mut missing = returns.iter().flatten().count();
-    let (mut state, mut at, mut done) =
-        (State::new(), left.next[0], vec![0_u64; operations.len().div_ceil(64)]);
-    let (mut steps, mut entered) = (Vec::new(), HashSet::new());
+    let mut state = State::new();
+    let mut at = left.next[0];
+    let mut done = vec![0_u64; operations.len().div_ceil(64)];
+    let mut steps = Vec::new();
+    let mut entered = HashSet::new();
     for _ in 0..most {
         if missing == 0 {
             return Some(true);

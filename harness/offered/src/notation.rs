@@ -1,4 +1,5 @@
-//! Takes the lines of `api.txt` apart. A script writes them in one regular form, so counting brackets is enough.
+//! Takes the lines of `api.txt` apart. A script writes them in one regular form, so counting brackets is
+//! enough.
 
 /// A line of the list, without its indentation.
 #[derive(Clone, Copy)]
@@ -78,7 +79,8 @@ pub fn has_unnamed_type(text: &str) -> bool {
     tokens(text).any(|token| token == "_")
 }
 
-/// Gives the name `'this` to the elided lifetimes of a type. Those of a function type belong to that function, and stay.
+/// Gives the name `'this` to the elided lifetimes of a type. Those of a function type belong to that
+/// function, and stay.
 pub fn name_lifetimes(text: &str) -> String {
     let function = ["fn(", "Fn(", "FnMut(", "FnOnce("].iter().filter_map(|start| text.find(start)).min();
     let (own, rest) = text.split_at(function.unwrap_or(text.len()));

@@ -46,7 +46,8 @@ impl Scope {
             return self.function(line, &[], &format!("() {{ let _ = {owner}{name}; }}"));
         }
 
-        // Only a method may elide the lifetime of its result beside other references, so the caller has to name it.
+        // Only a method may elide the lifetime of its result beside other references, so the caller has to
+        // name it.
         let (mut types, mut output) = (Vec::new(), output.to_string());
         for &input in inputs {
             types.push(match input {
@@ -250,7 +251,8 @@ impl<'a> Item<'a> {
         let (own, named) = (format!("Line{}", line.number), self.applied(self.path));
         let header = format!("impl<{}> {named} for {own}<({})>", parameters.join(", "), associated.concat());
 
-        // Because of the binder, the compiler assumes the supertraits instead of asking for their implementations.
+        // Because of the binder, the compiler assumes the supertraits instead of asking for their
+        // implementations.
         format!("struct {own}<T>(T); {header} where for<'any> Self: {} {{ {members}}}\n", self.supertraits)
     }
 }

@@ -1,7 +1,7 @@
 //! The places where nodes run.
 //!
-//! Each [`Target`] has a module with its [`Backend`]. A backend knows nothing of tests: it gets a [`Request`] for a cluster. The
-//! other folders ask it, or its [`Properties`], and name no target.
+//! Each [`Target`] has a module with its [`Backend`]. A backend knows nothing of tests: it gets a [`Request`]
+//! for a cluster. The other folders ask it, or its [`Properties`], and name no target.
 
 mod auto;
 pub(crate) mod docker;
@@ -26,7 +26,8 @@ use systems::internal::SystemSpec;
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Target {
-    /// Network namespaces if available, otherwise local processes. Without root, only a process with a single thread gets them.
+    /// Network namespaces if available, otherwise local processes. Without root, only a process with a single
+    /// thread gets them.
     #[default]
     Auto,
     /// A deterministic simulation in virtual time.
@@ -65,7 +66,8 @@ impl Target {
         self.properties().replays_exactly
     }
 
-    /// Returns the target that runs this system. They differ only in that the simulator has another way for servers.
+    /// Returns the target that runs this system. They differ only in that the simulator has another way for
+    /// servers.
     pub(crate) fn for_system(self, system: &SystemSpec) -> Target {
         let is_server = matches!(system, SystemSpec::Defined(definition) if !definition.speaks_maelstrom());
         if is_server && self == Target::sim() { Target::SimulatedServers } else { self }

@@ -33,8 +33,8 @@ impl Backend for Netns {
     }
 }
 
-/// Makes network namespaces usable. An unprivileged user enters a new user namespace, which only a process with a single thread
-/// can do.
+/// Makes network namespaces usable. An unprivileged user enters a new user namespace, which only a process
+/// with a single thread can do.
 ///
 /// # Errors
 /// Why this machine does not allow them.

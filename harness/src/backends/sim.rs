@@ -1,4 +1,5 @@
-//! `--on sim`: a deterministic simulation in virtual time, of protocols or of programs that speak Maelstrom's protocol.
+//! `--on sim`: a deterministic simulation in virtual time, of protocols or of programs that speak Maelstrom's
+//! protocol.
 
 use super::interface::Words;
 use super::nodes::maelstrom_programs::{self, Clock};

@@ -17,9 +17,10 @@ pub struct RecordedHistory {
     pub valid: bool,
 }
 
-/// Returns the path of a folder of the corpus of recorded histories; `None` if it does not exist. The corpus is in the
-/// directory `given`, or by default in `shared/corpus` in the current directory or above it. The program does not contain the
-/// directory in which it was built, so that each build of a version repeats the runs of others in virtual machines.
+/// Returns the path of a folder of the corpus of recorded histories; `None` if it does not exist. The corpus
+/// is in the directory `given`, or by default in `shared/corpus` in the current directory or above it. The
+/// program does not contain the directory in which it was built, so that each build of a version repeats the
+/// runs of others in virtual machines.
 pub fn folder(given: Option<&Path>, folder: &str) -> Option<PathBuf> {
     let nearest = || {
         let here = std::env::current_dir().ok()?;
@@ -41,7 +42,8 @@ pub fn files(folder: &Path) -> Result<Vec<(PathBuf, bool)>, HarnessError> {
     let text = fs::read_to_string(&manifest).map_err(|error| wrong(&error.to_string()))?;
     let file = |line: &str| {
         let fields: Vec<&str> = line.split('\t').collect();
-        let (name, verdict) = (fields.first()?, fields.get(3)?);
+        let name = fields.first()?;
+        let verdict = fields.get(3)?;
         let known = ["valid", "invalid"].contains(verdict);
         Some((corpus.join(name), *verdict == "valid")).filter(|(path, _)| known && path.starts_with(folder))
     };

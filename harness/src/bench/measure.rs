@@ -20,7 +20,8 @@ use std::time::{Duration, Instant};
 const TIME_LIMIT_SECONDS: u64 = 60;
 const MEMORY_LIMIT: usize = 8 << 30;
 
-/// Short histories are read and checked up to `MAX_REPEATS` times within this duration; the fastest time counts.
+/// Short histories are read and checked up to `MAX_REPEATS` times within this duration; the fastest time
+/// counts.
 const REPEAT_TIME: Duration = Duration::from_secs(1);
 const MAX_REPEATS: usize = 5;
 
@@ -40,7 +41,8 @@ pub struct CheckerMeasurement {
     pub processor: f64,
     /// The peak memory for checking, without the history, in bytes.
     pub memory: u64,
-    /// The verdict, or the number of each verdict if there are several histories; `None` if they are only read.
+    /// The verdict, or the number of each verdict if there are several histories; `None` if they are only
+    /// read.
     pub verdict: Option<String>,
     /// Wrong verdicts, each with the name of the history.
     pub wrong: Vec<String>,
@@ -51,7 +53,8 @@ pub struct CheckerMeasurement {
     pub total: Option<Total>,
 }
 
-/// The measurements of a `tribunal check` process from start to exit, for comparison with reading and checking alone.
+/// The measurements of a `tribunal check` process from start to exit, for comparison with reading and
+/// checking alone.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Total {
     /// The run time of the process, in seconds.
@@ -60,8 +63,8 @@ pub struct Total {
     pub memory: u64,
 }
 
-/// Reads and checks the history of a row, and returns the times, the memory and the verdicts. `path` is its history or
-/// its folder of histories.
+/// Reads and checks the history of a row, and returns the times, the memory and the verdicts. `path` is its
+/// history or its folder of histories.
 ///
 /// # Errors
 /// If a file cannot be read or a process cannot be started.
@@ -70,8 +73,8 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
         HistorySource::Corpus(_) => corpus::files(path)?,
         _ => vec![(path.to_owned(), row.verdict == Some(Verdict::Valid))],
     };
-    // Run the other process first: its peak memory is known only as the maximum over all children, and a child starts
-    // with the size of this process.
+    // Run the other process first: its peak memory is known only as the maximum over all children, and a
+    // child starts with the size of this process.
     let (total, verdicts) = match row.checker {
         CheckerChoice::Model(model, level) => {
             let (total, verdicts) = check(&batch, model, level)?;
@@ -109,7 +112,8 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
         HistorySource::Corpus(_) => Some(if recorded.valid { Verdict::Valid } else { Verdict::Invalid }),
         _ => row.verdict,
     };
-    let (mut wrong, mut undecided) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut undecided = 0;
     for (place, (recorded, verdict)) in histories.iter().zip(&checked.verdicts).enumerate() {
         let total = verdicts.get(place).cloned().unwrap_or_else(|| verdict.to_string());
         let Some(known) = known(recorded).map(|known| known.to_string()) else { continue };
@@ -175,22 +179,26 @@ fn check(
     match verdicts.len() == batch.len() {
         true => Ok((Total { seconds, memory }, verdicts)),
         false => {
-            let (count, files) = (verdicts.len(), batch.len());
+            let count = verdicts.len();
+            let files = batch.len();
             Err(wrong(format!("it printed {count} verdicts for {files} histories ({})", output.status)))
         }
     }
 }
 
-/// Reads the files repeatedly. Returns the number of events, the shortest time and the least processor time, in
-/// seconds.
+/// Reads the files repeatedly. Returns the number of events, the shortest time and the least processor time,
+/// in seconds.
 fn read(row: &Benchmark, batch: &[(PathBuf, bool)]) -> Result<(usize, f64, f64), HarnessError> {
-    let (mut events, mut best, mut least) = (0, f64::MAX, f64::MAX);
+    let mut events = 0;
+    let mut best = f64::MAX;
+    let mut least = f64::MAX;
     let begun = Instant::now();
     for time in 0..MAX_REPEATS {
         if time > 1 && begun.elapsed() > REPEAT_TIME {
             break;
         }
-        let (began, used) = (Instant::now(), processor());
+        let began = Instant::now();
+        let used = processor();
         events = 0;
         for (path, _) in batch {
             scan(row, path, |entry| {
@@ -226,8 +234,8 @@ fn scan(
     scanned.map_err(|error| wrong(error.to_string()))
 }
 
-/// Reads the history. Its memory is reserved in advance, because memory freed while a vector grows would be reused by
-/// the checker and not be counted.
+/// Reads the history. Its memory is reserved in advance, because memory freed while a vector grows would be
+/// reused by the checker and not be counted.
 fn read_history(row: &Benchmark, path: &Path, events: usize) -> Result<RecordedHistory, HarnessError> {
     let mut history = History::new();
     history.reserve(events);
@@ -258,7 +266,8 @@ fn checked(checker: &dyn Checker, histories: &[RecordedHistory]) -> Checked {
     let begun = Instant::now();
     for _ in 0..MAX_REPEATS {
         let before = reset_peak_memory();
-        let (began, used) = (Instant::now(), processor());
+        let began = Instant::now();
+        let used = processor();
         let budget = || Budget::new(Duration::from_secs(TIME_LIMIT_SECONDS), MEMORY_LIMIT);
         checked.verdicts =
             histories.iter().map(|recorded| checker.check(&recorded.history, &budget()).verdict).collect();

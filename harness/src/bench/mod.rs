@@ -1,8 +1,8 @@
 //! Measures checkers (here), protocols (`protocols.rs`) and clients (`clients/`).
 //!
-//! Every row of a checker is measured in its own process, so that its memory use can be measured separately. Its history is
-//! generated from a seed or recorded from a real system. The expected verdict is known in both cases, and a different
-//! one fails.
+//! Every row of a checker is measured in its own process, so that its memory use can be measured separately.
+//! Its history is generated from a seed or recorded from a real system. The expected verdict is known in both
+//! cases, and a different one fails.
 
 pub mod clients;
 mod corpus;
@@ -53,8 +53,9 @@ impl Selection {
     }
 }
 
-/// Prepares the history of a row and measures it in a process of its own. `corpus` is the directory of recorded histories, unless it is
-/// the default one. Returns `None` if the row needs it and it is missing. `peer` is a program that then checks the same history.
+/// Prepares the history of a row and measures it in a process of its own. `corpus` is the directory of
+/// recorded histories, unless it is the default one. Returns `None` if the row needs it and it is missing.
+/// `peer` is a program that then checks the same history.
 ///
 /// # Errors
 /// If the history cannot be written, or the process fails.

@@ -1,4 +1,5 @@
-//! Measures another checker on the history of a benchmark, so that both are compared on one machine and in one run.
+//! Measures another checker on the history of a benchmark, so that both are compared on one machine and in
+//! one run.
 
 use super::rows::{Benchmark, CheckerChoice, HistorySource};
 use super::scratch::Scratch;
@@ -21,7 +22,8 @@ pub struct PeerMeasurement {
     pub memory: u64,
 }
 
-/// Returns whether a peer is measured on a row: its history is a generated one of registers, which is checked.
+/// Returns whether a peer is measured on a row: its history is a generated one of registers, which is
+/// checked.
 pub fn applies_to(row: &Benchmark) -> bool {
     matches!((row.source, row.checker), (HistorySource::Registers(..), CheckerChoice::Model(..)))
 }

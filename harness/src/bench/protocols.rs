@@ -1,10 +1,10 @@
 //! Compares the throughput, latency and availability of all protocols.
 //!
-//! Each protocol runs in the simulator with five nodes and the first workload that it supports: once without faults,
-//! with ten clients at full speed, and once under every fault that it documents to tolerate. Rates and latencies are
-//! in virtual time. They depend on the protocol (its round trips, syncs and elections) but not on this machine, and
-//! the same seed gives the same numbers everywhere. Only the number of virtual seconds per second depends on the
-//! machine.
+//! Each protocol runs in the simulator with five nodes and the first workload that it supports: once without
+//! faults, with ten clients at full speed, and once under every fault that it documents to tolerate. Rates
+//! and latencies are in virtual time. They depend on the protocol (its round trips, syncs and elections) but
+//! not on this machine, and the same seed gives the same numbers everywhere. Only the number of virtual
+//! seconds per second depends on the machine.
 
 use super::Selection;
 use crate::check::statistics::{longest_outage, main_phase};
@@ -51,7 +51,8 @@ struct WithoutFaults {
 struct UnderFaults {
     /// The injected faults, as `--nemesis` accepts them.
     nemesis: String,
-    /// The number of faults that took effect, by kind. Only rows with the same kinds are comparable under faults.
+    /// The number of faults that took effect, by kind. Only rows with the same kinds are comparable under
+    /// faults.
     faults: BTreeMap<FaultKind, usize>,
     /// The percentage of successful operations.
     ok_percent: f64,

@@ -28,8 +28,8 @@ pub struct Benchmark {
 /// Where the history of a benchmark comes from.
 #[derive(Clone, Copy)]
 pub enum HistorySource {
-    /// Generated operations on registers. Optionally, these two values are written one after the other, and then a
-    /// stale read returns the first.
+    /// Generated operations on registers. Optionally, these two values are written one after the other, and
+    /// then a stale read returns the first.
     Registers(registers::Shape, Option<[i64; 2]>),
     /// Generated operations on one object, such as a queue.
     Objects(objects::Shape),
@@ -44,8 +44,8 @@ pub enum HistorySource {
 /// What a benchmark does with its history: which checker it runs, if any.
 #[derive(Clone, Copy)]
 pub enum CheckerChoice {
-    /// Check it against this model of `tribunal check --model` and this consistency model; `None` for the strongest.
-    /// The command `tribunal check` is measured, too.
+    /// Check it against this model of `tribunal check --model` and this consistency model; `None` for the
+    /// strongest. The command `tribunal check` is measured, too.
     Model(&'static str, Option<&'static str>),
     /// Check it against this model, but only in memory.
     InMemory(&'static str),
@@ -76,7 +76,8 @@ pub enum Size {
 }
 
 impl Benchmark {
-    /// Generates the history and calls `listener` with each event; with none if the histories are recorded ones.
+    /// Generates the history and calls `listener` with each event; with none if the histories are recorded
+    /// ones.
     pub fn generate<'l>(&self, listener: &'l mut Listener<'l>) {
         match self.source {
             HistorySource::Registers(shape, stale) => registers::generate(shape, stale, 1, listener),
@@ -154,7 +155,8 @@ const VALID: Verdict = Verdict::Valid;
 const INVALID: Verdict = Verdict::Invalid;
 
 fn recorded() -> Vec<Benchmark> {
-    let (register, text) = (CheckerChoice::Model("register", None), CheckerChoice::Model("text", None));
+    let register = CheckerChoice::Model("register", None);
+    let text = CheckerChoice::Model("text", None);
     vec![
         Benchmark::new("corpus: kv, by Porcupine", HistorySource::Corpus("porcupine/kv"), text, VALID)
             .within(0.09),
@@ -239,7 +241,10 @@ fn registers_of_all_sizes() -> Vec<Benchmark> {
 
 fn other_objects() -> Vec<Benchmark> {
     use objects::Kind;
-    let (kind, ops, clients, looks) = (Kind::Text, 9_180, 10, 500);
+    let kind = Kind::Text;
+    let ops = 9_180;
+    let clients = 10;
+    let looks = 500;
     let text = objects::Shape { kind, ops, clients, unknown: 0, looks, elements: 0, drains: false };
     let texts = HistorySource::Several(text, 100);
     let row = |name, kind, looks, elements, model| {

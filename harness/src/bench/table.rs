@@ -28,8 +28,8 @@ pub struct Table {
     missed: usize,
 }
 
-/// The minimum time for reading and checking, in seconds, from which the total time of the process is compared with
-/// it. Below that, process startup dominates.
+/// The minimum time for reading and checking, in seconds, from which the total time of the process is
+/// compared with it. Below that, process startup dominates.
 const MIN_COMPARED_SECONDS: f64 = 0.05;
 
 impl Line<'_> {
@@ -38,7 +38,8 @@ impl Line<'_> {
         &self.measured.wrong
     }
 
-    /// Returns the verdict on the checker: invalid if one of its verdicts was wrong, and unknown if it reached none.
+    /// Returns the verdict on the checker: invalid if one of its verdicts was wrong, and unknown if it
+    /// reached none.
     pub fn verdict(&self) -> Verdict {
         match (self.wrong(), self.measured.undecided) {
             ([], 0) => Verdict::Valid,
@@ -55,7 +56,9 @@ impl Line<'_> {
     /// Describes the result of the other checker.
     fn peer(&self) -> Option<String> {
         let PeerMeasurement { name, verdict, seconds: time, memory } = self.peer?;
-        let (time, mib, ratio) = (seconds(*time), memory >> 20, self.ratio()?);
+        let time = seconds(*time);
+        let mib = memory >> 20;
+        let ratio = self.ratio()?;
         Some(match verdict {
             Verdict::Unknown => format!("{name}: gave up after {time}, {mib} MiB (more than ×{ratio:.1})"),
             _ => format!("{name}: {verdict} in {time}, {mib} MiB (×{ratio:.1})"),
@@ -64,14 +67,16 @@ impl Line<'_> {
 
     /// Returns the total time of `tribunal check` divided by the time for reading and checking.
     fn overhead(&self) -> Option<f64> {
-        let (total, measured) = (self.measured.total.as_ref()?, self.measured);
+        let total = self.measured.total.as_ref()?;
+        let measured = self.measured;
         let parts = measured.reading + measured.checking?;
-        (parts >= MIN_COMPARED_SECONDS).then(|| total.seconds / parts)
+        if parts >= MIN_COMPARED_SECONDS { Some(total.seconds / parts) } else { None }
     }
 
     /// Returns the missed goals: the column of the table, and the name in JSON.
     fn missed(&self) -> Vec<(&'static str, &'static str)> {
-        let (goal, measured) = (self.row.goal, self.measured);
+        let goal = self.row.goal;
+        let measured = self.measured;
         let mut missed = Vec::new();
         let over = |limit: Option<f64>, is: Option<f64>| limit.zip(is).is_some_and(|(limit, is)| is > limit);
         if measured.undecided > 0 {
@@ -141,12 +146,14 @@ impl Table {
     /// Formats the measurements of one benchmark, followed by its wrong verdicts, and counts its failures.
     pub fn line(&mut self, line: &Line<'_>) -> String {
         let Line { row, measured, .. } = line;
-        let (missed, wrong) = (line.missed(), line.wrong());
+        let missed = line.missed();
+        let wrong = line.wrong();
         self.lines += 1;
         self.missed += usize::from(!missed.is_empty());
         self.wrong += usize::from(!wrong.is_empty());
         if self.json {
-            let (ratio, overhead) = (line.ratio(), line.overhead());
+            let ratio = line.ratio();
+            let overhead = line.overhead();
             let missed: Vec<&str> = missed.into_iter().map(|(_, name)| name).collect();
             let row = json!({
                 "work": row.name, "measured": measured, "goal_seconds": row.goal.seconds, "goal_mib": row.goal.mib,

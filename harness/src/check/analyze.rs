@@ -27,15 +27,16 @@ use workloads::{Settings, Workload};
 pub struct CheckSpec {
     /// The name of the workload whose checkers are run, such as `register`.
     pub workload: String,
-    /// The consistency model to check, such as `sequential`; `None` for the strongest that the workload can check.
+    /// The consistency model to check, such as `sequential`; `None` for the strongest that the workload can
+    /// check.
     pub expect: Option<String>,
     /// The kinds of faults that were requested. With `check_coverage`, each must have taken effect.
     pub nemesis: Vec<FaultKind>,
-    /// Whether the verdict is `unknown` if hardly any operation succeeded or a requested fault never took effect. Only
-    /// for runs of `tribunal test`.
+    /// Whether the verdict is `unknown` if hardly any operation succeeded or a requested fault never took
+    /// effect. Only for runs of `tribunal test`.
     pub check_coverage: bool,
-    /// Whether to report that protocol invariants held, such as at most one leader per term. Only the simulator checks
-    /// them; violations are always reported.
+    /// Whether to report that protocol invariants held, such as at most one leader per term. Only the
+    /// simulator checks them; violations are always reported.
     pub check_invariants: bool,
 }
 
@@ -52,7 +53,8 @@ pub struct Analysis {
     pub digest: String,
     /// A note for the user if the last line of the history was cut off; `None` if the history is complete.
     pub torn: Option<String>,
-    /// For each kind, how many faults were installed, skipped (not injected) and doubtful (may have taken effect).
+    /// For each kind, how many faults were installed, skipped (not injected) and doubtful (may have taken
+    /// effect).
     pub fault_counts: BTreeMap<FaultKind, FaultCounts>,
     /// Every fault of the history, with its result and the evidence.
     #[serde(serialize_with = "fault_results::serialize_with_names")]
@@ -81,7 +83,8 @@ pub struct AnomalyEvent {
 impl CheckSpec {
     /// Selects the checkers of a run of `tribunal test`, which follow from its `test.json`.
     pub fn of(file: &TestFile) -> CheckSpec {
-        let (workload, expect) = (file.workload.clone(), file.expect.clone());
+        let workload = file.workload.clone();
+        let expect = file.expect.clone();
         let nemesis = if file.nemesis_optional { Vec::new() } else { file.nemesis.clone() };
         let check_invariants = file.target == "sim" && !file.black_box && !file.simulated_servers;
         CheckSpec { workload, expect, nemesis, check_coverage: true, check_invariants }
@@ -116,7 +119,8 @@ impl CheckSpec {
 }
 
 impl AnomalyEvent {
-    /// Describes an event in words, for the explanation of an anomaly. `index` is its position in the history.
+    /// Describes an event in words, for the explanation of an anomaly. `index` is its position in the
+    /// history.
     pub fn of(index: usize, entry: &TimedEvent) -> AnomalyEvent {
         AnomalyEvent { index, at: entry.time.to_string(), event: entry.event.to_string() }
     }
@@ -128,22 +132,23 @@ pub const DEFAULT_MEMORY_LIMIT: usize = 2 << 30;
 /// The time limit for reading the history of an earlier run, if the command has no option for it.
 const READ_TIME: Duration = Duration::from_secs(600);
 
-/// Returns the default of `check --memory-budget`: half of the memory that the machine and the control groups have left now.
+/// Returns the default of `check --memory-budget`: half of the memory that the machine and the control groups
+/// have left now.
 pub fn memory_limit_of_machine() -> usize {
     let half = |bytes: u64| usize::try_from(bytes / 2).unwrap_or(usize::MAX);
     linux::cgroup::available_memory().map_or(DEFAULT_MEMORY_LIMIT, half)
 }
 
-/// Returns the memory limit for checking a run: [`DEFAULT_MEMORY_LIMIT`], or half of the limit of the control group if that is less.
-/// It does not depend on what is free at the moment, so that a seed keeps its verdict.
+/// Returns the memory limit for checking a run: [`DEFAULT_MEMORY_LIMIT`], or half of the limit of the control
+/// group if that is less. It does not depend on what is free at the moment, so that a seed keeps its verdict.
 pub(crate) fn memory_limit_of_run() -> usize {
     static LIMIT: LazyLock<Option<u64>> =
         LazyLock::new(|| linux::cgroup::MemoryLimits::of_this_process().smallest());
     LIMIT.and_then(|bytes| usize::try_from(bytes / 2).ok()).unwrap_or(usize::MAX).min(DEFAULT_MEMORY_LIMIT)
 }
 
-/// Reads the history file at `path` and checks it. A checker that needs more than this `time` or these `bytes` of
-/// memory returns the verdict `unknown`.
+/// Reads the history file at `path` and checks it. A checker that needs more than this `time` or these
+/// `bytes` of memory returns the verdict `unknown`.
 ///
 /// # Errors
 /// If the file cannot be read, there is no such workload, or it does not support the consistency model.
@@ -156,8 +161,8 @@ pub fn analyze(
     analyze_with_history(path, spec, time, bytes).map(|(analysis, _)| analysis)
 }
 
-/// Reads the history file at `path`, checks it, and returns the result and the history. A checker that needs more than
-/// this `time` or these `bytes` of memory returns the verdict `unknown`.
+/// Reads the history file at `path`, checks it, and returns the result and the history. A checker that needs
+/// more than this `time` or these `bytes` of memory returns the verdict `unknown`.
 ///
 /// # Errors
 /// If the file cannot be read, there is no such workload, or it does not support the consistency model.
@@ -171,7 +176,8 @@ pub fn analyze_with_history(
     Ok((Analysis { torn, ..analyze_history(&history, spec, time, bytes)? }, history))
 }
 
-/// Reads a history that this process has written, or that the user has named. Also returns a note if its last line is cut off.
+/// Reads a history that this process has written, or that the user has named. Also returns a note if its last
+/// line is cut off.
 pub(crate) fn read(path: &Path) -> Result<(History, Option<String>), HarnessError> {
     let reader = Reader::new(Format::Jsonl, Options::default());
     let read = read_with(&HistoryFile::at(path.to_owned()), &reader, Duration::MAX, usize::MAX);
@@ -192,8 +198,8 @@ pub(crate) fn read_recorded(run: &RunDirectory) -> Result<(History, Option<Strin
     }
 }
 
-/// Checks a history in memory. A checker that needs more than this `time` or these `bytes` of memory returns the
-/// verdict `unknown`.
+/// Checks a history in memory. A checker that needs more than this `time` or these `bytes` of memory returns
+/// the verdict `unknown`.
 ///
 /// # Errors
 /// If there is no such workload, or it does not support the consistency model.

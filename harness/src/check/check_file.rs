@@ -49,9 +49,11 @@ pub struct CheckedFile {
     pub models: Vec<String>,
     /// Whether the models were guessed.
     pub guessed: bool,
-    /// The number of entries of the file that were skipped, because they belong to the nemesis and not to a client.
+    /// The number of entries of the file that were skipped, because they belong to the nemesis and not to a
+    /// client.
     pub skipped: u64,
-    /// The original names of events, keys, values and processes in the file, to be printed instead of numbers.
+    /// The original names of events, keys, values and processes in the file, to be printed instead of
+    /// numbers.
     pub naming: Arc<Naming>,
     /// Ambiguities in the file and how they were resolved.
     pub warnings: Vec<String>,
@@ -77,8 +79,8 @@ pub enum Attempt {
     NeedsMapping,
 }
 
-/// Reads the history in `source` with `reader` and checks it. Calls `progress` regularly with the number of events read so far.
-/// If `insist` is set, the file is checked even if it needs a mapping.
+/// Reads the history in `source` with `reader` and checks it. Calls `progress` regularly with the number of
+/// events read so far. If `insist` is set, the file is checked even if it needs a mapping.
 ///
 /// # Errors
 /// If it cannot be read or is malformed, or the requested model does not exist or cannot check it.
@@ -89,15 +91,17 @@ pub fn check(
     insist: bool,
     progress: &mut dyn FnMut(usize),
 ) -> Result<Attempt, Unread> {
-    // The checkers must exist before the first event is passed on, but the model is known only from the operations.
-    // Therefore the beginning of a stream is read twice.
+    // The checkers must exist before the first event is passed on, but the model is known only from the
+    // operations. Therefore the beginning of a stream is read twice.
     let mut events = Events::of(source, reader, request.time)?;
     let mut guess = match (&request.model, &events.kept) {
         (Some(_), _) => Guess::default(),
         (None, None) => first_guess(source, reader, request)?,
         (None, Some(kept)) => {
             let mut guess = Guess::default();
-            kept.iter().for_each(|(_, entry)| guess.observe(&entry.event));
+            for (_, entry) in kept.iter() {
+                guess.observe(&entry.event);
+            }
             guess
         }
     };
@@ -130,7 +134,9 @@ impl CheckedFile {
     /// Makes the verdict unknown, for this reason. The anomalies are still shown.
     pub(crate) fn withhold(&mut self, why: String) {
         self.analysis.verdict = Verdict::Unknown;
-        self.analysis.reports.iter_mut().for_each(|report| report.verdict = Verdict::Unknown);
+        for report in self.analysis.reports.iter_mut() {
+            report.verdict = Verdict::Unknown;
+        }
         self.warnings.push(why);
     }
 }
@@ -202,14 +208,16 @@ fn unchecked(models: &[String], present: &[&str]) -> Option<String> {
     let chosen = models.iter().filter_map(|model| catalog::lookup(model).ok()).map(|entry| entry.name);
     let chosen: Vec<&str> = chosen.filter(|name| present.contains(name)).collect();
     let others: Vec<&str> = present.iter().copied().filter(|name| !chosen.contains(name)).collect();
-    (!chosen.is_empty() && !others.is_empty()).then(|| {
+    if !chosen.is_empty() && !others.is_empty() {
         let others = others.join(", ");
-        format!("not checked, because --model excludes them: operations of the models {others}")
-    })
+        Some(format!("not checked, because --model excludes them: operations of the models {others}"))
+    } else {
+        None
+    }
 }
 
-/// Reads a file once and checks it against the models in `guess`. Also returns a guess from the whole file. If that names
-/// other models, the file is not checked and must be read again.
+/// Reads a file once and checks it against the models in `guess`. Also returns a guess from the whole file.
+/// If that names other models, the file is not checked and must be read again.
 fn read(
     events: &mut Events<'_>,
     request: &CheckRequest,
@@ -217,7 +225,8 @@ fn read(
     insist: bool,
     progress: &mut dyn FnMut(usize),
 ) -> Result<(Option<Attempt>, Guess), Unread> {
-    let (reader, format) = (events.reader, events.reader.format);
+    let reader = events.reader;
+    let format = events.reader.format;
     let (models, made) = checkers(format, request, guess)?;
     let mut checkers: Vec<&dyn Checker> = made.iter().map(AsRef::as_ref).collect();
     if format == Format::Jsonl {
@@ -225,7 +234,8 @@ fn read(
     }
     let mut checker_set = CheckerSet::new(&checkers, request.bytes);
     checker_set.reserve(events.estimated_count()?);
-    let (mut sequence, mut whole) = (Sequence::default(), Guess::default());
+    let mut sequence = Sequence::default();
+    let mut whole = Guess::default();
     let read = events.scan(request.time, |line, entry| {
         let index = sequence.len();
         let admitted = sequence.admit(entry.time, &entry.event);
@@ -264,7 +274,9 @@ fn read(
         match &history {
             Some(history) => {
                 let entries = named.iter().filter_map(|at| Some((*at, history.entries().get(*at)?)));
-                entries.for_each(|(at, entry)| shown.add(at, entry));
+                for (at, entry) in entries {
+                    shown.add(at, entry);
+                }
             }
             None => events.pick(&named, |at, entry| shown.add(at, entry))?,
         }
@@ -274,7 +286,8 @@ fn read(
     })?;
     let NamedEvents { anomaly_events, original_names, .. } = shown;
     let analysis = Analysis { torn, anomaly_events, ..Analysis::of(reports, sequence.len()) };
-    let (reader, guessed) = (Some(reader.clone()), request.model.is_none());
+    let reader = Some(reader.clone());
+    let guessed = request.model.is_none();
     let checked =
         CheckedFile { analysis, reader, models, guessed, skipped, naming, warnings, original_names };
     Ok((Some(Attempt::Checked(Box::new(checked), Box::new(read))), whole))
@@ -294,8 +307,8 @@ impl NamedEvents<'_> {
     }
 }
 
-/// Checks the node logs in `request`, without a history, against a model such as `log-pattern`. `name` is the name of
-/// the logs in error messages.
+/// Checks the node logs in `request`, without a history, against a model such as `log-pattern`. `name` is the
+/// name of the logs in error messages.
 ///
 /// # Errors
 /// If the model has no checker.
@@ -334,8 +347,8 @@ impl Analysis {
     }
 }
 
-/// Guesses the model from the first events; or from all events if no model that applies to the first ones has the
-/// expected level.
+/// Guesses the model from the first events; or from all events if no model that applies to the first ones has
+/// the expected level.
 fn first_guess(file: &HistoryFile, reader: &Reader, request: &CheckRequest) -> Result<Guess, Unread> {
     let first = guess(file, reader, request, GUESS_EVENTS)?;
     match checkers(reader.format, request, &first) {
@@ -347,7 +360,8 @@ fn first_guess(file: &HistoryFile, reader: &Reader, request: &CheckRequest) -> R
 /// Guesses the model from the first events, at most `limit`.
 fn guess(file: &HistoryFile, reader: &Reader, request: &CheckRequest, limit: usize) -> Result<Guess, Unread> {
     let source = Timed::new(open(file, Some(reader.format))?.source, request.time);
-    let (mut guess, mut events) = (Guess::default(), 0);
+    let mut guess = Guess::default();
+    let mut events = 0;
     let scanned = scan_until(reader, source, Cores::One, |_, entry| {
         guess.observe(&entry.event);
         events += 1;
@@ -362,7 +376,9 @@ type Models = (Vec<String>, Vec<Box<dyn Checker>>);
 /// Returns the models of a guess, or `register` if the history contains no calls.
 fn guessed_models(guess: &Guess, request: &CheckRequest) -> Vec<&'static str> {
     let mut models = guess.models();
-    models.extend((guess.has_leases() && request.expect.is_none()).then_some("leases"));
+    if guess.has_leases() && request.expect.is_none() {
+        models.push("leases");
+    }
     if models.is_empty() { vec!["register"] } else { models }
 }
 

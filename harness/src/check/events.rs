@@ -1,7 +1,7 @@
 //! Passes over the events of a history file, which checking needs several of.
 //!
-//! Most files are streamed anew for each pass. One that needs a mapping is held in memory before its first event is known. Its
-//! events are smaller than that, so they are kept, and it is read only once.
+//! Most files are streamed anew for each pass. One that needs a mapping is held in memory before its first
+//! event is known. Its events are smaller than that, so they are kept, and it is read only once.
 
 use crate::check::read_ahead;
 use crate::check::read_history::{Cores, Timed, Unread, open, scan_until};
@@ -28,7 +28,8 @@ impl<'e> Events<'e> {
     pub fn of(file: &'e HistoryFile, reader: &'e Reader, time: Duration) -> Result<Events<'e>, Unread> {
         let mut events = Events { file, reader, kept: None, rest: None };
         if reader.mapping.is_some() {
-            let (mut kept, content) = (Vec::new(), Timed::new(open(file, Some(reader.format))?.source, time));
+            let mut kept = Vec::new();
+            let content = Timed::new(open(file, Some(reader.format))?.source, time);
             let rest = reader.scan_parallel(content, |line, entry| {
                 kept.push((line, entry));
                 Ok(())
@@ -46,14 +47,17 @@ impl<'e> Events<'e> {
         }
     }
 
-    /// Calls `visit` with each event and its line, within this time. Returns what the file has besides events.
+    /// Calls `visit` with each event and its line, within this time. Returns what the file has besides
+    /// events.
     pub fn scan(
         &mut self,
         time: Duration,
         mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
     ) -> Result<Interpreted, Unread> {
         if let Some((kept, rest)) = self.kept.as_ref().zip(self.rest.take()) {
-            kept.iter().try_for_each(|(line, entry)| visit(*line, entry.clone()))?;
+            for (line, entry) in kept.iter() {
+                visit(*line, entry.clone())?;
+            }
             return Ok(rest);
         }
 
@@ -69,7 +73,9 @@ impl<'e> Events<'e> {
     ) -> Result<(), String> {
         let Some(last) = indexes.last() else { return Ok(()) };
         if let Some(kept) = &self.kept {
-            indexes.range(..kept.len()).for_each(|index| visit(*index, &kept[*index].1));
+            for index in indexes.range(..kept.len()) {
+                visit(*index, &kept[*index].1);
+            }
             return Ok(());
         }
 

@@ -13,17 +13,19 @@ use std::time::Duration;
 /// The longest line of a file of records, in bytes.
 const LINE: u64 = 1 << 20;
 
-/// Reads the file of `--records`: the votes and decisions that nodes logged about transactions, one JSON object per line.
-/// `--model atomicity` checks them.
+/// Reads the file of `--records`: the votes and decisions that nodes logged about transactions, one JSON
+/// object per line. `--model atomicity` checks them.
 ///
 /// # Errors
-/// If the file cannot be read, a line is malformed, or the records take more than this `time` or these `bytes`.
+/// If the file cannot be read, a line is malformed, or the records take more than this `time` or these
+/// `bytes`.
 pub fn read_records(path: &Path, time: Duration, bytes: usize) -> Result<Vec<Record>, HarnessError> {
     let doing = || format!("read the transaction records {}", path.display());
     let failed = |why: String| HarnessError::new(doing(), why);
     let file = files::open_named(path).and_then(formats::open);
     let mut file = Timed::new(file.map_err(|error| failed(error.to_string()))?, time);
-    let (mut records, most) = (Vec::new(), bytes / size_of::<Record>());
+    let mut records = Vec::new();
+    let most = bytes / size_of::<Record>();
     let mut bytes = Vec::new();
     for number in 1_u64.. {
         bytes.clear();
@@ -45,20 +47,24 @@ pub fn read_records(path: &Path, time: Duration, bytes: usize) -> Result<Vec<Rec
     Ok(records)
 }
 
-/// Reads the logs that `--model log-pattern` checks: those of all nodes if `path` is a run directory, with `None` for a node
-/// without a log. If `path` is a file, it is read as the log of node 1. A log that was shortened is followed by `None`
-/// for the same node.
+/// Reads the logs that `--model log-pattern` checks: those of all nodes if `path` is a run directory, with
+/// `None` for a node without a log. If `path` is a file, it is read as the log of node 1. A log that was
+/// shortened is followed by `None` for the same node.
 ///
 /// # Errors
-/// If `path` is neither a file nor a run directory, a log cannot be read, or all logs together are larger than `bytes`.
+/// If `path` is neither a file nor a run directory, a log cannot be read, or all logs together are larger
+/// than `bytes`.
 pub fn read_logs(path: &Path, bytes: usize) -> Result<Vec<(NodeId, Option<String>)>, HarnessError> {
-    let (mut logs, mut left) = (Vec::new(), bytes as u64);
+    let mut logs = Vec::new();
+    let mut left = bytes as u64;
     let mut add = |node, path: &Path, file| {
         let text = log(path, file, &mut left)?;
         // A forbidden line may have been in the part that is missing.
         let was_cut = text.as_ref().is_some_and(|text| text.contains(linux::log_file::LOG_GAP));
         logs.push((node, text));
-        logs.extend(was_cut.then_some((node, None)));
+        if was_cut {
+            logs.push((node, None));
+        }
         Ok::<_, HarnessError>(())
     };
 

@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 pub struct FaultAttempt {
     /// The index of the event that reports the result.
     pub index: usize,
-    /// When the fault was requested, in nanoseconds since the start of the run. A skipped fault has the time at which
-    /// it was due.
+    /// When the fault was requested, in nanoseconds since the start of the run. A skipped fault has the time
+    /// at which it was due.
     pub at: Time,
     /// When the result was known, in nanoseconds since the start of the run.
     pub seen: Time,
-    /// When the fault was repaired or replaced by another fault of its kind, in nanoseconds since the start of the run; `None`
-    /// if it lasted until the end. For a skipped fault, the same as `at`.
+    /// When the fault was repaired or replaced by another fault of its kind, in nanoseconds since the start
+    /// of the run; `None` if it lasted until the end. For a skipped fault, the same as `at`.
     pub until: Option<Time>,
     /// The kind of fault.
     pub kind: FaultKind,
@@ -25,10 +25,11 @@ pub struct FaultAttempt {
     pub fault: String,
     /// The affected nodes; for a link, both ends.
     pub victims: Vec<NodeId>,
-    /// The event in the cluster that triggered the fault, with its node, such as `new-leader n2`; `None` if the fault was
-    /// injected at a planned time.
+    /// The event in the cluster that triggered the fault, with its node, such as `new-leader n2`; `None` if
+    /// the fault was injected at a planned time.
     pub moment: Option<String>,
-    /// `installed` if the fault certainly took effect, `skipped` if it was not injected, `doubtful` if this is unknown.
+    /// `installed` if the fault certainly took effect, `skipped` if it was not injected, `doubtful` if this
+    /// is unknown.
     pub result: &'static str,
     /// The evidence that the fault took effect, or the reason why it did not or may not have.
     pub evidence: String,
@@ -45,8 +46,8 @@ pub struct FaultCounts {
     pub doubtful: usize,
 }
 
-/// Returns the faults of a history in the order in which their results were reported. Those without a result are left
-/// out.
+/// Returns the faults of a history in the order in which their results were reported. Those without a result
+/// are left out.
 pub fn fault_attempts(history: &History) -> Vec<FaultAttempt> {
     fault_spans(history).iter().filter_map(|span| FaultAttempt::of(span, history.entries())).collect()
 }
@@ -68,7 +69,9 @@ pub fn counts(fault_attempts: &[FaultAttempt]) -> BTreeMap<FaultKind, FaultCount
 /// Like [`counts`], but each fault of a definition is counted under its own name.
 pub(crate) fn counts_by_label(attempts: &[FaultAttempt]) -> Vec<(&str, FaultCounts)> {
     let mut labelled: BTreeMap<(FaultKind, &str), Vec<FaultAttempt>> = BTreeMap::new();
-    attempts.iter().for_each(|it| labelled.entry((it.kind, it.label())).or_default().push(it.clone()));
+    for it in attempts.iter() {
+        labelled.entry((it.kind, it.label())).or_default().push(it.clone());
+    }
     labelled.into_iter().map(|((kind, label), attempts)| (label, counts(&attempts)[&kind])).collect()
 }
 
@@ -149,8 +152,10 @@ mod tests {
 
     #[test]
     fn a_fault_is_listed_with_its_request_result_and_repair() {
-        let (kill, pause) = (Fault::Kill { nodes: nodes(&[2]) }, Fault::Pause { nodes: nodes(&[1, 3]) });
-        let (start, no_nodes) = (Fault::Start { nodes: nodes(&[1, 2]) }, Fault::Kill { nodes: vec![] });
+        let kill = Fault::Kill { nodes: nodes(&[2]) };
+        let pause = Fault::Pause { nodes: nodes(&[1, 3]) };
+        let start = Fault::Start { nodes: nodes(&[1, 2]) };
+        let no_nodes = Fault::Kill { nodes: vec![] };
         let listed = fault_attempts(&history(vec![
             Event::Noticed { moment: AwaitedEvent::NewLeader, node: NodeId(2) },
             inject(&kill),
@@ -176,8 +181,9 @@ mod tests {
     #[test]
     fn a_fault_ends_when_it_is_replaced_or_its_kind_is_repaired() {
         let skew = |jump_ms| Fault::Skew { nodes: nodes(&[1]), jump_ms, rate_ppm: 1 };
-        let (there, back, other) =
-            (skew(5), skew(-5), Fault::Skew { nodes: nodes(&[2]), jump_ms: 1, rate_ppm: 1 });
+        let there = skew(5);
+        let back = skew(-5);
+        let other = Fault::Skew { nodes: nodes(&[2]), jump_ms: 1, rate_ppm: 1 };
         let repair = |kind| Fault::Repair { kind };
         let made = |fault: &Fault| [inject(fault), injected(fault, seen())];
         let events = [there, other, back, repair(FaultKind::Disk), repair(FaultKind::Clock)];

@@ -12,7 +12,8 @@ pub fn report(limits: &Limits, history: &History, messages: u64) -> Report {
     let operations = history.ops().filter(|op| op.completed.is_some());
     let (succeeded, others): (Vec<_>, Vec<_>) = operations.partition(|op| op.outcome.is_ok());
     let count = (succeeded.len() + others.len()).max(1) as f64;
-    let (per_op, share) = (messages as f64 / count, 1.0 - others.len() as f64 / count);
+    let per_op = messages as f64 / count;
+    let share = 1.0 - others.len() as f64 / count;
     let latencies = SetFull::stable_latencies(history);
     let [median, longest] =
         [latencies.get(latencies.len() / 2), latencies.last()].map(|ms| ms.map(|ms| *ms as f64));

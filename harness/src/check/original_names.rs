@@ -1,11 +1,12 @@
-//! Maps the numbers of keys and values to their original names, for the field `names` of `tribunal check --json`.
+//! Maps the numbers of keys and values to their original names, for the field `names` of
+//! `tribunal check --json`.
 
 use history::formats::Names;
 use history::{Call, Event, Key, Mop, MopResult, Outcome, Reply, Value};
 use std::collections::BTreeMap;
 
-/// Adds the keys and values of an event to `into`, which maps their numbers, such as `k3`, to their original names.
-/// `names` has the original names of the whole file.
+/// Adds the keys and values of an event to `into`, which maps their numbers, such as `k3`, to their original
+/// names. `names` has the original names of the whole file.
 pub fn collect(event: &Event, names: &Names, into: &mut BTreeMap<String, String>) {
     if names.is_empty() {
         return;
@@ -21,7 +22,8 @@ pub fn collect(event: &Event, names: &Names, into: &mut BTreeMap<String, String>
 
 /// Returns the keys and values in an event.
 fn keys_and_values(event: &Event) -> (Vec<Key>, Vec<Value>) {
-    let (mut keys, mut values) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut values = Vec::new();
     match event {
         Event::Invoke { call: Call::Txn { mops }, .. } => {
             for mop in mops {
@@ -53,11 +55,15 @@ fn keys_and_values(event: &Event) -> (Vec<Key>, Vec<Value>) {
             Reply::Read(value) => values.extend(*value),
             Reply::List(list) => values.extend(list),
             Reply::Balances(balances) => keys.extend(balances.iter().map(|(key, _)| *key)),
-            Reply::Txn(results) => results.iter().for_each(|result| match result {
-                MopResult::Value(value) => values.extend(*value),
-                MopResult::List(list) => values.extend(list),
-                _ => {}
-            }),
+            Reply::Txn(results) => {
+                for result in results.iter() {
+                    match result {
+                        MopResult::Value(value) => values.extend(*value),
+                        MopResult::List(list) => values.extend(list),
+                        _ => {}
+                    }
+                }
+            }
             _ => {}
         },
         _ => {}

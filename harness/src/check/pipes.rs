@@ -1,4 +1,5 @@
-//! Copies a history that comes through a pipe. That can be read only once, and checking reads two or three times.
+//! Copies a history that comes through a pipe. That can be read only once, and checking reads two or three
+//! times.
 
 use crate::check::read_history::{self, FREE_BYTES, Timed, Unread};
 use crate::store::files;
@@ -17,8 +18,8 @@ const MAX_COPY: u64 = 4 << 30;
 /// More zero bytes than any history begins with.
 const MAX_ZEROS: usize = 64 << 10;
 
-/// Finds the history that `argument` names, like [`HistoryFile::find`]. It may also be a pipe or a device, or `-` for standard
-/// input, which must end within `time`. `format` is `None` if it is detected.
+/// Finds the history that `argument` names, like [`HistoryFile::find`]. It may also be a pipe or a device, or
+/// `-` for standard input, which must end within `time`. `format` is `None` if it is detected.
 ///
 /// # Errors
 /// If there is no history, it cannot be read, or it exceeds a limit.
@@ -54,7 +55,7 @@ fn room(file: &File) -> io::Result<u64> {
     let system = fstatfs(file)?;
     let free = system.blocks_available().saturating_mul(u64::try_from(system.block_size()).unwrap_or(1));
     // Some file systems report no size at all.
-    let of_disk = (system.blocks() > 0).then_some(free / 2);
+    let of_disk = if system.blocks() > 0 { Some(free / 2) } else { None };
 
     // The files of a tmpfs take memory, which the checkers need too.
     let memory = (system.filesystem_type() == TMPFS_MAGIC).then(linux::cgroup::available_memory).flatten();

@@ -1,6 +1,7 @@
 //! What runs have reached: which faults met which nodes and events, and what happened in the cluster.
 //!
-//! A valid verdict says nothing about situations that never arose. A sweep adds up the counts of its runs and names those.
+//! A valid verdict says nothing about situations that never arose. A sweep adds up the counts of its runs and
+//! names those.
 
 use cluster::Roles;
 use history::internal::CallTrigger;
@@ -17,7 +18,8 @@ const LATE_ANSWERS: &str = "late answers";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Reach {
-    /// For each fault as `--nemesis` calls it, how often it took effect on leaders, followers and each role, and at each event.
+    /// For each fault as `--nemesis` calls it, how often it took effect on leaders, followers and each role,
+    /// and at each event.
     pub faults: BTreeMap<String, BTreeMap<String, u64>>,
     /// How often other things happened, such as changes of leader.
     pub events: BTreeMap<String, u64>,
@@ -48,8 +50,9 @@ fn trigger_of(event: &AwaitedEvent) -> String {
     }
 }
 
-/// Returns a count of zero for each of the `possible` kinds of nodes that a fault is meant for. A definition may aim its own fault at
-/// some of them, or at single nodes such as `n1`. Then it is no gap that the fault never met the others.
+/// Returns a count of zero for each of the `possible` kinds of nodes that a fault is meant for. A definition
+/// may aim its own fault at some of them, or at single nodes such as `n1`. Then it is no gap that the fault
+/// never met the others.
 fn no_hits(possible: &[&str], words: Option<&String>) -> BTreeMap<String, u64> {
     let words = words.iter().flat_map(|words| words.split([':', '+']));
     let is_node = |word: &str| word.strip_prefix('n').is_some_and(|number| number.parse::<u16>().is_ok());
@@ -75,13 +78,16 @@ impl Reach {
             .is_some_and(|(_, all)| all.len() == 1 && nodes > 1);
         let mut possible: Vec<&str> = roles.iter().map(|(role, _)| role).collect();
         possible.extend(["leader", "follower"].into_iter().filter(|_| has_leader));
-        possible.extend(possible.is_empty().then_some("node"));
+        if possible.is_empty() {
+            possible.push("node");
+        }
         let none = |fault: &str| no_hits(&possible, setting.own.get(fault));
         let mut reach = Reach {
             faults: setting.planned.iter().map(|name| (name.clone(), none(name))).collect(),
             ..Reach::default()
         };
-        let (mut noticed, mut begun) = (None, Vec::new());
+        let mut noticed = None;
+        let mut begun = Vec::new();
         for entry in history.entries() {
             match &entry.event {
                 Event::Noticed { moment, .. } => noticed = Some(trigger_of(moment)),
@@ -140,13 +146,14 @@ impl Reach {
     /// Adds the counts of another run.
     pub fn add(&mut self, other: &Reach) {
         let add = |sum: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>| {
-            counts.iter().for_each(|(name, count)| *sum.entry(name.clone()).or_default() += count);
+            for (name, count) in counts.iter() {
+                *sum.entry(name.clone()).or_default() += count;
+            }
         };
         add(&mut self.events, &other.events);
-        other
-            .faults
-            .iter()
-            .for_each(|(fault, counts)| add(self.faults.entry(fault.clone()).or_default(), counts));
+        for (fault, counts) in other.faults.iter() {
+            add(self.faults.entry(fault.clone()).or_default(), counts);
+        }
     }
 
     /// Returns whether nothing was counted, as in the results of older versions.
@@ -176,7 +183,8 @@ impl Reach {
     }
 }
 
-/// Returns the nodes that a fault hits. A partition hits those that cannot exchange messages with a majority, if there are any.
+/// Returns the nodes that a fault hits. A partition hits those that cannot exchange messages with a majority,
+/// if there are any.
 fn victims(fault: &Fault, nodes: u16) -> Vec<NodeId> {
     let (all, Fault::Cut { links, .. }) = (fault.victims(), fault) else { return fault.victims() };
     let is_cut_off = |node: &NodeId| {
@@ -198,7 +206,8 @@ mod tests {
 
     #[test]
     fn faults_count_for_the_nodes_that_they_met_and_the_rest_is_named() {
-        let ([n1, n2, n3], mut history) = ([1, 2, 3].map(NodeId), History::new());
+        let [n1, n2, n3] = [1, 2, 3].map(NodeId);
+        let mut history = History::new();
         let isolated = [(n2, n1), (n2, n3)].map(|(from, to)| Link { from, to }).to_vec();
         let installed = Injection::Installed(Evidence(String::new()));
         let steps = [
@@ -213,7 +222,8 @@ mod tests {
         ];
         for (second, (fault, moment, result)) in (1..).zip(steps) {
             let noticed = moment.map(|moment| Event::Noticed { moment, node: n2 });
-            let (fault, result) = (Box::new(fault), Box::new(result));
+            let fault = Box::new(fault);
+            let result = Box::new(result);
             let events =
                 noticed.into_iter().chain([Event::Inject(fault.clone()), Event::Injected { fault, result }]);
             for (step, event) in (0..).zip(events) {

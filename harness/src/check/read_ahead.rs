@@ -7,7 +7,8 @@ use std::io::BufRead;
 use std::panic::resume_unwind;
 use std::sync::mpsc::{SyncSender, sync_channel};
 
-/// The approximate size in memory of the batches between the threads: some hundred events, or a single large one.
+/// The approximate size in memory of the batches between the threads: some hundred events, or a single large
+/// one.
 const BATCH: usize = 1 << 15;
 
 /// The number of batches that can wait.
@@ -15,9 +16,9 @@ const WAITING: usize = 4;
 
 type Batch = Vec<(usize, TimedEvent)>;
 
-/// Reads a history in other threads, so that parsing goes on while `visit` handles earlier events in this one. `visit`
-/// receives each event with its line number. Returns what the file contains besides events, such as the original names
-/// of keys and values.
+/// Reads a history in other threads, so that parsing goes on while `visit` handles earlier events in this
+/// one. `visit` receives each event with its line number. Returns what the file contains besides events, such
+/// as the original names of keys and values.
 ///
 /// # Errors
 /// If the history cannot be read or is malformed; or the error of `visit`, which ends reading.
@@ -46,7 +47,8 @@ fn read(
     source: impl BufRead + Send,
     sender: &SyncSender<Batch>,
 ) -> Result<Interpreted, ReadError> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+    let mut batch = Vec::new();
+    let mut bytes = 0;
     let stopped = |line| ReadError::Garbled { line, why: "the receiver has stopped".to_owned() };
     let scanned = reader.scan_parallel(source, |line, entry| {
         bytes += checkers::weight(&entry.event);
@@ -76,9 +78,11 @@ mod tests {
         (0..calls).map(call).collect()
     }
 
-    /// Reads at most `most` events with and without the second thread. Returns their number and how reading ended.
+    /// Reads at most `most` events with and without the second thread. Returns their number and how reading
+    /// ended.
     fn both(edn: &str, most: usize) -> (usize, String) {
-        let (mut plain, mut ahead) = (Vec::new(), Vec::new());
+        let mut plain = Vec::new();
+        let mut ahead = Vec::new();
         let visit = |seen: &mut Vec<_>, line, entry| {
             seen.push((line, entry));
             match seen.len() < most {

@@ -52,10 +52,12 @@ pub fn open(
 /// The end of the error message for a file that was not read in time.
 const OUT_OF_TIME: &str = "reading it takes longer than --time-budget: raise that";
 
-/// The number of bytes that are read whatever the time limit is, so that a small file always gets to its checkers.
+/// The number of bytes that are read whatever the time limit is, so that a small file always gets to its
+/// checkers.
 pub const FREE_BYTES: usize = 16 << 20;
 
-/// A source that fails after a time, because a pipe may never end, and a small compressed file can expand without bounds.
+/// A source that fails after a time, because a pipe may never end, and a small compressed file can expand
+/// without bounds.
 pub struct Timed<S> {
     source: S,
     deadline: Option<Instant>,
@@ -99,9 +101,9 @@ impl<S: BufRead> BufRead for Timed<S> {
     }
 }
 
-/// Calls `visit` with each event of a history and its line number, until it returns [`ControlFlow::Break`]. The result is
-/// `None` then, otherwise what the file contains besides events.
-/// `cores` says whether to use one core, which is better for a few events, or all.
+/// Calls `visit` with each event of a history and its line number, until it returns [`ControlFlow::Break`].
+/// The result is `None` then, otherwise what the file contains besides events. `cores` says whether to use
+/// one core, which is better for a few events, or all.
 ///
 /// # Errors
 /// If the file cannot be read or is malformed; or the error of `visit`, which ends reading.
@@ -165,7 +167,8 @@ pub enum Cores {
     All,
 }
 
-/// Refuses `--initial` and `--nil-is-unknown` for formats that define the initial value of registers and the meaning of nil.
+/// Refuses `--initial` and `--nil-is-unknown` for formats that define the initial value of registers and the
+/// meaning of nil.
 ///
 /// # Errors
 /// If `options` has one of them and the format defines it.
@@ -178,8 +181,8 @@ pub fn check_options(format: Format, options: &Options) -> Result<(), String> {
     Err(format!("--initial and --nil-is-unknown apply only to edn, json and log, not to {format}: {why}"))
 }
 
-/// Reads a whole history into memory, in at most this time. Returns it with what the file contains besides events, such as
-/// original names; `None` if it needs more than `bytes`.
+/// Reads a whole history into memory, in at most this time. Returns it with what the file contains besides
+/// events, such as original names; `None` if it needs more than `bytes`.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -192,7 +195,8 @@ pub fn read_with(
     let failed = |why: Unread| why.doing(format!("read {}", source.name));
     let content =
         Timed::new(open(source, Some(reader.format)).map_err(|why| failed(why.into()))?.source, time);
-    let (mut history, mut left) = (History::new(), Some(bytes));
+    let mut history = History::new();
+    let mut left = Some(bytes);
     let scanned = read_ahead::scan(reader, content, |line, entry| {
         left = left.and_then(|left| left.checked_sub(checkers::weight(&entry.event)));
         if left.is_none() {
@@ -210,8 +214,8 @@ pub fn read_with(
     Ok(Some((history, scanned)))
 }
 
-/// Reads the history of a run like [`read_with`]. Its checkers need all of it, so it may take most of the available memory, whatever
-/// their budget is.
+/// Reads the history of a run like [`read_with`]. Its checkers need all of it, so it may take most of the
+/// available memory, whatever their budget is.
 ///
 /// # Errors
 /// If it cannot be read, or is too large.
@@ -231,7 +235,8 @@ pub fn read_run(
     })
 }
 
-/// Returns a note for the user if the last line of a history was cut off, for example because the run was killed.
+/// Returns a note for the user if the last line of a history was cut off, for example because the run was
+/// killed.
 pub fn truncation_note(scanned: &Scanned, format: Format) -> Option<String> {
     let torn = scanned.torn?;
     if format == Format::Log {

@@ -1,7 +1,8 @@
 //! Chooses how to read a history file, and keeps guesses about it from deciding the verdict.
 //!
-//! A file is first streamed with the meaning that it has in Jepsen. If that fails or leaves doubts, it is read as a whole with a
-//! guessed mapping. If another reading is possible and gives another verdict, the verdict is unknown.
+//! A file is first streamed with the meaning that it has in Jepsen. If that fails or leaves doubts, it is
+//! read as a whole with a guessed mapping. If another reading is possible and gives another verdict, the
+//! verdict is unknown.
 
 use crate::check::check_file::{self, Attempt, CheckRequest, CheckedFile};
 use crate::check::read_history::{Unread, check_options, open};
@@ -33,7 +34,8 @@ pub fn reader(source: &HistoryFile, request: &CheckRequest) -> Result<Reader, St
     Ok(reader)
 }
 
-/// Reads the history in `source` and checks it. Calls `progress` regularly with the number of events read so far.
+/// Reads the history in `source` and checks it. Calls `progress` regularly with the number of events read so
+/// far.
 ///
 /// # Errors
 /// If it cannot be read or is malformed, or the requested model does not exist or cannot check it.
@@ -79,7 +81,8 @@ impl Readings<'_> {
             reader.mapping.get_or_insert_default().add(other.entry)?;
             let second = self.with(&request, &reader).map_or(verdict, |(second, _)| second.analysis.verdict);
             if second != verdict && verdict != Verdict::Unknown {
-                let (chosen, entry) = (other.chosen, other.entry);
+                let chosen = other.chosen;
+                let entry = other.entry;
                 checked.withhold(
                     format!(
                         "the history is {verdict} with --map {chosen}, but {second} with --map {entry}: choose one"
@@ -111,7 +114,8 @@ impl Readings<'_> {
         Ok(checked)
     }
 
-    /// Checks a valid history with each likely mapping. Returns what to say about the first one that shows an anomaly.
+    /// Checks a valid history with each likely mapping. Returns what to say about the first one that shows an
+    /// anomaly.
     fn overturn(
         &mut self,
         suspicions: &[Suspicion],
@@ -126,8 +130,8 @@ impl Readings<'_> {
         Some(format!("the history is valid with {denial}, but invalid with {option}: choose one"))
     }
 
-    /// Returns what to say if a file of completions is invalid only by the order between its processes. It may be their logs,
-    /// one after the other.
+    /// Returns what to say if a file of completions is invalid only by the order between its processes. It
+    /// may be their logs, one after the other.
     fn needs_order_of_file(&mut self, request: &CheckRequest, reader: &Reader) -> Option<String> {
         let level =
             request.expect.as_deref().map_or(Ok(Isolation::StrictSerializable), str::parse).ok()?.name();
@@ -139,22 +143,25 @@ impl Readings<'_> {
         let level = format!("strong-session-{weaker}");
         let request = CheckRequest { expect: Some(level.clone()), ..request.clone() };
         let verdict = self.with(&request, reader).ok()?.0.analysis.verdict;
-        (verdict != Verdict::Invalid).then(|| {
-            format!(
-                "the anomalies depend on the order between processes: add --map order=file if the file has the completions \
+        if verdict == Verdict::Invalid {
+            return None;
+        }
+        Some(format!(
+            "the anomalies depend on the order between processes: add --map order=file if the file has the completions \
                  in the order of time, or else --expect {level}"
-            )
-        })
+        ))
     }
 
-    /// Checks an invalid history with each suspected mapping. Returns what to say about the simplest ones that leave no anomaly.
+    /// Checks an invalid history with each suspected mapping. Returns what to say about the simplest ones
+    /// that leave no anomaly.
     fn confirm(
         &mut self,
         suspicions: &[Suspicion],
         request: &CheckRequest,
         mut reader: Reader,
     ) -> Option<String> {
-        let (mut denial, mut readings) = (None, Vec::new());
+        let mut denial = None;
+        let mut readings = Vec::new();
         for suspicion in suspicions {
             if denial.is_some() && suspicion.is_compound {
                 continue;
@@ -258,7 +265,8 @@ fn doubt(checked: &CheckedFile, read: &Interpreted) -> Option<String> {
     doubts.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why.to_owned())
 }
 
-/// Whether several of these models have a function `read` or `get`, which a file can have only for one of them.
+/// Whether several of these models have a function `read` or `get`, which a file can have only for one of
+/// them.
 fn shares_reads(models: &[String]) -> bool {
     let has = |names: &[&str]| models.iter().any(|model| names.contains(&model.as_str()));
     has(&["register"]) && has(&["counter", "set", "list", "text"])

@@ -45,18 +45,21 @@ pub struct Signs {
     /// If there is one, the kinds of faults that may have had an effect, and the places of holds.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub faults: BTreeSet<String>,
-    /// The steps that follow each other on a node in the sequence diagram of its first anomaly, as in `gets append, sends ack`.
+    /// The steps that follow each other on a node in the sequence diagram of its first anomaly, as in
+    /// `gets append, sends ack`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub steps: BTreeSet<String>,
     /// For each symptom of a suite, the names that it may have in known findings of version 417a6f0d.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier_names: BTreeMap<String, [String; 2]>,
-    /// The failures of the command after `--` that `--expect recovery` has excused, although they could be wrong results.
+    /// The failures of the command after `--` that `--expect recovery` has excused, although they could be
+    /// wrong results.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub excused: BTreeSet<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub tested: FaultEvidence,
-    /// The summaries of the checkers that could not decide, if others have found an anomaly. A known finding does not excuse these.
+    /// The summaries of the checkers that could not decide, if others have found an anomaly. A known finding
+    /// does not excuse these.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub undecided: Vec<String>,
 }
@@ -120,7 +123,8 @@ impl Signs {
     }
 }
 
-/// Returns the summaries of the checkers that could not decide, unless an anomaly has ended the work of the system.
+/// Returns the summaries of the checkers that could not decide, unless an anomaly has ended the work of the
+/// system.
 fn undecided(reports: &[Report], history: &History) -> Vec<String> {
     let mut invalid = reports.iter().filter(|report| report.verdict == Verdict::Invalid);
     let is_stuck = invalid.any(|report| report.checker == rules::recovery::NAME);
@@ -154,8 +158,8 @@ pub fn is_exit(symptom: &str) -> bool {
     symptom.starts_with("deaths: ")
 }
 
-/// Returns the checker and the name of an anomaly, followed by the message of an exit, by a line of a log, by each test that has
-/// failed, or by the sentence that a check has printed.
+/// Returns the checker and the name of an anomaly, followed by the message of an exit, by a line of a log, by
+/// each test that has failed, or by the sentence that a check has printed.
 pub fn symptoms(checker: &str, anomaly @ Anomaly { name, story, .. }: &Anomaly) -> Vec<String> {
     static FAILED_TEST: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?m)^(?:    )?(?:(?:FAILED|ERROR) ([^ (\n]+)|(?:--- FAIL|FAIL|ERROR): ([^ \n]+) \(|test ([^ \n]+) \.\.\. FAILED)").expect("the pattern is constant")
@@ -200,15 +204,20 @@ pub fn title(checker: &str, name: &str) -> String {
     }
 }
 
-/// Returns a line with `*` for all but its plain words, if it has enough of these. A row of data would make each run a finding.
+/// Returns a line with `*` for all but its plain words, if it has enough of these. A row of data would make
+/// each run a finding.
 fn sentence(line: &str) -> Option<String> {
     const FEWEST_WORDS: usize = 6;
     let is_plain = |word: &str| word.trim_end_matches([',', '.', ':']).chars().all(char::is_alphabetic);
 
-    let mut words =
-        Vec::from_iter(line.split_whitespace().map(|word| if is_plain(word) { word } else { "*" }));
+    let mut words: Vec<_> =
+        line.split_whitespace().map(|word| if is_plain(word) { word } else { "*" }).collect();
     words.dedup();
-    (words.iter().filter(|word| **word != "*").count() >= FEWEST_WORDS).then(|| words.join(" "))
+    if words.iter().filter(|word| **word != "*").count() >= FEWEST_WORDS {
+        Some(words.join(" "))
+    } else {
+        None
+    }
 }
 
 /// Replaces numbers, times and ids by `*`, except for those to be `kept`.

@@ -37,8 +37,9 @@ pub struct Latency {
     pub max: f64,
 }
 
-/// Returns the beginning and the end of the main phase of a history, in which faults are injected. It ends with the next phase,
-/// or with the last event if the run was interrupted. A history without phases counts as one main phase.
+/// Returns the beginning and the end of the main phase of a history, in which faults are injected. It ends
+/// with the next phase, or with the last event if the run was interrupted. A history without phases counts as
+/// one main phase.
 pub fn main_phase(history: &History) -> (Time, Time) {
     let last = history.entries().last().map_or(Time::ZERO, |entry| entry.time);
     let next = [Phase::Heal, Phase::Final, Phase::Done].map(|phase| history.began(phase));
@@ -46,8 +47,8 @@ pub fn main_phase(history: &History) -> (Time, Time) {
     (begin, next.into_iter().flatten().min().unwrap_or(last))
 }
 
-/// Returns the longest time without a successful operation in a period. `successes` are the times at which operations
-/// succeeded, in any order; an operation that succeeded later counts from the end of the period.
+/// Returns the longest time without a successful operation in a period. `successes` are the times at which
+/// operations succeeded, in any order; an operation that succeeded later counts from the end of the period.
 pub fn longest_outage(successes: impl Iterator<Item = Time>, (begin, end): (Time, Time)) -> Duration {
     let mut times: Vec<Time> = successes.map(|time| time.min(end)).chain([begin, end]).collect();
     times.sort_unstable();

@@ -1,10 +1,11 @@
-//! A history records each answer of an API as `ok`, with its status, because any answer is compared. Counts of successes must not
-//! include those that are errors.
+//! A history records each answer of an API as `ok`, with its status, because any answer is compared. Counts
+//! of successes must not include those that are errors.
 
 use checkers::own_model::Answer;
 use history::{Event, FailReason, History, Outcome};
 
-/// Returns the history of an API with the outcome `fail` for each answer that is no success. It is only for counting.
+/// Returns the history of an API with the outcome `fail` for each answer that is no success. It is only for
+/// counting.
 pub fn as_outcomes(history: &History) -> History {
     let mut counted = History::new();
     for entry in history.entries() {

@@ -63,15 +63,18 @@ impl Tally {
         }
     }
 
-    /// Replaces the words for the fault of a kind that is in force. Other kinds may share its entry, and their words begin with their names.
+    /// Replaces the words for the fault of a kind that is in force. Other kinds may share its entry, and
+    /// their words begin with their names.
     fn set_active(&mut self, kind: &Kind, words: Option<String>) {
         let entry = kind.listed_as();
         let shared = self.active_faults.remove(&entry).filter(|_| entry == FaultKind::Damage);
         let is_other = |part: &&str| part.split([' ', ':']).next() != Some(kind.name());
         let others = shared.iter().flat_map(|shared| shared.split("; ")).filter(is_other);
 
-        let all = Vec::from_iter(others.chain(words.as_deref()));
-        self.active_faults.extend((!all.is_empty()).then(|| (entry, all.join("; "))));
+        let all: Vec<_> = others.chain(words.as_deref()).collect();
+        if !all.is_empty() {
+            self.active_faults.insert(entry, all.join("; "));
+        }
     }
 }
 
@@ -86,7 +89,7 @@ mod tests {
         let mut tally = Tally::default();
         let mut active_after = |fault: &Fault| {
             tally.fault(fault, &Injection::Installed(Evidence(String::new())));
-            Vec::from_iter(tally.active_faults.values().cloned()).join("; ")
+            tally.active_faults.values().cloned().collect::<Vec<_>>().join("; ")
         };
 
         assert_eq!(active_after(&backup), "backup n1");

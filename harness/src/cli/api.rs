@@ -24,7 +24,8 @@ pub fn init(args: &InitArgs, file: &Path) -> Exit {
     let written = summary
         .map_err(|why| HarnessError::new(format!("read the document {}", file.display()), why))
         .and_then(|summary| {
-            let (file, home) = (file.canonicalize().unwrap_or_default(), args.directory.canonicalize().ok());
+            let file = file.canonicalize().unwrap_or_default();
+            let home = args.directory.canonicalize().ok();
             let file = home.and_then(|it| file.strip_prefix(it).ok()).unwrap_or(&file);
             definitions::write(&args.directory, &[(definitions::COMPOSED, &definition(&summary, file))])
                 .map(|()| summary)
@@ -99,7 +100,9 @@ pub fn try_serially(
         finale: 6 * api::TIMEOUT,
         healing: true,
     };
-    let (mut history, never, on_progress) = (History::new(), AtomicBool::new(false), &mut |_, _: &_| {});
+    let mut history = History::new();
+    let never = AtomicBool::new(false);
+    let on_progress = &mut |_, _: &_| {};
     let run = Run::new(
         cluster,
         &mut workload,

@@ -17,8 +17,8 @@ fn selection(args: &BenchArgs) -> Selection {
     Selection { filter: args.filter.clone().unwrap_or_default(), quick: args.quick, large: args.large }
 }
 
-/// Runs the benchmarks that `args` selects, and prints their table. Returns `Exit::Invalid` if a verdict was wrong, and
-/// `Exit::Unknown` if a checker reached none.
+/// Runs the benchmarks that `args` selects, and prints their table. Returns `Exit::Invalid` if a verdict was
+/// wrong, and `Exit::Unknown` if a checker reached none.
 pub fn bench(args: &BenchArgs, peer: Option<&Path>) -> Exit {
     warn_without_effect(args, peer);
     let ended = match (args.what, &args.measure) {
@@ -37,7 +37,8 @@ pub fn bench(args: &BenchArgs, peer: Option<&Path>) -> Exit {
 
 /// Warns of options that these benchmarks ignore.
 fn warn_without_effect(args: &BenchArgs, peer: Option<&Path>) {
-    let (checkers, protocols) = (args.what == BenchTarget::Checkers, args.what == BenchTarget::Protocols);
+    let checkers = args.what == BenchTarget::Checkers;
+    let protocols = args.what == BenchTarget::Protocols;
     // The variable may be set for all benchmarks.
     let corpus = args.corpus.as_ref().map(|path| path.as_os_str().to_owned());
     for (ignored, flag) in [
@@ -152,8 +153,8 @@ fn of_clients(selection: &Selection, json: bool) -> BenchResult {
     ))
 }
 
-/// Calls `measure` for each row while its name is shown, and then `print`, which returns its exit code. An error does not prevent the
-/// other rows. Returns the worst exit code.
+/// Calls `measure` for each row while its name is shown, and then `print`, which returns its exit code. An
+/// error does not prevent the other rows. Returns the worst exit code.
 fn measure_each<R, M>(
     rows: &[R],
     name: impl Fn(&R) -> &'static str,

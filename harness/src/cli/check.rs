@@ -30,7 +30,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Checks the run directories and files in `args`, one after the other. Returns the worst of their exit codes.
+/// Checks the run directories and files in `args`, one after the other. Returns the worst of their exit
+/// codes.
 pub fn check(args: &CheckArgs, mapping: &MappingArgs, trusted: bool) -> Exit {
     terminal::start_logging();
     let args = &match mapping.read() {
@@ -54,7 +55,11 @@ pub fn check(args: &CheckArgs, mapping: &MappingArgs, trusted: bool) -> Exit {
 
 /// Prints why a file has no verdict, and returns `exit` or a worse code.
 fn fail(args: &CheckArgs, path: &Path, error: &HarnessError, exit: Exit) -> Exit {
-    let line = args.json.then(|| format!("{}\n", json!({"file": path, "error": error.to_string()})));
+    let line = if args.json {
+        Some(format!("{}\n", json!({"file": path, "error": error.to_string()})))
+    } else {
+        None
+    };
     let printed = line.map_or(Exit::Valid, |line| terminal::print_result(&line));
     terminal::fail(error, exit).combine(printed)
 }
@@ -114,7 +119,8 @@ fn unread(Unread { why, kind }: Unread<HarnessError>) -> (HarnessError, Exit) {
     )
 }
 
-/// Warns of options that the chosen model does not use. They are no errors, because version 0.1 accepted and ignored them.
+/// Warns of options that the chosen model does not use. They are no errors, because version 0.1 accepted and
+/// ignored them.
 fn warn_without_effect(args: &Arguments<'_>) {
     let needs = args.model.as_deref().map_or(RequiredInput::History, needs);
     for (is_ignored, flag, model) in [
@@ -155,7 +161,8 @@ fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
     }
 }
 
-/// Refuses the portable file of a run, which the readers of histories would take for records with unknown fields.
+/// Refuses the portable file of a run, which the readers of histories would take for records with unknown
+/// fields.
 fn refuse_portable(path: &Path) -> Result<(), HarnessError> {
     // Only this extension is opened here, because a history can be large, or a pipe.
     let may_be_portable = path.extension().is_some_and(|it| it == "tribunal") && path.is_file();
@@ -196,7 +203,9 @@ fn check_run(
     // Less memory is available now.
     let bytes = args.memory_budget();
     let torn = truncation_note(&scanned, reader.format);
-    scanned.warnings.iter().for_each(|warning| terminal::warn(warning));
+    for warning in scanned.warnings.iter() {
+        terminal::warn(warning);
+    }
     let naming = Arc::new(Naming { names: scanned.names, events: scanned.labels });
     naming.scope(|| {
         let analysis = match source.run.as_ref().zip(test) {
@@ -238,7 +247,8 @@ fn check_run(
     })
 }
 
-/// Returns the arguments that repeat this check of the run in `directory`; `None` if it checks what the test did.
+/// Returns the arguments that repeat this check of the run in `directory`; `None` if it checks what the test
+/// did.
 fn other_check(args: &Arguments<'_>, directory: &Path, test: &TestFile) -> Option<Vec<String>> {
     let is_same = match &args.workload {
         Some(workload) => *workload == test.workload && args.expect == test.expect,
@@ -263,12 +273,14 @@ fn other_check(args: &Arguments<'_>, directory: &Path, test: &TestFile) -> Optio
     ] {
         words.extend(value.iter().flat_map(|value| [flag.to_owned(), value.clone()]));
     }
-    words.extend(args.trusted.then(|| "--trust".to_owned()));
+    if args.trusted {
+        words.push("--trust".to_owned());
+    }
     Some(words)
 }
 
-/// Writes the results into the run directory, unless that would replace a decided verdict by `unknown`, for example
-/// because of a smaller budget. The page of a run is drawn again only if the verdict is new.
+/// Writes the results into the run directory, unless that would replace a decided verdict by `unknown`, for
+/// example because of a smaller budget. The page of a run is drawn again only if the verdict is new.
 fn keep_verdict(run: &RunDirectory, test: &TestFile, analysis: &Analysis, history: &History) {
     let before = files::read(&run.path, "verdict.json").ok();
     let before: Option<Value> = before.and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -300,7 +312,8 @@ fn check_logs(args: &Arguments<'_>, path: &Path) -> CheckResult {
 
 /// Builds the request from the command line.
 fn request(args: &Arguments<'_>) -> Result<CheckRequest, (HarnessError, Exit)> {
-    let (time, bytes) = (args.time_budget, args.memory_budget());
+    let time = args.time_budget;
+    let bytes = args.memory_budget();
     let records = args.records.as_deref().map(|path| extra_input::read_records(path, time, bytes));
     let records = records.transpose().map_err(usage)?;
     Ok(CheckRequest {

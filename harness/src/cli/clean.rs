@@ -1,8 +1,9 @@
 //! `tribunal clean`: removes what killed runs left behind and reverts their faults.
 //!
-//! A run cleans up after itself, also after an error, and network namespaces vanish with their process. If the
-//! controller is killed with SIGKILL, it can leave mounts of lossy disks, containers, control groups, processes of the command of
-//! `up`, faults of its definition, and faults in containers of the user. The warden process removes these, unless it was killed too.
+//! A run cleans up after itself, also after an error, and network namespaces vanish with their process. If
+//! the controller is killed with SIGKILL, it can leave mounts of lossy disks, containers, control groups,
+//! processes of the command of `up`, faults of its definition, and faults in containers of the user. The
+//! warden process removes these, unless it was killed too.
 
 use crate::backends::interface::Cleaned;
 use crate::cli::args::EngineArgs;
@@ -15,8 +16,9 @@ use linux::process::Process;
 use serde_json::json;
 use std::fmt::Write;
 
-/// Removes the mounts, control groups, containers and files that ended runs have left, and reverts their faults in the user's
-/// containers. Returns `Exit::Harness` if a step fails, and `Exit::Usage` if an option or the list of hosts is invalid.
+/// Removes the mounts, control groups, containers and files that ended runs have left, and reverts their
+/// faults in the user's containers. Returns `Exit::Harness` if a step fails, and `Exit::Usage` if an option
+/// or the list of hosts is invalid.
 pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
     // A mistake in the options is reported before anything is removed.
     let options = TargetOptions { machine: MachineArgs::default(), infrastructure };
@@ -24,7 +26,8 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
         return terminal::fail(&error, Exit::Usage);
     }
 
-    let (mut page, mut failed) = (String::new(), false);
+    let mut page = String::new();
+    let mut failed = false;
     let mut report_step = |done: Result<String, String>| match done {
         Ok(step) => {
             terminal::data(|| json!({"done": step}));
@@ -41,11 +44,13 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
         report_step(session.end().map(|count| format!("ended {count} processes of the command of `up`")));
     }
     match linux::disk::leftovers() {
-        Ok(mounts) => mounts.iter().for_each(|mount| {
-            let removed = linux::disk::unmount_leftover(mount)
-                .map(|()| format!("removed the mount {}", mount.display()));
-            report_step(removed.map_err(|why| why.to_string()));
-        }),
+        Ok(mounts) => {
+            for mount in mounts.iter() {
+                let removed = linux::disk::unmount_leftover(mount)
+                    .map(|()| format!("removed the mount {}", mount.display()));
+                report_step(removed.map_err(|why| why.to_string()));
+            }
+        }
         Err(why) => report_step(Err(why.to_string())),
     }
     for group in live::clean_groups() {
@@ -73,15 +78,14 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
     if failed { Exit::Harness } else { Exit::Valid }
 }
 
-/// Refuses options for hosts if no hosts are given, since they would not be cleaned. Options that version 0.1 ignored, and
-/// those without which more is cleaned, only cause a warning.
+/// Refuses options for hosts if no hosts are given, since they would not be cleaned. Options that version 0.1
+/// ignored, and those without which more is cleaned, only cause a warning.
 fn refuse_without_effect(options: &TargetOptions) -> Result<(), HarnessError> {
     for option in options.misplaced(&options.reachable()) {
         let is_of_pods = option.target == TargetName::Kubernetes;
-        let (flag, why) = (
-            option.flag,
-            if is_of_pods { "it requires --kube-context or --namespace" } else { "it requires --hosts FILE" },
-        );
+        let flag = option.flag;
+        let why =
+            if is_of_pods { "it requires --kube-context or --namespace" } else { "it requires --hosts FILE" };
         if !option.was_ignored {
             return Err(HarnessError::new(format!("use {flag}"), why));
         }

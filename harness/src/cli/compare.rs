@@ -22,8 +22,8 @@ fn options(args: &CompareArgs, scenarios: Vec<String>) -> CompareOptions {
     }
 }
 
-/// Tests each system several times, and prints and stores the measurements. Only a value or a verdict that is worse than in
-/// the earlier comparison that `--baseline` names makes it fail.
+/// Tests each system several times, and prints and stores the measurements. Only a value or a verdict that is
+/// worse than in the earlier comparison that `--baseline` names makes it fail.
 pub fn compare(args: &CompareArgs, scenarios: Vec<String>) -> Exit {
     terminal::start_logging();
     let (plan, baseline) = match prepare(args, scenarios) {
@@ -62,9 +62,9 @@ fn prepare(
     let plan = ComparePlan::of(&request, &CommandLine)?;
 
     if let Some(baseline) = &baseline {
-        baseline::differences(baseline, &plan, &CommandLine)?
-            .iter()
-            .for_each(|warning| terminal::warn(warning));
+        for warning in baseline::differences(baseline, &plan, &CommandLine)?.iter() {
+            terminal::warn(warning);
+        }
     }
     Ok((plan, baseline))
 }
@@ -73,7 +73,9 @@ fn prepare(
 fn publish(comparison: &Comparison, baseline: Option<&Comparison>, store: &Path) -> Exit {
     let regressions =
         baseline.map(|baseline| baseline::regressions(baseline, comparison)).unwrap_or_default();
-    regressions.iter().for_each(|line| terminal::print(&format!("worse than the baseline: {line}\n")));
+    for line in regressions.iter() {
+        terminal::print(&format!("worse than the baseline: {line}\n"));
+    }
     terminal::data(
         || json!({"options": comparison.options, "systems": comparison.systems, "scenarios": comparison.scenarios, "worse": regressions}),
     );

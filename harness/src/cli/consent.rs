@@ -17,7 +17,8 @@ impl Consent for User {
             return Ok(());
         }
 
-        let (argument, commands) = (&request.argument, request.commands());
+        let argument = &request.argument;
+        let commands = request.commands();
         let why = format!("it uses {argument}, and was copied or changed after it was recorded");
         let refused = HarnessError::new(request.doing, why);
         let advice = "If you trust its author, add --trust.";

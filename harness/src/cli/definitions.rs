@@ -37,7 +37,8 @@ const NODES: [(&str, &str); 4] = [
 /// The name of the definition that is written for a Compose file or for pods.
 pub(super) const COMPOSED: &str = "tribunal.toml";
 
-/// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise `Exit::Valid`.
+/// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise
+/// `Exit::Valid`.
 pub fn show(args: &ShowArgs) -> Exit {
     let name = &args.system;
     let known = || SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name);
@@ -57,8 +58,8 @@ pub fn show(args: &ShowArgs) -> Exit {
     terminal::fail(&error.advise(format!("Available: {}", names.join(", "))), Exit::Usage)
 }
 
-/// Writes an example of a system, with its definition and its client, into a directory. Returns `Exit::Usage` if that
-/// fails, for example because a file exists already; otherwise `Exit::Valid`.
+/// Writes an example of a system, with its definition and its client, into a directory. Returns `Exit::Usage`
+/// if that fails, for example because a file exists already; otherwise `Exit::Valid`.
 pub fn init(args: &InitArgs, name: &str) -> Exit {
     let (example, needs) = match name {
         "shop" => (&SHOP[..], "; they need PostgreSQL, Redis with Sentinel, and HAProxy"),
@@ -82,7 +83,8 @@ pub fn init(args: &InitArgs, name: &str) -> Exit {
     }
 }
 
-/// Writes the definition of a Compose file into a directory. Returns `Exit::Usage` if that fails, otherwise `Exit::Valid`.
+/// Writes the definition of a Compose file into a directory. Returns `Exit::Usage` if that fails, otherwise
+/// `Exit::Valid`.
 pub fn init_for_compose(args: &InitArgs, file: &Path) -> Exit {
     let written = compose::Outline::of(file, &EngineOptions::default().command).and_then(|outline| {
         let served =
@@ -123,7 +125,7 @@ pub fn init_for_pods(args: &InitArgs, more: &MoreInitArgs) -> Exit {
 
     let given = [("--kube-context", &more.kube_context), ("--namespace", &more.namespace)];
     let given = given.into_iter().filter_map(|(option, value)| Some([option, value.as_deref()?]));
-    announce(written, args, &Vec::from_iter([["--on", "kubernetes"]].into_iter().chain(given).flatten()))
+    announce(written, args, &[["--on", "kubernetes"]].into_iter().chain(given).flatten().collect::<Vec<_>>())
 }
 
 /// Prints how to test the definition that was written, with these options.
@@ -133,8 +135,9 @@ fn announce(written: Result<(), HarnessError>, args: &InitArgs, options: &[&str]
     }
 
     let path = args.directory.join(COMPOSED).display().to_string();
-    let words = Vec::from_iter([path].into_iter().chain(options.iter().map(|word| (*word).to_owned())));
-    let (path, words) = (quote_for_shell(&words[..1]), quote_for_shell(&words));
+    let words: Vec<_> = [path].into_iter().chain(options.iter().map(|word| (*word).to_owned())).collect();
+    let path = quote_for_shell(&words[..1]);
+    let words = quote_for_shell(&words);
     terminal::print(&format!(
         "wrote {path}; its comments show what you can add\n\nRun your test suite under faults:\n\n  tribunal test {words} -- pytest\n"
     ));

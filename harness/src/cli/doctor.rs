@@ -12,10 +12,12 @@ use serde_json::json;
 use std::fmt::Write;
 use std::path::PathBuf;
 
-/// Prints which faults each [`Target`] can inject, or, if `args` names a system, tries its definition. Returns `Exit::Valid` if
-/// the system or all targets that options select can be used; without such options, one usable target is enough.
+/// Prints which faults each [`Target`] can inject, or, if `args` names a system, tries its definition.
+/// Returns `Exit::Valid` if the system or all targets that options select can be used; without such options,
+/// one usable target is enough.
 pub fn doctor(args: &DoctorArgs) -> Exit {
-    let (on, options) = (args.targets.on, args.targets.options());
+    let on = args.targets.on;
+    let options = args.targets.options();
     let targets = match (on, &args.system) {
         (Some(name), _) => vec![name],
         // A system is tried on only one.
@@ -33,7 +35,9 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
         return terminal::fail(&error, Exit::Usage);
     }
 
-    let (mut page, mut any_usable, mut selected_unusable) = (String::new(), false, false);
+    let mut page = String::new();
+    let mut any_usable = false;
+    let mut selected_unusable = false;
     for name in targets {
         let is_usable = add_rows(options.target(name), args.nodes, &mut page);
         let is_selected = on == Some(name) || options.point_to(name);
@@ -45,13 +49,14 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     if any_usable && !selected_unusable { Exit::Valid } else { Exit::Unknown }
 }
 
-/// Refuses options that would be ignored. Those that version 0.1 ignored only cause a warning, unless there is a system to try,
-/// which version 0.1 could not do.
+/// Refuses options that would be ignored. Those that version 0.1 ignored only cause a warning, unless there
+/// is a system to try, which version 0.1 could not do.
 fn refuse_without_effect(args: &DoctorArgs, targets: &[TargetName]) -> Result<(), HarnessError> {
     let refused = |flag: &str, why: String| Err(HarnessError::new(format!("use {flag}"), why));
 
     for option in args.targets.options().misplaced(targets) {
-        let (flag, target) = (option.flag, option.target);
+        let flag = option.flag;
+        let target = option.target;
         let why = match target {
             TargetName::Ssh => "it requires --on ssh and --hosts FILE".to_owned(),
             target => format!("it requires --on {}", target.name()),
@@ -92,7 +97,8 @@ fn add_rows(mut target: Target, nodes: Option<u16>, page: &mut String) -> bool {
     };
 
     for Support { host, fault, result } in &rows {
-        let (fault, why) = (fault.name(), result.as_ref().err().map(String::as_str));
+        let fault = fault.name();
+        let why = result.as_ref().err().map(String::as_str);
         terminal::data(
             || json!({"target": name, "host": host, "fault": fault, "supported": why.is_none(), "why": why}),
         );
@@ -107,7 +113,8 @@ fn add_rows(mut target: Target, nodes: Option<u16>, page: &mut String) -> bool {
     rows.iter().all(|row| row.host.is_none() || supports_any(&row.host))
 }
 
-/// Resolves a target, and returns the faults that a cluster of Raft would support there, or why it cannot be used.
+/// Resolves a target, and returns the faults that a cluster of Raft would support there, or why it cannot be
+/// used.
 fn examine(target: &mut Target, nodes: Option<u16>) -> Result<Vec<Support>, String> {
     *target = target.clone().resolve().map_err(|error| error.to_string())?.0;
     if let Some(backend) = target.options_mut() {
@@ -123,8 +130,8 @@ fn examine(target: &mut Target, nodes: Option<u16>) -> Result<Vec<Support>, Stri
     target.backend().examine(&request, nodes)
 }
 
-/// Returns the directory in which `tribunal test` would create run directories; whether lossy disks can be mounted
-/// depends on it.
+/// Returns the directory in which `tribunal test` would create run directories; whether lossy disks can be
+/// mounted depends on it.
 fn store() -> PathBuf {
     let store = std::env::var_os("TRIBUNAL_STORE").map_or_else(|| PathBuf::from("store"), PathBuf::from);
     if store.is_dir() { store } else { PathBuf::from(".") }

@@ -15,12 +15,14 @@ pub enum Exit {
     Unknown,
     /// 254: the command line, or a file that it names, is invalid. Nothing was deployed.
     Usage,
-    /// 255: Tribunal itself failed, for example because the cluster did not start or a file could not be written.
+    /// 255: Tribunal itself failed, for example because the cluster did not start or a file could not be
+    /// written.
     Harness,
 }
 
 impl Exit {
-    /// Returns the worse of two exit codes. From the worst to the best: `Invalid`, `Harness`, `Usage`, `Unknown`, `Valid`.
+    /// Returns the worse of two exit codes. From the worst to the best: `Invalid`, `Harness`, `Usage`,
+    /// `Unknown`, `Valid`.
     #[must_use]
     pub fn combine(self, other: Exit) -> Exit {
         let rank = |exit| match exit {

@@ -8,8 +8,8 @@ use cluster::HarnessError;
 use std::io;
 use std::path::Path;
 
-/// Writes the shell completions and manual pages into `directory`. Returns `Exit::Usage` if that fails, otherwise
-/// `Exit::Valid`.
+/// Writes the shell completions and manual pages into `directory`. Returns `Exit::Usage` if that fails,
+/// otherwise `Exit::Valid`.
 pub fn generate(directory: &Path) -> Exit {
     match write(directory) {
         Ok(()) => Exit::Valid,

@@ -10,8 +10,8 @@ use protocols::catalog::PROTOCOLS;
 use serde_json::json;
 use std::fmt::Write;
 
-/// Prints the list that `args` selects: systems, workloads, faults, targets, bugs or models; without a selection, all lists.
-/// Always returns `Exit::Valid`.
+/// Prints the list that `args` selects: systems, workloads, faults, targets, bugs or models; without a
+/// selection, all lists. Always returns `Exit::Valid`.
 pub fn list(args: &ListArgs) -> Exit {
     let topics = match args.what {
         Some(topic) => vec![topic],

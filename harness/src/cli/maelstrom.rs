@@ -69,8 +69,9 @@ fn print_logs(args: &MaelstromArgs, run: &RunResult) {
             .map(|line| String::from_utf8_lossy(&line).into_owned())
     };
     for (name, number) in run.file.application.nodes.iter().zip(1..).filter(|_| args.log_stderr) {
-        lines(&format!("nodes/n{number}/node.log"))
-            .for_each(|line| terminal::print(&format!("{name} {line}\n")));
+        for line in lines(&format!("nodes/n{number}/node.log")) {
+            terminal::print(&format!("{name} {line}\n"));
+        }
     }
     for line in (args.log_net_send || args.log_net_recv).then(|| lines(JOURNAL)).into_iter().flatten() {
         let Ok(Record { sent, arrives, src, dest, body }) = serde_json::from_str(&line) else { continue };

@@ -1,6 +1,8 @@
-//! Ends the program with a message shortly before its control group runs out of memory. The kernel would kill it without one.
+//! Ends the program with a message shortly before its control group runs out of memory. The kernel would kill
+//! it without one.
 //!
-//! Budgets cannot ensure that: they count only what the checkers hold, and the user may have given one that is too large.
+//! Budgets cannot ensure that: they count only what the checkers hold, and the user may have given one that
+//! is too large.
 
 use linux::cgroup::MemoryLimits;
 use std::thread;
@@ -13,7 +15,8 @@ const BYTES_PER_MS: u64 = 4 << 20;
 /// The longest time between two looks, in milliseconds.
 const MAX_PAUSE_MS: u64 = 200;
 
-/// Calls `end` with the reason, in another thread, when the memory is nearly used up. Does nothing if no control group has a limit.
+/// Calls `end` with the reason, in another thread, when the memory is nearly used up. Does nothing if no
+/// control group has a limit.
 pub fn start(end: impl FnOnce(String) + Send + 'static) {
     let limits = MemoryLimits::of_this_process();
     let (Some(limit), Some(left)) = (limits.smallest(), limits.left()) else { return };

@@ -114,8 +114,8 @@ fn run(command: Command) -> ExitCode {
     }
 }
 
-/// Runs one reference node, the built-in implementation of protocols such as Raft, until it is stopped. Returns the exit code
-/// of this process.
+/// Runs one reference node, the built-in implementation of protocols such as Raft, until it is stopped.
+/// Returns the exit code of this process.
 pub fn node(args: node::NodeArgs) -> ExitCode {
     match node::run(args, linux::clock::kernel_time) {
         Ok(()) => ExitCode::SUCCESS,
@@ -126,10 +126,11 @@ pub fn node(args: node::NodeArgs) -> ExitCode {
     }
 }
 
-/// Runs as the warden: waits until the controller, the process that runs the test, has exited, and removes what it left
-/// behind. Returns a failure if something remains.
+/// Runs as the warden: waits until the controller, the process that runs the test, has exited, and removes
+/// what it left behind. Returns a failure if something remains.
 fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> ExitCode {
-    let (run, owner) = (RunDirectory { path: directory.clone() }, Process::of(controller));
+    let run = RunDirectory { path: directory.clone() };
+    let owner = Process::of(controller);
     let repair = |controller| {
         let results = systems::repair_faults(|owner| owner == controller);
         results.into_iter().filter_map(Result::err).collect()

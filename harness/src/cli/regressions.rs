@@ -32,7 +32,8 @@ pub struct Outcome {
 
 /// Returns the portable files in a directory and below it, unless it is a run or a store of runs.
 pub fn files_in(directory: &Path) -> Vec<PathBuf> {
-    let (mut found, mut directories) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut directories = Vec::new();
     if directory.is_dir() && HistoryFile::find(directory).is_err() {
         directories.push(directory.to_owned());
     }
@@ -91,7 +92,8 @@ impl Outcome {
                 } else {
                     "another anomaly"
                 };
-                let (path, reason) = (&run.run_directory.path, run.reason().unwrap_or_default());
+                let path = &run.run_directory.path;
+                let reason = run.reason().unwrap_or_default();
                 let text = format!("{which}: {reason}; see {}", path.join(results::PAGE).display());
                 ("failed", Exit::Invalid, text, Some(path.display().to_string()))
             }
@@ -106,7 +108,8 @@ impl Outcome {
     }
 }
 
-/// Runs `test` for each file, and writes the results for CI systems into `store`. Returns the exit code of the worst.
+/// Runs `test` for each file, and writes the results for CI systems into `store`. Returns the exit code of
+/// the worst.
 pub fn run_all(
     bugs: &[PathBuf],
     store: &Path,

@@ -22,7 +22,8 @@ use history::Time;
 use serde_json::json;
 use std::path::Path;
 
-/// Repeats a recorded run once or several times. Returns the exit code of the worst repetition. `trusted` is `--trust`.
+/// Repeats a recorded run once or several times. Returns the exit code of the worst repetition. `trusted` is
+/// `--trust`.
 pub fn replay(args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
     terminal::start_logging();
     let bugs = regressions::files_in(&args.run);
@@ -48,7 +49,9 @@ pub fn replay(args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
         Ok(run) => run,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
-    run.warning().iter().for_each(|warning| terminal::warn(warning));
+    for warning in run.warning().iter() {
+        terminal::warn(warning);
+    }
     terminal::print(&format!("code:       {}\n", run.code()));
 
     repeat(args, more, &run)
@@ -120,20 +123,24 @@ fn repeat(args: &ReplayArgs, more: &MoreReplayArgs, run: &RecordedRun) -> Result
         }
         (None, _, count) => {
             let place = run.spec.on.backend().place();
-            place.iter().for_each(|place| terminal::print(&format!("{count} runs in {place}\n")));
+            for place in place.iter() {
+                terminal::print(&format!("{count} runs in {place}\n"));
+            }
             several(&replay, count)
         }
     }
 }
 
-/// Repeats the shrunk run at `path`. Without an anomaly, its own verdict would only say that it is short, so the neighbours decide.
+/// Repeats the shrunk run at `path`. Without an anomaly, its own verdict would only say that it is short, so
+/// the neighbours decide.
 fn once_or_neighbours(
     replay: &Replay<'_>,
     run: &RecordedRun,
     regression: &Regression,
     path: &Path,
 ) -> Result<Exit, HarnessError> {
-    let (original, code) = (Original::of(run), run.code());
+    let original = Original::of(run);
+    let code = run.code();
     let mut result = super::test::run(replay.prepare()?, None, false)?;
     if result.verdict() == checkers::Verdict::Invalid || result.failure.is_some() {
         return publish(replay, original, result, None);
@@ -145,8 +152,8 @@ fn once_or_neighbours(
     Ok(outcome.exit)
 }
 
-/// Repeats a run, and prints its result and whether it is the recorded one. With `branches`, it also searches for the cause with so
-/// many at each moment.
+/// Repeats a run, and prints its result and whether it is the recorded one. With `branches`, it also searches
+/// for the cause with so many at each moment.
 fn once(replay: &Replay<'_>, run: &RecordedRun, branches: Option<u32>) -> Result<Exit, HarnessError> {
     let original = Original::of(run);
     publish(replay, original, super::test::run(replay.prepare()?, None, false)?, branches)
@@ -172,7 +179,9 @@ fn publish(
         }
         Some(HistoryMatch::Different { reason, first_event }) => {
             terminal::warn(&format!("the history differs from the recorded one{reason}"));
-            first_event.iter().for_each(|lines| terminal::continue_warning(lines));
+            for lines in first_event.iter() {
+                terminal::continue_warning(lines);
+            }
         }
         None => {}
     }
@@ -235,7 +244,8 @@ fn look_inside(replay: &Replay<'_>, until: Time) -> Result<Exit, HarnessError> {
     Ok(Exit::Valid)
 }
 
-/// Prints a line for each of several runs. It begins with the name that the function gives to the run's number.
+/// Prints a line for each of several runs. It begins with the name that the function gives to the run's
+/// number.
 struct RunLines<F: Fn(u32) -> String>(F);
 
 impl<F: Fn(u32) -> String + Sync> Listener for RunLines<F> {

@@ -12,8 +12,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
 
-/// Prints the runs that `args` selects, the newest first, or deletes them. Returns `Exit::Usage` if the runs cannot be read,
-/// `Exit::Harness` if they cannot be printed or one cannot be deleted, and otherwise `Exit::Valid`.
+/// Prints the runs that `args` selects, the newest first, or deletes them. Returns `Exit::Usage` if the runs
+/// cannot be read, `Exit::Harness` if they cannot be printed or one cannot be deleted, and otherwise
+/// `Exit::Valid`.
 pub fn runs(args: &RunsArgs) -> Exit {
     terminal::start_logging();
     let done = find(args).and_then(|runs| {
@@ -27,7 +28,8 @@ pub fn runs(args: &RunsArgs) -> Exit {
     done.unwrap_or_else(|error| terminal::fail(&error, Exit::Usage))
 }
 
-/// Returns the runs that `args` selects: those of the given sweeps, or else those in the store that belong to no sweep.
+/// Returns the runs that `args` selects: those of the given sweeps, or else those in the store that belong to
+/// no sweep.
 fn find(args: &RunsArgs) -> Result<Vec<ListedRun>, HarnessError> {
     let mut runs = Vec::new();
     if args.sweeps.is_empty() {
@@ -49,8 +51,8 @@ fn is_selected(run: &ListedRun, args: &RunsArgs) -> bool {
 }
 
 fn print_data(ListedRun { run_directory, test, verdict, bytes, .. }: &ListedRun) {
-    let (path, TestFile { system, workload, target, seed, started, .. }) =
-        (run_directory.path.display().to_string(), test);
+    let path = run_directory.path.display().to_string();
+    let TestFile { system, workload, target, seed, started, .. } = test;
     terminal::data(|| {
         json!({"run": path, "verdict": verdict, "system": system, "workload": workload, "target": target, "seed": seed,
             "started": started, "bytes": bytes})
@@ -60,7 +62,9 @@ fn print_data(ListedRun { run_directory, test, verdict, bytes, .. }: &ListedRun)
 fn table(runs: &[ListedRun]) -> String {
     let mut page = String::new();
     for run in runs {
-        let (verdict, size, path) = (run.state(), megabytes(run.bytes), run.run_directory.path.display());
+        let verdict = run.state();
+        let size = megabytes(run.bytes);
+        let path = run.run_directory.path.display();
         let TestFile { system, workload, .. } = &run.test;
         let _ = writeln!(page, "{verdict:10}  {size:>10}  {system:12}  {workload:12}  {path}");
     }
@@ -69,7 +73,8 @@ fn table(runs: &[ListedRun]) -> String {
     page
 }
 
-/// Returns a line for each sweep in the store that has selected runs. There may be thousands of them, so they are not listed.
+/// Returns a line for each sweep in the store that has selected runs. There may be thousands of them, so they
+/// are not listed.
 fn sweep_table(args: &RunsArgs) -> Result<String, HarnessError> {
     let mut page = String::new();
     for sweep in kept_runs::sweeps(&args.store)? {
@@ -87,7 +92,9 @@ fn sweep_table(args: &RunsArgs) -> Result<String, HarnessError> {
 /// Returns the number of runs by verdict as text, such as `17 invalid, 2 unknown`.
 pub fn count_states(runs: &[ListedRun]) -> String {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    runs.iter().for_each(|run| *counts.entry(run.state()).or_default() += 1);
+    for run in runs.iter() {
+        *counts.entry(run.state()).or_default() += 1;
+    }
     let counts: Vec<String> = counts.iter().map(|(state, count)| format!("{count} {state}")).collect();
     counts.join(", ")
 }
@@ -103,7 +110,9 @@ fn count(runs: usize) -> String {
 
 /// Deletes these runs, except those that may still be going on.
 fn delete(runs: &[ListedRun]) -> Exit {
-    let (mut exit, mut bytes, mut deleted) = (Exit::Valid, 0, 0);
+    let mut exit = Exit::Valid;
+    let mut bytes = 0;
+    let mut deleted = 0;
     for run in runs {
         match run.delete() {
             Ok(()) => {

@@ -31,15 +31,18 @@ impl Corpus {
         let Some(name) = directory::read_plan(search)?.search else { return Ok(()) };
         let results = results::read(search)?;
         let name = name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
-        corpus::write(&self.0, &name, &Vec::from_iter(results.iter().flat_map(|line| &line.learned)))
+        corpus::write(&self.0, &name, &results.iter().flat_map(|line| &line.learned).collect::<Vec<_>>())
     }
 
-    /// Adds these searches, and writes a page of what was reached in the systems of their results. Returns its summary.
+    /// Adds these searches, and writes a page of what was reached in the systems of their results. Returns
+    /// its summary.
     pub fn conclude(&self, searches: &[PathBuf], results: &[TestLine]) -> Result<String, HarnessError> {
-        searches.iter().try_for_each(|search| self.add(search))?;
+        for search in searches.iter() {
+            self.add(search)?;
+        }
         let ledger = Ledger::of(&corpus::read(&self.0, |_| {})?);
-        let systems = BTreeSet::from_iter(results.iter().map(|line| &line.subject.system));
-        let systems = Vec::from_iter(systems.into_iter().map(|system| Coverage::of(&ledger, system)));
+        let systems: BTreeSet<_> = results.iter().map(|line| &line.subject.system).collect();
+        let systems: Vec<_> = systems.into_iter().map(|system| Coverage::of(&ledger, system)).collect();
         let text: String = systems.iter().map(Coverage::text).collect();
 
         let page = searches[0].join(coverage::PAGE);

@@ -15,8 +15,9 @@ use crate::store::run_directory::RunDirectory;
 use cluster::HarnessError;
 use std::time::Instant;
 
-/// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns `Exit::Invalid`
-/// for such a run, and `Exit::Unknown` if the anomaly did not occur again. `trusted` is `--trust`.
+/// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns
+/// `Exit::Invalid` for such a run, and `Exit::Unknown` if the anomaly did not occur again. `trusted` is
+/// `--trust`.
 pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
     terminal::start_logging();
     match RecordedRun::open(&args.run, &CommandLine, &User { trusted })
@@ -30,7 +31,9 @@ pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
 }
 
 fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Shrinker, HarnessError> {
-    run.warning().iter().for_each(|warning| terminal::warn(warning));
+    for warning in run.warning().iter() {
+        terminal::warn(warning);
+    }
     let limits = Limits { symptom: None, time: args.time_budget, tries: args.tries, ..Limits::default() };
     let mut search = Shrinker::of_recorded(run, &args.run, args.store.clone(), limits)?;
 
@@ -79,7 +82,8 @@ fn run(mut search: Shrinker, place: Option<String>) -> Result<Exit, HarnessError
 fn publish(search: Shrinker) -> Result<Exit, HarnessError> {
     let mut progress = Progress::new(search.best.time, true);
     let result = search.finish(&mut progress)?;
-    let (directory, TestSpec { system, on, .. }) = (result.run_directory.clone(), result.test.spec.clone());
+    let directory = result.run_directory.clone();
+    let TestSpec { system, on, .. } = result.test.spec.clone();
     let exit = super::test::publish(result, false);
     Ok(pack(&directory, &system, &on)
         .map_or_else(|error| exit.combine(terminal::fail(&error, Exit::Harness)), |()| exit))

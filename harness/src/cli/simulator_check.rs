@@ -1,4 +1,5 @@
-//! `tribunal doctor SYSTEM --on sim`: tries whether a definition runs in the simulator, and repeats exactly there.
+//! `tribunal doctor SYSTEM --on sim`: tries whether a definition runs in the simulator, and repeats exactly
+//! there.
 
 use crate::cli::terminal::signals;
 use crate::report::count::counted;
@@ -43,8 +44,8 @@ pub fn try_twice(
         store: store.path().to_owned(),
         ..TestSpec::new(name)
     };
-    // A workload for any API needs a whole test to make enough comparisons. It gets one client, because a race is no mistake in
-    // the definition, and users are told to ignore the fields that differ here.
+    // A workload for any API needs a whole test to make enough comparisons. It gets one client, because a
+    // race is no mistake in the definition, and users are told to ignore the fields that differ here.
     if api::of_test(&spec, system).is_some() {
         spec.concurrency = Some("1".to_owned());
     } else {
@@ -53,9 +54,11 @@ pub fn try_twice(
     let mut warnings = Warnings::default();
     let mut run = || Test::from(spec.clone()).prepare()?.run(&mut warnings, &*signals::stop_flag()?);
 
-    let (begin, first) = (Instant::now(), succeeded(run()?)?);
+    let begin = Instant::now();
+    let first = succeeded(run()?)?;
     step("definition", "valid");
-    let (nodes, tally) = (counted(first.file.nodes, "node", "nodes"), &first.analysis.tally);
+    let nodes = counted(first.file.nodes, "node", "nodes");
+    let tally = &first.analysis.tally;
     step("cluster", &format!("{nodes} on sim; {} of {} operations succeeded", tally.ok, tally.calls));
     let simulated = first.history.entries().last().map_or(0.0, |last| last.time.0 as f64 / 1e9);
     step("speed", &format!("{simulated:.1} s simulated in {:.1} s", begin.elapsed().as_secs_f64()));

@@ -43,8 +43,11 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<(Vec<String>, Roles, Run
     };
 
     let system = setup::system(&spec)?;
-    let seed =
-        spec.on.clone().for_system(&system).properties().has_crash_points.then(|| spec.seed.unwrap_or(1));
+    let seed = if spec.on.clone().for_system(&system).properties().has_crash_points {
+        Some(spec.seed.unwrap_or(1))
+    } else {
+        None
+    };
     if tries_pairs && seed.is_none() {
         return Err(HarnessError::new("use --pairs", "it needs --on sim"));
     }
@@ -65,7 +68,8 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<(Vec<String>, Roles, Run
 
 /// Returns the words that the user has typed before the command, without those that are for `steps` itself.
 fn options_of_runs(words: impl Iterator<Item = String>, is_exact: bool) -> Vec<String> {
-    let (mut words, mut options) = (words.take_while(|word| word != "--"), Vec::new());
+    let mut words = words.take_while(|word| word != "--");
+    let mut options = Vec::new();
     while let Some(word) = words.next() {
         match &*word {
             "--nemesis" => drop(words.next()),
@@ -93,11 +97,10 @@ fn failures<'f>(
     is_exact: bool,
     left_out: &mut Vec<LeftOut>,
 ) -> Vec<Failure<'f>> {
-    let mut all = Vec::from_iter(
-        requests
-            .iter()
-            .flat_map(|step| ways.iter().filter(|way| step.can_fail(way)).map(move |way| (step, &**way))),
-    );
+    let mut all: Vec<_> = requests
+        .iter()
+        .flat_map(|step| ways.iter().filter(|way| step.can_fail(way)).map(move |way| (step, &**way)))
+        .collect();
     left_out.extend(requests.iter().filter(|step| !ways.iter().any(|way| step.can_fail(way))).map(|step| {
         LeftOut {
             name: step.name.clone(),
@@ -111,12 +114,14 @@ fn failures<'f>(
     let count = all
         .extract_if(.., |(step, way)| is_lost && step.leaves_nothing && *way == "request:lose-reply")
         .count();
-    left_out.extend((count > 0).then(|| LeftOut {
-        name: "lost replies of reads, and inside transactions".to_owned(),
-        count,
-        why: "no change remains, so they are the same as lost requests".to_owned(),
-        is_repetition: true,
-    }));
+    if count > 0 {
+        left_out.push(LeftOut {
+            name: "lost replies of reads, and inside transactions".to_owned(),
+            count,
+            why: "no change remains, so they are the same as lost requests".to_owned(),
+            is_repetition: true,
+        });
+    }
     all
 }
 
@@ -129,13 +134,14 @@ fn explore(
     let more: usize = left_out.iter().map(|it| it.count).sum();
     let more = if more > 0 { format!(", and {more} more that are left out") } else { String::new() };
     let single = failures(&requests, ways, steps.runner.is_exact(), &mut left_out);
-    let (count, runs) =
-        (counted(requests.len(), "request", "requests"), counted(single.len(), "run", "runs"));
+    let count = counted(requests.len(), "request", "requests");
+    let runs = counted(single.len(), "run", "runs");
     terminal::print(&format!("{count} between nodes{more}; {runs}\n\n"));
 
-    let mut rows = try_all(steps, &Vec::from_iter(single.iter().map(|it| (None, *it))))?;
+    let mut rows = try_all(steps, &single.iter().map(|it| (None, *it)).collect::<Vec<_>>())?;
     if tries_pairs {
-        let (mut pairs, mut further) = (Vec::new(), Vec::new());
+        let mut pairs = Vec::new();
+        let mut further = Vec::new();
         for (first, row) in single.iter().zip(&rows).filter(|(_, row)| row.result == Finding::Holds) {
             pairs.extend(
                 failures(&row.later.0, ways, true, &mut further)
@@ -151,7 +157,8 @@ fn explore(
     Ok((rows, left_out))
 }
 
-/// Tries failures, each perhaps after an earlier one, and prints their rows in order. Exact runs use all processors.
+/// Tries failures, each perhaps after an earlier one, and prints their rows in order. Exact runs use all
+/// processors.
 fn try_all(steps: &Steps<'_>, all: &[(Option<Failure<'_>>, Failure<'_>)]) -> Result<Vec<Row>, HarnessError> {
     let width = all.iter().map(|(_, (step, _))| step.name.chars().count()).max().unwrap_or(0);
     let way_width =
@@ -188,12 +195,13 @@ fn try_all(steps: &Steps<'_>, all: &[(Option<Failure<'_>>, Failure<'_>)]) -> Res
 /// Prints what was left out, how to repeat each failure, and the verdict.
 fn conclude(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Exit {
     for (place, requests @ LeftOut { name, count, why, .. }) in left_out.iter().enumerate() {
-        let (gap, count) = (if place == 0 { "\n" } else { "" }, counted(*count, "request", "requests"));
+        let gap = if place == 0 { "\n" } else { "" };
+        let count = counted(*count, "request", "requests");
         terminal::print(&format!("{gap}left out:  {name} ({count}): {why}\n"));
         terminal::data(|| json!(requests));
     }
 
-    let broken = Vec::from_iter(rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_))));
+    let broken: Vec<_> = rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_))).collect();
     for Row { request, way, reproduce, run, .. } in &broken {
         let stored = run.as_ref().map(|run| format!("  stored in:  {}\n", run.display())).unwrap_or_default();
         terminal::print(&format!("\n{request}, {way}\n  reproduce:  {reproduce}\n{stored}"));

@@ -39,7 +39,7 @@ struct Options {
 fn options(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>) -> Options {
     let expect = more.expect.iter().map(|level| format!("--expect={level}"));
     let services = more.services.iter().map(|name| format!("--services={name}"));
-    let given = Vec::from_iter(expect.chain(services).chain(args.options.clone()));
+    let given: Vec<_> = expect.chain(services).chain(args.options.clone()).collect();
 
     let plan = PlanOptions {
         suite: args.suite.clone(),
@@ -95,12 +95,14 @@ fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Re
         ));
     }
     // It may have been killed before it wrote its records.
-    options.corpus.iter().try_for_each(|corpus| corpus.add(sweep))?;
+    for corpus in options.corpus.iter() {
+        corpus.add(sweep)?;
+    }
     Ok((plan, read()?))
 }
 
-/// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last one, at best
-/// `Exit::Unknown`. `trusted` is `--trust`.
+/// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last
+/// one, at best `Exit::Unknown`. `trusted` is `--trust`.
 pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>, trusted: bool) -> Exit {
     terminal::start_logging();
     let options = options(args, more, search);
@@ -143,9 +145,11 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>
     }
 }
 
-/// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all results.
+/// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all
+/// results.
 fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Result<Exit, HarnessError> {
-    let (stop, directory) = (signals::stop_flag()?, sweep.directory().display());
+    let stop = signals::stop_flag()?;
+    let directory = sweep.directory().display();
     let places: String = sweep.places().iter().map(|place| format!(" in {place}")).collect();
     let size = match options.limits.time_budget.filter(|_| options.corpus.is_some()) {
         Some(time) => format!("a search of {} s", time.as_secs()),
@@ -161,7 +165,8 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
 
     // `--trust` covers the plan, but not the runs that came with it.
     let open = |run: &Path| RecordedRun::open(run, &CommandLine, &User { trusted: false });
-    let (mut triage, mut unfinished) = (Triage { known: sweep.known.clone(), ..Triage::default() }, 0);
+    let mut triage = Triage { known: sweep.known.clone(), ..Triage::default() };
+    let mut unfinished = 0;
     triage.has_stopped = sweep.stops_at_anomalies(options.limits);
     triage.is_biased = triage.has_stopped || options.corpus.is_some();
     sweep.retry(&results, &mut triage, &CommandLine, &stop, &progress);
@@ -182,7 +187,8 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     if let Err(why) = triage.write(sweep.directory()) {
         terminal::warn(&format!("cannot store the findings in {directory}: {why}"));
     }
-    let (failure, left) = (failure.or(unsaved), if options.corpus.is_some() { 0 } else { left });
+    let failure = failure.or(unsaved);
+    let left = if options.corpus.is_some() { 0 } else { left };
     let missing = match (left, unfinished) {
         (0, 0) => None,
         (0, anomalies) => {
@@ -199,8 +205,9 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     Ok(failure.map_or(exit, |failure| exit.combine(terminal::fail(&failure, Exit::Harness))))
 }
 
-/// Prints the results of all shards of a sweep together: the parts of its tests that ran on different machines (`--shard`).
-/// Returns the exit code of the worst test; a test without a result counts as `Exit::Unknown`.
+/// Prints the results of all shards of a sweep together: the parts of its tests that ran on different
+/// machines (`--shard`). Returns the exit code of the worst test; a test without a result counts as
+/// `Exit::Unknown`.
 pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
     terminal::start_logging();
     let (merged, known) =
@@ -220,7 +227,11 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
     triage.compare_frequencies(&merged.results);
     triage.recognise(&merged.results);
     let conclusion = merged.conclusion(&triage.known);
-    let corpus = merged.is_search.then(|| Corpus::at(search.corpus.as_deref(), &TestSpec::new("").store));
+    let corpus = if merged.is_search {
+        Some(Corpus::at(search.corpus.as_deref(), &TestSpec::new("").store))
+    } else {
+        None
+    };
     if let Err(error) = publish((&merged.results, conclusion), &mut triage, corpus.as_ref(), &args.sweeps) {
         return Exit::of(conclusion).combine(terminal::fail(&error, Exit::Harness));
     }
@@ -240,7 +251,8 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
     Exit::of(conclusion)
 }
 
-/// Prints the results of these parts of a sweep, also where GitHub Actions shows them, and writes their page into the first.
+/// Prints the results of these parts of a sweep, also where GitHub Actions shows them, and writes their page
+/// into the first.
 ///
 /// # Errors
 /// If the corpus cannot be written.
@@ -265,12 +277,12 @@ fn publish(
         Err(why) => terminal::warn(&format!("cannot write the report into {}: {why}", parts[0].display())),
     }
 
-    results.iter().for_each(|line| {
+    for line in results.iter() {
         terminal::data(|| {
             serde_json::to_value(TestLine { learned: Vec::new(), ..line.clone() })
                 .unwrap_or_else(|error| json!({"error": error.to_string()}))
-        })
-    });
+        });
+    }
 
     let new = report.findings.iter().map(|it| {
         let title = format!("{}  {}", it.runs[0].verdict, it.name());
@@ -299,10 +311,11 @@ fn write_files(
             .find_map(|(up, above)| Some((up, run.strip_prefix(above).ok()?)))?;
         Some(format!("./{}{}/{PAGE}", "../".repeat(up), markup::address(below.to_str()?)))
     };
-    let (page, entries) = (markup::framed("Findings", &report.html(&link, places)), report.entries());
-    [(PAGE, &page), ("findings.xml", &report.junit(conclusion)), (NEW, &entries)]
-        .into_iter()
-        .try_for_each(|(name, text)| files::replace(sweep, name, text))?;
+    let page = markup::framed("Findings", &report.html(&link, places));
+    let entries = report.entries();
+    for (name, text) in [(PAGE, &page), ("findings.xml", &report.junit(conclusion)), (NEW, &entries)] {
+        files::replace(sweep, name, text)?;
+    }
 
     let next = format!(
         "next:       to accept a finding, copy it from {} to {}\n",

@@ -33,7 +33,8 @@ use workloads::{Context, GeneratorStep, Settings, WorkloadInfo};
 
 /// How long an operation may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// How long nodes may refuse every operation after they count as ready, for example because they elect a leader.
+/// How long nodes may refuse every operation after they count as ready, for example because they elect a
+/// leader.
 const WARM_UP: Duration = Duration::from_secs(5);
 /// What to do if no operation has succeeded yet.
 const NOT_READY: &str = "If the nodes need longer before they serve clients, give the process a probe `ready`, or wait in `init` of [cluster].";
@@ -46,8 +47,8 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The same for a fault of the definition, each step of which has its own limit.
 const OWN_FAULT_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Starts a cluster of the system, lets one client execute the operations of each documented workload, and prints what
-/// works. At the first step that fails, prints the reason and returns `Exit::Unknown`.
+/// Starts a cluster of the system, lets one client execute the operations of each documented workload, and
+/// prints what works. At the first step that fails, prints the reason and returns `Exit::Unknown`.
 pub fn check(name: &str, args: &DoctorArgs) -> Exit {
     match try_out(name, args) {
         Ok(()) => Exit::Valid,
@@ -129,9 +130,9 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     if first.is_none() {
         try_apis(cluster.as_mut(), definition, &rules)?;
     } else {
-        rules.apis.keys().for_each(|name| {
-            step(name, &format!("not tried; use `tribunal test` with --workload {name} --concurrency 1"))
-        });
+        for name in rules.apis.keys() {
+            step(name, &format!("not tried; use `tribunal test` with --workload {name} --concurrency 1"));
+        }
     }
     change_members(cluster.as_mut())?;
     try_own_faults(cluster.as_mut(), &system)?;
@@ -165,7 +166,8 @@ fn try_workloads(
     guarantees: &[Guarantee],
     run: &RunDirectory,
 ) -> Result<(), HarnessError> {
-    let (rules, unstopped) = (Rules::of(definition).unwrap_or_default(), AtomicBool::new(false));
+    let rules = Rules::of(definition).unwrap_or_default();
+    let unstopped = AtomicBool::new(false);
     let first = rules.workloads.iter().next();
     let is_tried = |check: &Check| {
         let has_operations = first.is_some_and(|(name, _)| check.applies_to(name));
@@ -192,16 +194,16 @@ fn try_workloads(
         }
         step("check", &format!("{}: holds", check.name));
     }
-    untried
-        .iter()
-        .for_each(|check| step("check", &format!("{}: not tried, because it needs a whole run", check.name)));
+    for check in untried.iter() {
+        step("check", &format!("{}: not tried, because it needs a whole run", check.name));
+    }
     for (name, workload) in rules.workloads.iter().skip(1) {
         try_own_workload(cluster, client, name, workload)?;
     }
-    (0..)
-        .map(Key)
-        .zip(guarantees)
-        .try_for_each(|(key, (workload, _))| try_workload(cluster, client, workload, key))
+    for (key, (workload, _)) in (0..).map(Key).zip(guarantees) {
+        try_workload(cluster, client, workload, key)?;
+    }
+    Ok(())
 }
 
 fn try_apis(cluster: &mut dyn Cluster, definition: &Description, rules: &Rules) -> Result<(), HarnessError> {
@@ -227,7 +229,8 @@ fn try_workload(
     workload: &WorkloadInfo,
     key: Key,
 ) -> Result<(), HarnessError> {
-    let (nodes, mut token) = (cluster.client_nodes(), 0);
+    let nodes = cluster.client_nodes();
+    let mut token = 0;
     let mut untried = workload.calls.to_vec();
     for call in samples(key).into_iter().filter(|call| workload.calls.contains(&call.kind())) {
         let call = if let Call::Guarded { key, value, .. } = call {
@@ -257,7 +260,8 @@ fn try_workload(
     Ok(())
 }
 
-/// Executes operations of a workload of the definition, one after the other, until each has succeeded. Returns their history.
+/// Executes operations of a workload of the definition, one after the other, until each has succeeded.
+/// Returns their history.
 fn try_own_workload(
     cluster: &mut dyn Cluster,
     client: &mut Client,
@@ -267,8 +271,9 @@ fn try_own_workload(
     let failed = |why: String| HarnessError::new(format!("execute the workload {name}"), why);
     let settings = Settings { ops: Some(OWN_OPERATIONS), ..Settings::default() };
     let workload = own.workload(name, &settings, &Rng::new(1)).map_err(failed)?;
-    let (nodes, process, mut generators) =
-        (cluster.client_nodes(), ProcessId(0), [workload.main, workload.finale]);
+    let nodes = cluster.client_nodes();
+    let process = ProcessId(0);
+    let mut generators = [workload.main, workload.finale];
     let mut untried: BTreeMap<String, String> =
         own.names().into_iter().map(|it| (it, "it was never drawn".to_owned())).collect();
     let mut history = History::new();
@@ -278,8 +283,8 @@ fn try_own_workload(
         while (phase > 0 || !untried.is_empty())
             && let GeneratorStep::Call { call, .. } = generators[phase].next(&context)
         {
-            let (outcome, operation) =
-                (client.execute(cluster, &nodes, &call)?, call.own_text().unwrap_or_default().0);
+            let outcome = client.execute(cluster, &nodes, &call)?;
+            let operation = call.own_text().unwrap_or_default().0;
             let result = format!("{call}: {outcome}");
             if outcome.is_ok() && untried.remove(&operation).is_some() {
                 step(name, &result);
@@ -288,7 +293,9 @@ fn try_own_workload(
             for event in
                 [Event::Invoke { process, node: nodes[0], call }, Event::Complete { process, outcome }]
             {
-                generators.iter_mut().for_each(|generator| generator.observe(&event));
+                for generator in generators.iter_mut() {
+                    generator.observe(&event);
+                }
                 let time = history
                     .entries()
                     .last()
@@ -322,7 +329,9 @@ fn try_own_faults(cluster: &mut dyn Cluster, system: &SystemSpec) -> Result<(), 
         let specs = faults::registry(system).parse(&name).map_err(|error| failed(error.to_string()))?;
         faults::check_leader(system, &specs)?;
 
-        let (nodes, primaries, rng) = (cluster.nodes(), cluster.primaries(), &mut Rng::new(1));
+        let nodes = cluster.nodes();
+        let primaries = cluster.primaries();
+        let rng = &mut Rng::new(1);
         let context =
             nemesis::ResolveContext { nodes: &nodes, spares: &[], primaries: &primaries, subject: None };
         for (_, fault) in specs[0].draw_once(rng).resolve(&context, rng).map_err(failed)? {
@@ -365,7 +374,8 @@ struct Client {
 }
 
 impl Client {
-    /// Executes an operation. One that fails has no effect, so it can be repeated while the cluster may still be starting.
+    /// Executes an operation. One that fails has no effect, so it can be repeated while the cluster may still
+    /// be starting.
     fn execute(
         &mut self,
         cluster: &mut dyn Cluster,
@@ -424,7 +434,8 @@ fn execute(cluster: &mut dyn Cluster, nodes: &[NodeId], call: &Call) -> Result<O
     last.ok_or_else(|| HarnessError::new(format!("execute {call}"), "the cluster has no node"))
 }
 
-/// Returns an operation of each kind that needs no other client, in an order in which all but one can succeed.
+/// Returns an operation of each kind that needs no other client, in an order in which all but one can
+/// succeed.
 fn samples(key: Key) -> Vec<Call> {
     let value = Value(1);
     vec![

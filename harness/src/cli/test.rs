@@ -20,11 +20,14 @@ pub fn test(args: TestArgs) -> Exit {
         return preview(TestArgs { dry_run: false, ..args });
     }
 
-    let (quiet, system) = (args.quiet, args.system.clone());
+    let quiet = args.quiet;
+    let system = args.system.clone();
     let prepared = spec_of(args).and_then(|(spec, why)| {
         // Without a run there is no banner that gives the reason.
         let explain = |_: &HarnessError| {
-            why.iter().for_each(|why| terminal::warn(&format!("--on auto chose local: {why}")))
+            for why in why.iter() {
+                terminal::warn(&format!("--on auto chose local: {why}"));
+            }
         };
         Ok((Test::from(spec).prepare().inspect_err(explain)?, why))
     });
@@ -55,12 +58,15 @@ fn preview(args: TestArgs) -> Exit {
 pub fn spec_of(args: TestArgs) -> Result<(TestSpec, Option<String>), HarnessError> {
     let (args, why) = args.resolved()?;
     let (args, warnings) = without_effect::without_ignored_options(args);
-    warnings.iter().for_each(|warning| terminal::warn(warning));
+    for warning in warnings.iter() {
+        terminal::warn(warning);
+    }
     without_effect::warn_without_effect(&args);
     Ok((args.spec()?, why))
 }
 
-/// Runs a test inside a virtual machine. The host checks the history, so the exit code only says whether it was recorded.
+/// Runs a test inside a virtual machine. The host checks the history, so the exit code only says whether it
+/// was recorded.
 pub fn record(spec: Result<TestSpec, HarnessError>) -> Exit {
     terminal::start_logging();
     let recorded = spec.and_then(|spec| {
@@ -70,8 +76,8 @@ pub fn record(spec: Result<TestSpec, HarnessError>) -> Exit {
     recorded.map_or_else(|error| terminal::fail(&error, Exit::Harness), |()| Exit::Valid)
 }
 
-/// Runs a test until it ends or is interrupted. Prints its configuration and progress, unless it is `quiet`. `auto_reason` is why
-/// `--on auto` chose local processes.
+/// Runs a test until it ends or is interrupted. Prints its configuration and progress, unless it is `quiet`.
+/// `auto_reason` is why `--on auto` chose local processes.
 ///
 /// # Errors
 /// If the harness failed before there was anything to check.
@@ -85,7 +91,8 @@ pub fn run(test: PreparedTest, auto_reason: Option<&str>, quiet: bool) -> Result
     Ok(run)
 }
 
-/// Writes and prints the results. With `quiet`, prints nothing if the verdict is valid. Returns the exit code of the test.
+/// Writes and prints the results. With `quiet`, prints nothing if the verdict is valid. Returns the exit code
+/// of the test.
 pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
     // An anomaly decides the exit code even if the results cannot be written.
     let written = run.write().inspect_err(|error| terminal::warn(&error.to_string()));
@@ -94,20 +101,27 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
     }
     let error = run.failure.as_ref().or(written.as_ref().err()).map(ToString::to_string);
     terminal::data(|| {
-        let (path, analysis) = (run.run_directory.path.display().to_string(), &run.analysis);
+        let path = run.run_directory.path.display().to_string();
+        let analysis = &run.analysis;
         let mut line = json!({"verdict": analysis.verdict, "reason": run.reason(), "run": path, "reproduce": run.file.reproduce, "error": error, "analysis": analysis, "reach": run.reach});
         let assertions = rules::assertions_held(&run.run_directory.path, run.file.nodes);
         if !assertions.is_empty() {
             line["assertions"] = json!(assertions);
         }
         line["signs"] = json!(run.signs());
-        run.explored.iter().for_each(|explored| line["explored"] = json!(explored));
+        for explored in run.explored.iter() {
+            line["explored"] = json!(explored);
+        }
         line
     });
     let reproduce = format!("tribunal {}", command::quote_for_shell(&run.file.reproduce));
     github::publish(&run.file.title(), &run.analysis, Some(&reproduce));
-    run.failure.iter().for_each(|error| github::publish_error(&run.file.title(), error));
-    run.remark.iter().for_each(|remark| terminal::warn(remark));
+    for error in run.failure.iter() {
+        github::publish_error(&run.file.title(), error);
+    }
+    for remark in run.remark.iter() {
+        terminal::warn(remark);
+    }
     match run.verdict() {
         Verdict::Invalid => Exit::Invalid,
         _ if run.failure.is_some() || written.is_err() => Exit::Harness,

@@ -18,8 +18,9 @@ use std::sync::atomic::Ordering;
 use systems::NodeVariables;
 use systems::internal::SystemSpec;
 
-/// Runs a cluster until Ctrl-C, or until the command after `--` has ended. Returns the exit code of the verdict, or `Exit::Invalid` if the command
-/// has failed, and never `Exit::Valid` if it was cut off, or if a fault was without effect and no caller has received that result.
+/// Runs a cluster until Ctrl-C, or until the command after `--` has ended. Returns the exit code of the
+/// verdict, or `Exit::Invalid` if the command has failed, and never `Exit::Valid` if it was cut off, or if a
+/// fault was without effect and no caller has received that result.
 pub fn up(mut args: TestArgs) -> Exit {
     terminal::start_logging();
 
@@ -47,7 +48,8 @@ pub fn up(mut args: TestArgs) -> Exit {
     }
 }
 
-/// Returns the exit code for so many faults that were skipped or doubtful. Results that a caller has received are left to it.
+/// Returns the exit code for so many faults that were skipped or doubtful. Results that a caller has received
+/// are left to it.
 fn exit_of_faults(session: &Session, without_effect: usize) -> Exit {
     let unreported = without_effect.saturating_sub(session.reported_without_effect.load(Ordering::Relaxed));
     if unreported == 0 {
@@ -116,7 +118,9 @@ impl Reporter for Announcer {
 
     fn services(&mut self, environment: &[(String, String)]) {
         terminal::data(|| json!({"environment": BTreeMap::from_iter(environment.iter().cloned())}));
-        environment.iter().for_each(|(name, value)| terminal::print(&format!("  {name}={value}\n")));
+        for (name, value) in environment.iter() {
+            terminal::print(&format!("  {name}={value}\n"));
+        }
     }
 
     fn nodes(&mut self, nodes: &[NodeVariables], namespace: Option<&Path>) {
@@ -137,8 +141,8 @@ impl Reporter for Announcer {
     }
 }
 
-/// Sends faults to `tribunal up`, and prints their results. Returns `Exit::Unknown` unless all of them are in force. With a command,
-/// it runs that under the faults, repairs them, and returns its exit code.
+/// Sends faults to `tribunal up`, and prints their results. Returns `Exit::Unknown` unless all of them are in
+/// force. With a command, it runs that under the faults, repairs them, and returns its exit code.
 pub fn fault(args: &FaultArgs) -> ExitCode {
     let run = args.run.clone().unwrap_or_else(|| args.store.join("latest"));
     let unreachable = |why: std::io::Error| {

@@ -7,7 +7,8 @@ use crate::cli::args::TargetName;
 use clap::{Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
-/// Tests distributed systems: deploys a cluster, injects faults, records operations and checks their consistency
+/// Tests distributed systems: deploys a cluster, injects faults, records operations and checks their
+/// consistency
 #[derive(Debug, Parser)]
 #[command(name = "tribunal", version)]
 pub struct Args {
@@ -27,8 +28,8 @@ pub enum Command {
     Bench(BenchArgs),
     /// List systems, workloads, faults, targets, bugs and models
     List(ListArgs),
-    /// Show which faults each target can inject here, and how to enable the others. With a definition: start its cluster
-    /// and execute the operations of each workload
+    /// Show which faults each target can inject here, and how to enable the others. With a definition: start
+    /// its cluster and execute the operations of each workload
     Doctor(DoctorArgs),
     /// Write an example of a system with its definition and its client, to replace by your own
     Init(InitArgs),
@@ -71,7 +72,8 @@ pub enum Command {
     /// Run the processes of one node of a defined system (started by `test`)
     #[command(hide = true)]
     Supervise(systems::supervisor::SuperviseArgs),
-    /// Start a systemd unit, copy its log to standard output and exit when the unit ends (started by `supervise`)
+    /// Start a systemd unit, copy its log to standard output and exit when the unit ends (started by
+    /// `supervise`)
     #[command(hide = true)]
     Unit(systems::supervisor::UnitArgs),
     /// Wait for the process of `test` to exit and remove what it leaves behind (started by `test`)
@@ -97,7 +99,8 @@ pub enum Target {
     Auto,
     /// Deterministic simulation in virtual time
     Sim,
-    /// Local processes; partitions and packet faults only for protocols of the built-in reference node, such as raft
+    /// Local processes; partitions and packet faults only for protocols of the built-in reference node, such
+    /// as raft
     Local,
     /// Local processes in one network namespace each; the kernel injects partitions and packet faults
     Netns,
@@ -115,8 +118,8 @@ impl Target {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// Returns whether runs on this target are deterministic: the same arguments give the same history, event for
-    /// event.
+    /// Returns whether runs on this target are deterministic: the same arguments give the same history, event
+    /// for event.
     pub fn is_deterministic(self) -> bool {
         matches!(self, Target::Sim | Target::Vm)
     }

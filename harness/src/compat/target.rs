@@ -15,7 +15,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::SystemSpec;
 
-/// The number of spare nodes for membership changes. Only with `--on ssh` all remaining hosts are spare nodes.
+/// The number of spare nodes for membership changes. Only with `--on ssh` all remaining hosts are spare
+/// nodes.
 pub const SPARES: u16 = crate::backends::SPARES;
 
 /// The configuration of a cluster. [`crate::Test`] has taken its place.
@@ -88,12 +89,13 @@ pub struct MisplacedOption {
     pub flag: &'static str,
     /// The target that it requires.
     pub target: Target,
-    /// Whether version 0.1 accepted and ignored it. Users' scripts may contain it, so it causes only a warning.
+    /// Whether version 0.1 accepted and ignored it. Users' scripts may contain it, so it causes only a
+    /// warning.
     pub was_ignored: bool,
 }
 
-/// Returns the options on the command line that apply to none of the `targets`. Values from environment variables do not
-/// count, since they are set for all runs.
+/// Returns the options on the command line that apply to none of the `targets`. Values from environment
+/// variables do not count, since they are set for all runs.
 pub fn misplaced_options(
     ssh: &SshArgs,
     engine: &EngineArgs,
@@ -104,7 +106,7 @@ pub fn misplaced_options(
         machine: MachineArgs::new(kernel.map(Path::to_owned), None, false),
         infrastructure: InfrastructureArgs::new(engine.clone(), ssh.clone()),
     };
-    let misplaced = options.misplaced(&Vec::from_iter(targets.iter().map(|target| target.to_current())));
+    let misplaced = options.misplaced(&targets.iter().map(|target| target.to_current()).collect::<Vec<_>>());
 
     let old = misplaced.into_iter().map(|option| MisplacedOption {
         flag: option.flag,
@@ -119,7 +121,8 @@ pub fn refuse_without_effect(args: &TestArgs) -> Result<(), HarnessError> {
     without_effect::refuse_without_effect(&args.to_current())
 }
 
-/// Removes the options that version 0.1 of `tribunal test` accepted and ignored, and returns a warning for each.
+/// Removes the options that version 0.1 of `tribunal test` accepted and ignored, and returns a warning for
+/// each.
 pub fn without_ignored_options(args: TestArgs) -> (TestArgs, Vec<String>) {
     let (left, warnings) = without_effect::without_ignored_options(args.to_current());
     let current::TestArgs { infrastructure, nodes, nemesis_interval, .. } = left;
@@ -137,8 +140,8 @@ pub fn warn_without_effect(args: &TestArgs) {
 /// Reads the hosts for `--on ssh` from the file that `--hosts` names.
 ///
 /// # Errors
-/// If the option is missing, the file is malformed, or `ssh_config` has an unsupported setting for a host. Also if
-/// `--remote-dir` is relative.
+/// If the option is missing, the file is malformed, or `ssh_config` has an unsupported setting for a host.
+/// Also if `--remote-dir` is relative.
 pub fn hosts(args: &SshArgs) -> Result<Vec<HostLine>, HarnessError> {
     args.options(None).lines()
 }
@@ -151,8 +154,8 @@ pub fn spare_hosts(args: &SshArgs, nodes: u16) -> Result<u16, HarnessError> {
     args.options(None).spares(nodes)
 }
 
-/// Converts the SSH options of the command line for the crate that connects to hosts. `engine` has the program to copy to the
-/// hosts, because `--static-binary` sets it for containers and hosts alike.
+/// Converts the SSH options of the command line for the crate that connects to hosts. `engine` has the
+/// program to copy to the hosts, because `--static-binary` sets it for containers and hosts alike.
 pub fn ssh_options(args: &SshArgs, engine: &DockerOptions) -> SshOptions {
     args.options(engine.program.clone()).for_connection()
 }
@@ -172,9 +175,9 @@ pub fn docker_options(args: &EngineArgs) -> DockerOptions {
     args.options().for_engine()
 }
 
-/// Resolves `--on auto` to network namespaces if possible, otherwise to local processes. The text is the reason for
-/// local processes; `None` in all other cases. Must be called while the process has a single thread, because an
-/// unprivileged user enters a new user namespace.
+/// Resolves `--on auto` to network namespaces if possible, otherwise to local processes. The text is the
+/// reason for local processes; `None` in all other cases. Must be called while the process has a single
+/// thread, because an unprivileged user enters a new user namespace.
 ///
 /// # Errors
 /// If network namespaces were requested but are not available.

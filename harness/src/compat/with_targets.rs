@@ -12,8 +12,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 use workloads::KeyDistribution;
 
-/// Defines the struct, its parser and its conversion from one list: each field with the function that reads it. Today's struct has
-/// those in `unchanged` under the same name and type.
+/// Defines the struct, its parser and its conversion from one list: each field with the function that reads
+/// it. Today's struct has those in `unchanged` under the same name and type.
 macro_rules! test_args {
     (
         unchanged { $($same:ident: $same_type:ty = $read_same:ident,)* }
@@ -212,8 +212,8 @@ fn group(name: &'static str) -> ArgGroup {
     ArgGroup::new(name).multiple(true)
 }
 
-/// Adds those options of today's command that have these ids. Newer ones could collide with the options of a program that flattens
-/// the struct.
+/// Adds those options of today's command that have these ids. Newer ones could collide with the options of a
+/// program that flattens the struct.
 fn with_options_of(today: fn(Command) -> Command, ids: &[&str], command: Command) -> Command {
     let today = today(Command::new("today"));
     let options = today.get_arguments().filter(|option| ids.contains(&option.get_id().as_str())).cloned();

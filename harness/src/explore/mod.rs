@@ -1,4 +1,5 @@
-//! Runs a test many times: as it was recorded, with other seeds or systems, or with fewer operations and faults.
+//! Runs a test many times: as it was recorded, with other seeds or systems, or with fewer operations and
+//! faults.
 
 pub mod compare;
 pub mod replay;

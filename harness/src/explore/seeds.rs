@@ -12,13 +12,14 @@ use std::sync::atomic::AtomicBool;
 const BATCH: usize = 64;
 
 impl Test {
-    /// Runs the test with each of `seeds`, and returns the first run that is not valid; `None` if all are. Only that run keeps
-    /// its directory. Simulated runs use all processors.
+    /// Runs the test with each of `seeds`, and returns the first run that is not valid; `None` if all are.
+    /// Only that run keeps its directory. Simulated runs use all processors.
     ///
     /// # Errors
     /// Those of [`Test::run`].
     pub fn sweep(&self, seeds: impl IntoIterator<Item = u64>) -> Result<Option<RunResult>, HarnessError> {
-        let (mut seeds, stop) = (seeds.into_iter().peekable(), AtomicBool::new(false));
+        let mut seeds = seeds.into_iter().peekable();
+        let stop = AtomicBool::new(false);
         let executor = Executor::new(&stop);
         let is_suspect =
             |seed: &u64| executor.preview(&self.clone().seed(*seed)).is_none_or(|run| !run.has_passed());

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use systems::internal::{Description, SystemSpec};
 
-/// Returns the reports of the checks of a run. They are those of the definition as it is today, if the run was recorded in its
-/// directory or is `trusted`; otherwise the stored ones, and `warn` gets the reason.
+/// Returns the reports of the checks of a run. They are those of the definition as it is today, if the run
+/// was recorded in its directory or is `trusted`; otherwise the stored ones, and `warn` gets the reason.
 pub fn reports(
     run: &RunDirectory,
     test: &TestFile,
@@ -28,7 +28,8 @@ pub fn reports(
     }
 
     let why = match todays_checks(run, test, trusted) {
-        // Most runs have no checks, and many have no definition. One that had none may have some today, though.
+        // Most runs have no checks, and many have no definition. One that had none may have some today,
+        // though.
         Err(_) if recorded.is_empty() => return rules::stored(run, &[], history),
         Ok((_, checks)) if checks.is_empty() => return rules::stored(run, &[], history),
         Err(why) => why,
@@ -43,7 +44,8 @@ pub fn reports(
     rules::stored(run, recorded, history)
 }
 
-/// Returns the definition of a run as it is today, with the checks that apply to the run; or why they may not be run.
+/// Returns the definition of a run as it is today, with the checks that apply to the run; or why they may not
+/// be run.
 fn todays_checks(
     run: &RunDirectory,
     test: &TestFile,

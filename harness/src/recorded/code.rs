@@ -14,7 +14,8 @@ pub enum Code {
 }
 
 impl Code {
-    /// Returns whether old copies of programs run. A definition alone starts the programs that are installed today.
+    /// Returns whether old copies of programs run. A definition alone starts the programs that are installed
+    /// today.
     pub fn is_outdated(&self) -> bool {
         matches!(self, Code::Packed { files, .. } if files.len() > 1)
     }
@@ -39,8 +40,8 @@ impl Display for Code {
 
 /// Finds today's version of a definition that the run at `run` has recorded with this path.
 ///
-/// The test may have been started in another directory of the repository, or in another checkout. Directories above the repository are
-/// not searched, since others may write to them.
+/// The test may have been started in another directory of the repository, or in another checkout. Directories
+/// above the repository are not searched, since others may write to them.
 pub fn find(recorded: &Path, run: &Path) -> Option<PathBuf> {
     if recorded.is_relative() && recorded.exists() {
         return Some(recorded.to_owned());
@@ -51,7 +52,8 @@ pub fn find(recorded: &Path, run: &Path) -> Option<PathBuf> {
 
     let mut places = Vec::new();
     for start in starts.iter().flatten() {
-        let (depth, parts) = (depth_of_root(start), Vec::from_iter(recorded));
+        let depth = depth_of_root(start);
+        let parts = Vec::from_iter(recorded);
         if recorded.is_relative() {
             places.extend(start.ancestors().take(depth.unwrap_or(0) + 1).map(|it| it.join(recorded)));
         } else if let Some(root) = depth.and_then(|depth| start.ancestors().nth(depth)) {

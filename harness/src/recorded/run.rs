@@ -1,5 +1,5 @@
-//! Reads a recorded run so that it can be repeated, from its directory or from one file with everything that belongs to
-//! it.
+//! Reads a recorded run so that it can be repeated, from its directory or from one file with everything that
+//! belongs to it.
 
 use super::code::{self, Code};
 use super::trust::{self, Consent};
@@ -32,7 +32,8 @@ pub struct RecordedRun {
     pub test: TestFile,
     /// The test that repeats the run. Its files are the copies in the run's directory, and are not read yet.
     pub spec: TestSpec,
-    /// The digest of the run's history, which shows whether a repeated run is equal; `None` if the history was not checked.
+    /// The digest of the run's history, which shows whether a repeated run is equal; `None` if the history
+    /// was not checked.
     pub digest: Option<String>,
     /// The path of the original definition if nothing is there, so that the copy in the run is used.
     missing_definition: Option<String>,
@@ -41,8 +42,9 @@ pub struct RecordedRun {
 }
 
 impl RecordedRun {
-    /// Opens a run directory, the latest run in a directory of runs, or a file `bug.tribunal` that `tribunal shrink`
-    /// wrote. If it was not recorded there, the user must `consent` to the programs that it names.
+    /// Opens a run directory, the latest run in a directory of runs, or a file `bug.tribunal` that
+    /// `tribunal shrink` wrote. If it was not recorded there, the user must `consent` to the programs that it
+    /// names.
     ///
     /// # Errors
     /// If it cannot be read, is not a run of `tribunal test`, or is not trusted.
@@ -100,7 +102,8 @@ impl RecordedRun {
         ))
     }
 
-    /// Returns whether it would run nothing, with the system and the target of the user's `own` test, that this test could not.
+    /// Returns whether it would run nothing, with the system and the target of the user's `own` test, that
+    /// this test could not.
     pub fn stays_within(&self, own: &TestSpec) -> bool {
         let (mut spec, Ok(system)) = (self.spec.clone(), crate::spec::setup::system(own)) else {
             return false;
@@ -176,14 +179,16 @@ impl RecordedRun {
     }
 }
 
-/// Returns whether the portable file at `path` is still in the directory of the user's own run from which it was made.
+/// Returns whether the portable file at `path` is still in the directory of the user's own run from which it
+/// was made.
 fn is_in_own_run(path: &Path, portable: &Portable, syntax: &dyn Syntax) -> bool {
     let beside = RecordedRun::read(&path.with_file_name("."), None, syntax).ok().filter(RecordedRun::is_own);
     let packed = beside.and_then(|run| Portable::of(&run.run_directory, &run.spec.system).ok());
     packed.is_some_and(|packed| packed.runs_the_same_as(portable))
 }
 
-/// Replaces the paths of files that the run has copies of, and takes what it leaves open from the environment.
+/// Replaces the paths of files that the run has copies of, and takes what it leaves open from the
+/// environment.
 pub fn on_this_machine(mut spec: TestSpec, run: &Path) -> TestSpec {
     for (file, name) in spec.files().into_iter().filter(|(_, name)| run.join(name).exists()) {
         *file = run.join(name);

@@ -35,8 +35,8 @@ impl ConsentRequest<'_> {
     }
 }
 
-/// Returns an argument that chooses programs, images, hosts, or files outside the directory `run`; `None` if the test only uses
-/// what is part of Tribunal.
+/// Returns an argument that chooses programs, images, hosts, or files outside the directory `run`; `None` if
+/// the test only uses what is part of Tribunal.
 fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
     let mut spec = spec.clone();
     let arguments = [
@@ -75,8 +75,8 @@ pub(super) fn is_inert_in(Setting(text): &Setting, system: &SystemSpec) -> bool 
     is_number || is_switch || is_level || is_drawn || is_scenario
 }
 
-/// Gets the user's consent to tests that were read from the directory `from` and not recorded there, if they have an
-/// [`external_argument`]. `doing` completes "cannot …".
+/// Gets the user's consent to tests that were read from the directory `from` and not recorded there, if they
+/// have an [`external_argument`]. `doing` completes "cannot …".
 ///
 /// # Errors
 /// If the consent is needed and not given.
@@ -92,7 +92,8 @@ pub fn confirm(
     }
 }
 
-/// Returns the command of a test and the text of its definition and of the scripts that came with it, as indented lines.
+/// Returns the command of a test and the text of its definition and of the scripts that came with it, as
+/// indented lines.
 fn describe(args: &TestSpec) -> String {
     let command = command::quote_for_shell(&passwords::hide(&command::words(args)));
     let mut text = format!("    tribunal {command}\n");

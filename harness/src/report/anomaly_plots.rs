@@ -9,8 +9,9 @@ use std::path::Path;
 /// The maximum number of plots of one check; all anomalies are described in text.
 const MAX_PLOTS: usize = 24;
 
-/// Plots anomalies as SVG files in `directory`, with names that start with `name`: the first `MAX_PLOTS` that refer to
-/// events. Returns for each plot the index of the report, the index of the anomaly in that report, and the file name.
+/// Plots anomalies as SVG files in `directory`, with names that start with `name`: the first `MAX_PLOTS` that
+/// refer to events. Returns for each plot the index of the report, the index of the anomaly in that report,
+/// and the file name.
 ///
 /// # Errors
 /// If a file cannot be written.

@@ -1,7 +1,8 @@
-//! The course of an anomaly: its operations in one order with the faults, the hit requests and the changes of leader around them.
+//! The course of an anomaly: its operations in one order with the faults, the hit requests and the changes of
+//! leader around them.
 //!
-//! If runs with fewer faults have shown which of them the anomaly needs, it has these. Otherwise it has the faults that are nearest to
-//! the writes of the anomaly, and says so.
+//! If runs with fewer faults have shown which of them the anomaly needs, it has these. Otherwise it has the
+//! faults that are nearest to the writes of the anomaly, and says so.
 
 use crate::check::analyze::Analysis;
 use crate::check::fault_results::FaultAttempt;
@@ -18,7 +19,8 @@ use std::time::Duration;
 
 /// How many operations, faults and changes of leader are shown of each.
 const SHOWN: usize = 3;
-/// Anomalies whose writes are further apart belong to different spans, and older lines of a log to another moment.
+/// Anomalies whose writes are further apart belong to different spans, and older lines of a log to another
+/// moment.
 const GAP: Duration = Duration::from_secs(2);
 
 /// How long after a hit its evidence may be recorded.
@@ -113,15 +115,11 @@ impl<'s> Sources<'s> {
     }
 
     pub fn course(self, anomaly: &Anomaly) -> Course {
-        let (ops, times) = (
-            self.ops_of(&anomaly.events),
-            anomaly.events.iter().filter_map(|it| Some(self.history.entries().get(*it)?.time)),
-        );
+        let ops = self.ops_of(&anomaly.events);
+        let times = anomaly.events.iter().filter_map(|it| Some(self.history.entries().get(*it)?.time));
         let end = self.history.entries().last().map_or(Time::ZERO, |it| it.time);
-        let (from, to) = (
-            times.clone().min().filter(|_| !ops.is_empty()).unwrap_or(Time::ZERO),
-            times.max().unwrap_or(end),
-        );
+        let from = times.clone().min().filter(|_| !ops.is_empty()).unwrap_or(Time::ZERO);
+        let to = times.max().unwrap_or(end);
         let (from, to) = stated_period(&anomaly.story).filter(|_| ops.is_empty()).unwrap_or((from, to));
 
         let needed = self.needed_faults(anomaly);
@@ -135,14 +133,14 @@ impl<'s> Sources<'s> {
             None => self.nearby_faults(&ops, from, to),
         };
 
-        let (first, last) = (
-            moments.iter().map(|it| it.time).min().unwrap_or(from),
-            moments.iter().map(|it| it.until + GAP).max().unwrap_or(to),
-        );
+        let first = moments.iter().map(|it| it.time).min().unwrap_or(from);
+        let last = moments.iter().map(|it| it.until + GAP).max().unwrap_or(to);
         moments.extend(self.leaders().filter(|it| first <= it.time && it.time <= last.min(to)).take(SHOWN));
         moments.extend(self.of_events(anomaly, &ops));
         moments.sort_by_key(|it| it.time);
-        moments.iter_mut().for_each(|moment| moment.log = self.log(moment).unwrap_or_default());
+        for moment in moments.iter_mut() {
+            moment.log = self.log(moment).unwrap_or_default();
+        }
 
         let sufficient =
             self.fewest_faults(anomaly).filter(|it| it.elsewhere).map(|it| it.requested).unwrap_or_default();
@@ -154,30 +152,32 @@ impl<'s> Sources<'s> {
     /// Returns the faults of a period that are nearest to these operations, and the number of the others.
     fn nearby_faults(self, ops: &[Op<'_>], from: Time, to: Time) -> (Vec<Moment>, usize) {
         // What loses a write follows it, and what makes a read stale is in force during it.
-        let mut focus = Vec::from_iter(ops.iter().filter(|op| is_write(op)).map(|op| self.period(op)));
-        focus.extend(focus.is_empty().then_some((to, to)));
+        let mut focus: Vec<_> = ops.iter().filter(|op| is_write(op)).map(|op| self.period(op)).collect();
+        if focus.is_empty() {
+            focus.push((to, to));
+        }
         let distance = |it: &Moment| {
             focus.iter().map(|(begin, end)| it.time.since(*end).max(begin.since(it.until))).min()
         };
-        let (mut faults, hits) =
-            (Vec::from_iter(self.analysis.faults.iter().filter_map(of_fault)), self.hits(ops));
+        let mut faults: Vec<_> = self.analysis.faults.iter().filter_map(of_fault).collect();
+        let hits = self.hits(ops);
         faults.retain(|it| hits.is_empty() || !it.text.starts_with("request"));
 
         // Of each kind, only the nearest fault is shown, and those that have met a write.
-        let mut faults = Vec::from_iter(
-            faults
-                .into_iter()
-                .map(|it| (false, it))
-                .chain(hits)
-                .filter(|(_, it)| it.time <= to && from <= it.until + GAP / 10),
-        );
+        let mut faults: Vec<_> = faults
+            .into_iter()
+            .map(|it| (false, it))
+            .chain(hits)
+            .filter(|(_, it)| it.time <= to && from <= it.until + GAP / 10)
+            .collect();
         let loss =
             faults.iter().filter(|(_, it)| it.is_loss && it.time >= from).map(|(_, it)| distance(it)).min();
         faults.sort_by_cached_key(|(is_its, it)| {
             (!is_its, !it.is_loss || Some(distance(it)) != loss, distance(it), it.until.since(it.time))
         });
         let own = faults.iter().filter(|(is_its, _)| *is_its).count();
-        let (all, mut kinds) = (faults.len(), std::collections::BTreeSet::new());
+        let all = faults.len();
+        let mut kinds = std::collections::BTreeSet::new();
         faults.retain(|(_, it)| {
             kinds.insert(it.text.split(' ').next().map(str::to_owned))
                 || distance(it) < Some(GAP / 10)
@@ -206,14 +206,16 @@ impl<'s> Sources<'s> {
     /// Returns the first operations of an anomaly, its last one, and its exits.
     fn of_events(self, anomaly: &Anomaly, ops: &[Op<'_>]) -> Vec<Moment> {
         let of_op = |op: &Op<'_>| {
-            let (call, outcome) = (op.call.to_string(), op.outcome.to_string());
+            let call = op.call.to_string();
+            let outcome = op.outcome.to_string();
             let text = format!(
                 "{} → {}: {call:.120}: {outcome:.60}{}",
                 op.process,
                 op.node,
                 if outcome.chars().count() > 60 { "…" } else { "" }
             );
-            // A timeout says nothing about the moment of the effect. What matters is whether a fault came after the call.
+            // A timeout says nothing about the moment of the effect. What matters is whether a fault came
+            // after the call.
             let (invoked, completed) = self.period(op);
             Moment {
                 is_acknowledgement: op.outcome.is_ok() && is_write(op),
@@ -234,23 +236,21 @@ impl<'s> Sources<'s> {
             .collect()
     }
 
-    /// Returns the requests that faults have hit, each with whether one of these operations has probably caused it.
+    /// Returns the requests that faults have hit, each with whether one of these operations has probably
+    /// caused it.
     fn hits(self, ops: &[Op<'_>]) -> Vec<(bool, Moment)> {
         let ids = |text: &str| {
-            Vec::from_iter(
-                text.split(|it: char| !it.is_alphanumeric())
-                    .filter(|it| it.contains(char::is_numeric))
-                    .map(str::to_owned),
-            )
+            text.split(|it: char| !it.is_alphanumeric())
+                .filter(|it| it.contains(char::is_numeric))
+                .map(str::to_owned)
+                .collect::<Vec<_>>()
         };
         let of_hit = |Hit { seen_ns, caller, server, what, .. }| {
             let at = Time(
                 seen_ns.saturating_sub(self.observations.epoch_ns.unwrap_or(seen_ns)).max(0).cast_unsigned(),
             );
-            let (named, is_open) = (
-                ids(what.split(' ').find(|word: &&str| word.starts_with('/')).unwrap_or_default()),
-                |op: &&Op<'_>| self.period(op).0 <= at && at <= self.period(op).1 + DELAY_OF_HITS,
-            );
+            let named = ids(what.split(' ').find(|word: &&str| word.starts_with('/')).unwrap_or_default());
+            let is_open = |op: &&Op<'_>| self.period(op).0 <= at && at <= self.period(op).1 + DELAY_OF_HITS;
             let of_id = ops
                 .iter()
                 .filter(is_open)
@@ -294,7 +294,8 @@ impl<'s> Sources<'s> {
         let has_one =
             time_with(1..2) > time_with(2..usize::MAX) || has_terms && time_with(3..usize::MAX).is_zero();
         all.windows(2).filter(move |_| has_one).filter_map(|pair| {
-            let ((_, before), (time, now)) = (&pair[0], &pair[1]);
+            let (_, before) = &pair[0];
+            let (time, now) = &pair[1];
             let (node, text) = match now.iter().find(|it| !before.contains(it)) {
                 Some(new) => (
                     new,
@@ -334,7 +335,7 @@ impl<'s> Sources<'s> {
                 .filter_map(|event| self.history.entries().get(*event))
                 .find(|it| !matches!(it.event, Event::Inject(_) | Event::Injected { .. }))
         };
-        let mut times = Vec::from_iter(same.filter_map(first).map(|entry| entry.time));
+        let mut times: Vec<_> = same.filter_map(first).map(|entry| entry.time).collect();
         times.sort();
 
         let span = |times: &[Time]| {
@@ -353,7 +354,8 @@ impl<'s> Sources<'s> {
     }
 }
 
-/// Returns whether a fault can lose the effect of an operation. A poll, or the call that finds the end of a queue, only shows such a loss.
+/// Returns whether a fault can lose the effect of an operation. A poll, or the call that finds the end of a
+/// queue, only shows such a loss.
 fn is_write(op: &Op<'_>) -> bool {
     match (op.call, op.outcome) {
         (Call::Drain { .. }, _) | (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(None))) => false,
@@ -371,7 +373,10 @@ fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
         .map(|it| format!(", at {}", it.trim_start_matches("received:")))
         .unwrap_or_default();
     let end = fault.until.filter(|_| !is_hold).map(|until| format!(", until {until}")).unwrap_or_default();
-    (fault.result != "skipped").then(|| Moment {
+    if fault.result == "skipped" {
+        return None;
+    }
+    Some(Moment {
         evidence: Some(shortened(&fault.evidence)),
         is_loss: fault.kind == history::FaultKind::Crash
             && fault.evidence.matches(" unsynced ").count() > fault.evidence.matches(" 0 unsynced ").count(),

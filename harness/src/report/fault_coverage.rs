@@ -9,13 +9,15 @@ use history::internal::Kind;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// Returns what follows the verdict of a run, such as ` under kill, pause; left out: partition`. An anomaly needs no such limits.
+/// Returns what follows the verdict of a run, such as ` under kill, pause; left out: partition`. An anomaly
+/// needs no such limits.
 pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
     if analysis.verdict == Verdict::Invalid {
         return String::new();
     }
 
-    let (left_out, missing) = (file.left_out_faults(), file.missing_faults());
+    let left_out = file.left_out_faults();
+    let missing = file.missing_faults();
     // Only a pass claims anything about its faults.
     let mut untested = Vec::new();
     if analysis.verdict == Verdict::Valid {
@@ -35,10 +37,13 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
     parts.fold(none.to_owned(), |text, (label, kinds)| text + label + kinds)
 }
 
-/// Returns a line for each reason why faults were left out, or why faults that only the seed chose had no effect.
+/// Returns a line for each reason why faults were left out, or why faults that only the seed chose had no
+/// effect.
 pub fn reasons(analysis: &Analysis, file: &TestFile) -> String {
     let mut by_reason: BTreeMap<String, Vec<Kind>> = BTreeMap::new();
-    file.left_out_faults().into_iter().for_each(|(kind, why)| by_reason.entry(why).or_default().push(kind));
+    for (kind, why) in file.left_out_faults() {
+        by_reason.entry(why).or_default().push(kind);
+    }
 
     let mut lines = String::new();
     for (why, kinds) in by_reason {

@@ -1,4 +1,5 @@
-//! Results in JUnit's XML format, which CI systems display: a suite for each history, a test case for each checker.
+//! Results in JUnit's XML format, which CI systems display: a suite for each history, a test case for each
+//! checker.
 
 use crate::check::analyze::Analysis;
 use crate::report::markup::escaped;
@@ -25,16 +26,20 @@ pub fn document(results: &[(String, &Analysis)]) -> String {
             count(Verdict::Unknown),
             analysis.numbers.seconds,
         );
-        analysis.reports.iter().for_each(|report| push_case(&mut page, name, report));
+        for report in analysis.reports.iter() {
+            push_case(&mut page, name, report);
+        }
         page.push_str("  </testsuite>\n");
     }
     page + END
 }
 
-/// Returns the document for a run in which the harness failed: a test case for the error, after those of the checkers.
+/// Returns the document for a run in which the harness failed: a test case for the error, after those of the
+/// checkers.
 pub fn with_error(name: &str, analysis: Option<&Analysis>, error: &HarnessError) -> String {
     let checked = document(analysis.map(|analysis| (name.to_owned(), analysis)).as_slice());
-    let (name, text) = (escaped(name), escaped(&error.to_string()));
+    let name = escaped(name);
+    let text = escaped(&error.to_string());
     format!(
         "{}  <testsuite name=\"{name}\" tests=\"1\" failures=\"0\" errors=\"1\">\n    \
          <testcase classname=\"{name}\" name=\"harness\">\n      <error message=\"{}\">{text}</error>\n    \
@@ -46,7 +51,8 @@ pub fn with_error(name: &str, analysis: Option<&Analysis>, error: &HarnessError)
 
 /// Adds a checker. A checker that could not decide is an error, so that it never counts as passed.
 fn push_case(page: &mut String, suite: &str, report: &Report) {
-    let (checker, summary) = (escaped(&report.checker), escaped(&report.summary));
+    let checker = escaped(&report.checker);
+    let summary = escaped(&report.summary);
     let _ = write!(page, "    <testcase classname=\"{}\" name=\"{checker}\"", escaped(suite));
     let text: Vec<String> = report
         .anomalies

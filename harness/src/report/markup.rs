@@ -3,8 +3,8 @@
 use minijinja::Environment;
 use serde::Serialize;
 
-/// Returns a page with this title, whose body is a template of minijinja filled with `values`. These are escaped, unless they
-/// were made by `Value::from_safe_string`.
+/// Returns a page with this title, whose body is a template of minijinja filled with `values`. These are
+/// escaped, unless they were made by `Value::from_safe_string`.
 pub fn page(title: &str, template: &str, values: impl Serialize) -> String {
     framed(title, &filled(template, values))
 }
@@ -20,7 +20,8 @@ pub fn filled(template: &str, values: impl Serialize) -> String {
 
 /// Returns a page with this title and this body of HTML.
 pub fn framed(title: &str, body: &str) -> String {
-    let (title, style) = (escaped(title), include_str!("page/page.css"));
+    let title = escaped(title);
+    let style = include_str!("page/page.css");
     format!(
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>{title}</title>\
          <meta name=\"viewport\" content=\"width=device-width\"><style>{style}</style></head><body><main>\
@@ -35,8 +36,8 @@ pub fn address(path: &str) -> String {
     path.split('/').map(part).collect::<Vec<_>>().join("/").replace('+', "%20")
 }
 
-/// Escapes text for XML and HTML, also for attributes in quotation marks. Control characters, which XML forbids even escaped,
-/// are replaced by U+FFFD.
+/// Escapes text for XML and HTML, also for attributes in quotation marks. Control characters, which XML
+/// forbids even escaped, are replaced by U+FFFD.
 pub fn escaped(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for letter in text.chars() {

@@ -31,8 +31,8 @@ pub fn write(
     verdict.and(junit).and(write_page(run, test, analysis, history))
 }
 
-/// Writes `junit.xml` with an error of the harness, and the results of the checkers if there are any. Without it, a CI system
-/// would show no test at all, or only passed ones. Does nothing if the run never began.
+/// Writes `junit.xml` with an error of the harness, and the results of the checkers if there are any. Without
+/// it, a CI system would show no test at all, or only passed ones. Does nothing if the run never began.
 pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &HarnessError) {
     if let Ok(Some(test)) = run.read_test_file() {
         // The caller reports the first error.
@@ -41,8 +41,9 @@ pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &Harn
     }
 }
 
-/// Returns the name of a run in `junit.xml`: its title, with the faults and the seed if they were given. GitLab ignores all but
-/// the first test case of a name. A random seed would change the names with each pipeline.
+/// Returns the name of a run in `junit.xml`: its title, with the faults and the seed if they were given.
+/// GitLab ignores all but the first test case of a name. A random seed would change the names with each
+/// pipeline.
 fn suite_name(test: &TestFile) -> String {
     // Older versions recorded only their arguments.
     let given = |option: &str| {
@@ -65,13 +66,14 @@ fn write_page(
     analysis: &Analysis,
     history: &History,
 ) -> Result<(), HarnessError> {
-    let (path, page) = (run.path.join(PAGE), page(run, test).render(analysis, history));
+    let path = run.path.join(PAGE);
+    let page = page(run, test).render(analysis, history);
     let page = page.map_err(|error| HarnessError::new(format!("write {}", path.display()), error))?;
     run.write(PAGE, page.as_bytes())
 }
 
-/// Collects what the report page shows of a run besides its history and verdict, from its directory `run` and its
-/// configuration.
+/// Collects what the report page shows of a run besides its history and verdict, from its directory `run` and
+/// its configuration.
 pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
     let reproduce = !test.reproduce.is_empty();
     // Workloads with a single level have no name for it.
@@ -97,7 +99,8 @@ pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
     }
 }
 
-/// Returns what a system calls the nodes that report to be leader. If each node serves its own clients, all of them do.
+/// Returns what a system calls the nodes that report to be leader. If each node serves its own clients, all
+/// of them do.
 fn leader_name(system: &str) -> &'static str {
     match system {
         _ if protocols::internal::is_leaderless(system) => "coordinator",
@@ -117,7 +120,8 @@ fn readable(started: &str) -> String {
     }
 }
 
-/// Deletes the data directories of the nodes, their shared volumes, and the snapshots of faults. Their logs remain.
+/// Deletes the data directories of the nodes, their shared volumes, and the snapshots of faults. Their logs
+/// remain.
 ///
 /// # Errors
 /// If a directory cannot be deleted.

@@ -25,8 +25,8 @@ const SHOWN_CHARACTERS: usize = 400;
 /// The line width of explanations.
 const WIDTH: usize = 100;
 
-/// Returns the configuration of a run before it starts. `auto_reason` is why `--on auto` chose local processes instead of
-/// network namespaces; `None` if it did not. `path` is the run directory.
+/// Returns the configuration of a run before it starts. `auto_reason` is why `--on auto` chose local
+/// processes instead of network namespaces; `None` if it did not. `path` is the run directory.
 pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String {
     let bug = file.bug.as_ref().map(|bug| format!(" with the bug {bug}")).unwrap_or_default();
     let better = if file.workload.starts_with(workloads::maelstrom::PREFIX) { "sim" } else { "netns" };
@@ -53,13 +53,14 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
     )
 }
 
-/// Returns the names of the nodes with their numbers, which plans, folders and evidence have; `None` if they have no roles.
+/// Returns the names of the nodes with their numbers, which plans, folders and evidence have; `None` if they
+/// have no roles.
 pub fn node_names(file: &TestFile) -> Option<String> {
     let named = |(name, id): (&String, u16)| {
         if *name == format!("n{id}") { name.clone() } else { format!("{name} (n{id})") }
     };
     let names: Vec<String> = file.application.nodes.iter().zip(1..).map(named).collect();
-    (!names.is_empty()).then(|| names.join(", "))
+    if !names.is_empty() { Some(names.join(", ")) } else { None }
 }
 
 /// Returns the result of a run of `tribunal test`, whose run directory is `path`.
@@ -105,10 +106,11 @@ pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
     page
 }
 
-/// Returns the result of checking the run in `path` for something else than its test did. `words` are the arguments of that
-/// check: the command and the page of the test would show another verdict.
+/// Returns the result of checking the run in `path` for something else than its test did. `words` are the
+/// arguments of that check: the command and the page of the test would show another verdict.
 pub fn summary_of_other_check(analysis: &Analysis, file: &TestFile, path: &Path, words: &[String]) -> String {
-    let (result, command) = (result_of_run(analysis, file), command::quote_for_shell(words));
+    let result = result_of_run(analysis, file);
+    let command = command::quote_for_shell(words);
     format!("{result}reproduce:  tribunal {command}\nstored in:  {}\n", path.display())
 }
 
@@ -124,11 +126,16 @@ fn result_of_run(analysis: &Analysis, file: &TestFile) -> String {
 
 /// Returns a line that explains why a run took longer than its time limit, if it did.
 fn extension(analysis: &Analysis, file: &TestFile) -> Option<String> {
-    let (took, limit) = (analysis.numbers.main_seconds, file.time_limit_ms as f64 / 1e3);
+    let took = analysis.numbers.main_seconds;
+    let limit = file.time_limit_ms as f64 / 1e3;
     // No round of an extension is shorter, whereas any real run ends a moment after its limit.
-    (took >= limit + 1.0).then(|| {
-        format!("extended:   from {limit} s to {took:.1} s, because not everything had been tested at the time limit\n")
-    })
+    if took >= limit + 1.0 {
+        Some(format!(
+            "extended:   from {limit} s to {took:.1} s, because not everything had been tested at the time limit\n"
+        ))
+    } else {
+        None
+    }
 }
 
 /// Returns a line with the name of a file and its verdict.
@@ -141,7 +148,8 @@ pub fn analysis(analysis: &Analysis) -> String {
     summary_text(analysis, "")
 }
 
-/// Returns the result of checking the file `name` against models: one line, then the explanation of each anomaly.
+/// Returns the result of checking the file `name` against models: one line, then the explanation of each
+/// anomaly.
 pub fn checked_file(name: &str, checked: &CheckedFile) -> String {
     let analysis = &checked.analysis;
     let guessed = if checked.guessed { ", guessed from its operations" } else { "" };
@@ -170,8 +178,8 @@ pub fn checked_file(name: &str, checked: &CheckedFile) -> String {
     page
 }
 
-/// Returns the full explanation of a check's result, with every anomaly. `drawn` lists the plots by index of report,
-/// index of anomaly and file name.
+/// Returns the full explanation of a check's result, with every anomaly. `drawn` lists the plots by index of
+/// report, index of anomaly and file name.
 pub fn explanation(analysis: &Analysis, drawn: &[(usize, usize, String)]) -> String {
     let mut page = format!("{}\n\n", analysis.verdict);
     for report in &analysis.reports {
@@ -320,7 +328,7 @@ fn push_anomalies<'d>(
 fn push_wrapped(page: &mut String, text: &str) {
     let options = textwrap::Options::new(WIDTH - 1).word_splitter(textwrap::WordSplitter::NoHyphenation);
     let lines =
-        textwrap::fill(&Vec::from_iter(text.split_whitespace()).join(" "), options.break_words(false));
+        textwrap::fill(&text.split_whitespace().collect::<Vec<_>>().join(" "), options.break_words(false));
     let _ = writeln!(page, "{}", textwrap::indent(&lines, "  "));
 }
 

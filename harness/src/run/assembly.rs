@@ -1,4 +1,5 @@
-//! Derives the parts of a run from a test. Runs with and without files are assembled here, so they have the same history.
+//! Derives the parts of a run from a test. Runs with and without files are assembled here, so they have the
+//! same history.
 
 use super::Test;
 use super::branch_points::BranchPoints;
@@ -102,7 +103,8 @@ pub struct Simulated {
 }
 
 impl Simulated {
-    /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its summary.
+    /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its
+    /// summary.
     pub fn reason(&self) -> Option<String> {
         super::result::reason(&self.reports, self.verdict)
     }
@@ -119,7 +121,8 @@ impl Test {
         Ok(Assembly::new(self)?.deploy(None)?.1.plan.0)
     }
 
-    /// Returns the faults that the system tolerates in this test, its roles, and the test with what its seed chooses. It starts nothing.
+    /// Returns the faults that the system tolerates in this test, its roles, and the test with what its seed
+    /// chooses. It starts nothing.
     pub(crate) fn promised(self) -> Result<(Vec<Intent>, cluster::Roles, TestSpec), HarnessError> {
         let assembly = Assembly::new(self)?;
         let directory =
@@ -127,8 +130,8 @@ impl Test {
         let directory =
             directory.map_err(|error| HarnessError::new("create a temporary directory", error))?;
 
-        let (Assembly { test, system, nodes, requested, .. }, (_, support)) =
-            (&assembly, assembly.create(directory.as_ref().map(TempDir::path))?);
+        let Assembly { test, system, nodes, requested, .. } = &assembly;
+        let (_, support) = assembly.create(directory.as_ref().map(TempDir::path))?;
         let faults = FaultPlanner { spec: &test.spec, system, nodes: *nodes, support: &support }
             .promised(requested)?;
         Ok((faults, system.application().roles.clone(), assembly.test.spec))
@@ -162,7 +165,8 @@ impl Assembly {
         let mut spec = scenario::draw(test.spec, &system, seed)?;
         spec.nodes = setup::given_nodes(&spec, &system)?;
         let spec = faults::with_rate_of_applications(crate::spec::api::with_defaults(spec, &system), &system);
-        let (spec, rng) = (swarm::draw(spec, &system, seed), Rng::new(seed));
+        let spec = swarm::draw(spec, &system, seed);
+        let rng = Rng::new(seed);
         // Both may have drawn settings of the definition.
         let has_drawn = spec.swarm || scenario::of(&system).is_some();
         let system = if has_drawn && own.is_none() { setup::system(&spec)? } else { system };
@@ -215,12 +219,14 @@ impl Assembly {
         })
     }
 
-    /// Creates what runs the nodes, and plans the faults. `run` is the run directory, unless the test runs without files.
+    /// Creates what runs the nodes, and plans the faults. `run` is the run directory, unless the test runs
+    /// without files.
     ///
     /// # Errors
     /// If the target cannot be used, or does not support a fault or a call.
     pub fn deploy(&self, run: Option<&Path>) -> Result<(Deployed, PlannedFaults), HarnessError> {
-        let (spec, rng) = (&self.test.spec, Rng::new(self.seed));
+        let spec = &self.test.spec;
+        let rng = Rng::new(self.seed);
         let (deployed, support) = self.create(run)?;
         let planner = FaultPlanner { spec, system: &self.system, nodes: self.nodes, support: &support };
         let faults = planner.plan(&self.requested, &rng)?;
@@ -295,23 +301,29 @@ impl Assembly {
             progress,
             by_hand,
         } = recording;
-        let (spec, rng) = (&self.test.spec, Rng::new(self.seed).split("nemesis"));
+        let spec = &self.test.spec;
+        let rng = Rng::new(self.seed).split("nemesis");
 
         let config = self.config(faults);
 
         let own = spec.branch.iter().map(|branch| (Time::ZERO + branch.at, Some(branch.seed)));
         let due: Vec<_> = own.chain(copied_at.map(|time| (time, None))).collect();
-        let branch_points = (!due.is_empty()).then(|| BranchPoints {
-            due,
-            // Later faults are of the same kinds, also if the seed has drawn them.
-            spec: self.reproducible(faults),
-            system: self.system.clone(),
-            nodes: self.nodes,
-            support: FaultSupport::of(cluster),
-            plan: faults.plan.clone(),
-            run_directory: directory.cloned(),
-        });
-        let (on, reports_leader) = (spec.on.properties(), faults::has_elected_leaders(&self.system));
+        let branch_points = if !due.is_empty() {
+            Some(BranchPoints {
+                due,
+                // Later faults are of the same kinds, also if the seed has drawn them.
+                spec: self.reproducible(faults),
+                system: self.system.clone(),
+                nodes: self.nodes,
+                support: FaultSupport::of(cluster),
+                plan: faults.plan.clone(),
+                run_directory: directory.cloned(),
+            })
+        } else {
+            None
+        };
+        let on = spec.on.properties();
+        let reports_leader = faults::has_elected_leaders(&self.system);
         let has_servers = !on.is_simulated || on.disks == Disks::Traced;
         let extend = |schedule| Extension::new(schedule, reports_leader, has_servers, rng.split("extension"));
         let mut extension = faults.extensible.clone().map(extend);
@@ -320,7 +332,8 @@ impl Assembly {
             extension.needs_faults = spec.strikes.is_empty() && !(faults.optional && faults.follows_requests);
         }
 
-        let (recovery, interruptions) = (self.patience().unwrap_or_default(), Interruptions::of(self));
+        let recovery = self.patience().unwrap_or_default();
+        let interruptions = Interruptions::of(self);
         if spec.survey == Some(Depth::All) {
             self.places.survey_messages(cluster);
         }
@@ -402,18 +415,20 @@ impl Assembly {
             .map(|_| Explored { first_fault: first_fault(history), ..self.places.explored.clone() })
     }
 
-    /// Returns a warning if some strikes have not hit, after [`Assembly::explored`]. A misspelt name shows in no other way.
+    /// Returns a warning if some strikes have not hit, after [`Assembly::explored`]. A misspelt name shows in
+    /// no other way.
     pub fn missed_strikes(&self) -> Option<String> {
         let mut missed = strikes::parse(&self.test.spec, &self.system).ok()?;
         missed.retain(|strike| !self.places.explored.hits.contains(&strike.to_string()));
-        let (first, count) = (missed.first()?.at.place, missed.len());
+        let first = missed.first()?.at.place;
+        let count = missed.len();
         Some(format!(
             "{count} of the strikes had no effect, because no node reached their places in time; the first: {first}"
         ))
     }
 
-    /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other systems. `messages` is
-    /// what [`Cluster::count_messages`] returned.
+    /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other
+    /// systems. `messages` is what [`Cluster::count_messages`] returned.
     pub fn check_limits(&self, history: &History, messages: Option<u64>) -> Option<Report> {
         let options = maelstrom_programs::options(programs::definition(&self.system)?).ok()?;
         let report = limits::report(&options.limits, history, messages?);
@@ -435,7 +450,8 @@ impl Assembly {
         let mut cluster = deployed.into_cluster()?;
         cluster.start()?;
 
-        let (mut history, mut observer) = (History::new(), Observer::of_leaders());
+        let mut history = History::new();
+        let mut observer = Observer::of_leaders();
         let recording = Recording {
             sink: Box::new(io::sink()),
             history: Some(&mut history),
@@ -494,7 +510,8 @@ fn rules_of_test(
     only_check: Option<&String>,
 ) -> Result<(Vec<Check>, ApplicationFacts), HarnessError> {
     let rules = Rules::of_system(system).unwrap_or_default();
-    let (own, own_model) = (rules.workload(workload.name).map(|(_, own)| own.names()), is_api(workload));
+    let own = rules.workload(workload.name).map(|(_, own)| own.names());
+    let own_model = is_api(workload);
     let mut checks = rules.checks_of(spec, workload.name);
     if let Some(name) = only_check {
         // A suite may be what gives the nodes the work that the check looks for.
@@ -543,8 +560,8 @@ mod tests {
             assert_eq!(simulated.history.digest().to_string(), written.analysis.digest, "{}", protocol.name);
             let verdicts =
                 |reports: &[Report]| reports.iter().map(|it| (it.checker.clone(), it.verdict)).collect();
-            let (with, without): (Vec<_>, Vec<_>) =
-                (verdicts(&written.analysis.reports), verdicts(&simulated.reports));
+            let with: Vec<_> = verdicts(&written.analysis.reports);
+            let without: Vec<_> = verdicts(&simulated.reports);
             assert_eq!(with, without, "{}", protocol.name);
         }
     }

@@ -1,5 +1,5 @@
-//! Branches of a run: from one moment on, the run continues with other seeds. The simulator repeats the run until then, and a
-//! virtual machine is copied.
+//! Branches of a run: from one moment on, the run continues with other seeds. The simulator repeats the run
+//! until then, and a virtual machine is copied.
 
 use crate::spec::TestSpec;
 use crate::spec::faults::{FaultPlanner, RequestedFaults};
@@ -14,8 +14,8 @@ use systems::internal::SystemSpec;
 /// The moments at which a test continues with another seed.
 #[derive(Debug)]
 pub struct BranchPoints {
-    /// Their times, in order, with the seeds. Without a seed, the host copies this virtual machine then and provides one to each
-    /// copy; [`Time::NEVER`] if it does not.
+    /// Their times, in order, with the seeds. Without a seed, the host copies this virtual machine then and
+    /// provides one to each copy; [`Time::NEVER`] if it does not.
     pub due: Vec<(Time, Option<u64>)>,
     /// The description of the test.
     pub spec: TestSpec,
@@ -37,8 +37,9 @@ impl BranchPoints {
         self.due.iter().find(|(_, seed)| seed.is_some()).map(|(time, _)| *time)
     }
 
-    /// If the next moment is due, returns the plan to follow, the time from which it counts, and the source of all later randomness. `begin` is the
-    /// beginning of the main phase. If the host copies this machine then, the machine pauses first.
+    /// If the next moment is due, returns the plan to follow, the time from which it counts, and the source
+    /// of all later randomness. `begin` is the beginning of the main phase. If the host copies this machine
+    /// then, the machine pauses first.
     ///
     /// # Errors
     /// If the host provides no seed, or the plan cannot be written.
@@ -59,16 +60,19 @@ impl BranchPoints {
         let requested = RequestedFaults::parse(spec, system, *nodes, &rng)?;
         let other = FaultPlanner { spec, system, nodes: *nodes, support }.plan(&requested, &rng)?;
 
-        // The runner may have slept past the moment until its next fault, which the new seed must replace too.
+        // The runner may have slept past the moment until its next fault, which the new seed must replace
+        // too.
         let from = time.max(begin);
         self.plan = joined(std::mem::take(&mut self.plan), other.plan, Time(from.0 - begin.0));
-        self.run_directory.iter().try_for_each(|run| run.write_plan(&self.plan))?;
+        for run in self.run_directory.iter() {
+            run.write_plan(&self.plan)?;
+        }
         Ok(Some((self.plan.clone(), from, rng)))
     }
 }
 
-/// Returns a plan that follows `first` until `moment`, and `second` from then on. Repairs of `first` remain, so that no fault
-/// lasts longer than planned.
+/// Returns a plan that follows `first` until `moment`, and `second` from then on. Repairs of `first` remain,
+/// so that no fault lasts longer than planned.
 fn joined(first: Plan, second: Plan, moment: Time) -> Plan {
     let kept = first
         .0

@@ -1,7 +1,7 @@
 //! Lets clients make their calls in bursts.
 //!
-//! Computing takes no virtual time, so calls at an affordable rate would hardly ever overlap. Those of a burst all do, and they
-//! overtake a thread that is held for only a moment.
+//! Computing takes no virtual time, so calls at an affordable rate would hardly ever overlap. Those of a
+//! burst all do, and they overtake a thread that is held for only a moment.
 
 use crate::spec::TestSpec;
 use history::{Event, Rng, Time};
@@ -65,7 +65,8 @@ mod tests {
     }
 
     fn times(mut generator: impl Generator) -> Vec<u64> {
-        let (mut now, mut times) = (Time::ZERO, Vec::new());
+        let mut now = Time::ZERO;
+        let mut times = Vec::new();
         loop {
             match generator.next(&Context { now, free: &[ProcessId(0)], workers: 1, nodes: &[] }) {
                 GeneratorStep::Call { .. } => times.push(now.0),
@@ -78,7 +79,7 @@ mod tests {
     #[test]
     fn each_call_comes_at_the_end_of_its_period() {
         let even = || time_limit(Duration::from_secs(2), stagger(Some(50.0), Rng::new(1), Reads));
-        let expected = Vec::from_iter(times(even()).iter().map(|it| it.next_multiple_of(250_000_000)));
+        let expected: Vec<_> = times(even()).iter().map(|it| it.next_multiple_of(250_000_000)).collect();
         assert!(expected.len() > 80);
         assert_eq!(
             times(Bursts { inner: Box::new(even()), period: Duration::from_millis(250), clock: None }),

@@ -1,7 +1,9 @@
-//! Faults that the user requests while a cluster runs: `tribunal up` listens on a socket in its run directory, and
-//! `tribunal fault` sends it a list of faults. They are injected and recorded like those of a plan.
+//! Faults that the user requests while a cluster runs: `tribunal up` listens on a socket in its run
+//! directory, and `tribunal fault` sends it a list of faults. They are injected and recorded like those of a
+//! plan.
 //!
-//! Tests send their faults as JSON, and these last as long as the connection (docs/reference/fault-socket.md).
+//! Tests send their faults as JSON, and these last as long as the connection
+//! (docs/reference/fault-socket.md).
 
 use crate::check::rules::environment;
 use crate::spec::TestSpec;
@@ -38,7 +40,8 @@ const LONGEST_ADDRESS: usize = 107;
 const SOCKET: &str = "faults.socket";
 /// The request that repairs all faults.
 const HEAL: &str = "heal";
-/// How long a caller waits for the evidence of a link fault. That needs traffic, which the caller may send only later.
+/// How long a caller waits for the evidence of a link fault. That needs traffic, which the caller may send
+/// only later.
 const EVIDENCE_TIME: Duration = Duration::from_millis(700);
 
 /// What the user does while the cluster runs.
@@ -50,14 +53,16 @@ pub struct Session {
     pub status: Arc<OnceLock<io::Result<ExitStatus>>>,
     /// Becomes true at a signal.
     pub stop: Arc<AtomicBool>,
-    /// Becomes true if the main phase has ended for another reason than the end of the command. Its status proves nothing then.
+    /// Becomes true if the main phase has ended for another reason than the end of the command. Its status
+    /// proves nothing then.
     pub is_cut_off: Arc<AtomicBool>,
     /// How many faults were reported to a caller as skipped or doubtful.
     pub reported_without_effect: Arc<AtomicUsize>,
 }
 
 impl Session {
-    /// Starts the command, if there is one, where clients run. It stays in this process group, so that it can use the terminal.
+    /// Starts the command, if there is one, where clients run. It stays in this process group, so that it can
+    /// use the terminal.
     fn start(&self, variables: &Variables, (run, socket): (&Path, &Path), cluster: &dyn Cluster) {
         let Some((program, arguments)) = self.command.split_first() else { return };
         let mut command = Command::new(program);
@@ -72,7 +77,8 @@ impl Session {
             lineage.add(&mut command);
         }
 
-        let (status, (starting, started)) = (Arc::clone(&self.status), mpsc::channel::<()>());
+        let status = Arc::clone(&self.status);
+        let (starting, started) = mpsc::channel::<()>();
         cluster.spawn_beside_clients(Box::new(move || {
             let child = command.spawn();
             drop(starting);
@@ -118,7 +124,8 @@ pub enum Response {
     Done,
 }
 
-/// Calls `action` with a path of the socket of a run. The path of the directory itself may be too long for an address.
+/// Calls `action` with a path of the socket of a run. The path of the directory itself may be too long for an
+/// address.
 fn with_socket<T>(run: &Path, action: impl FnOnce(PathBuf) -> io::Result<T>) -> io::Result<T> {
     let directory = File::open(run)?;
     action(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd()).into())
@@ -185,7 +192,8 @@ pub struct ByHand {
     caller: Option<Caller>,
     /// The earlier callers whose faults last until they close their connections.
     earlier: Vec<Caller>,
-    /// The faults whose callers have left without a result, and the results since then that show no effect. `heal` gets both.
+    /// The faults whose callers have left without a result, and the results since then that show no effect.
+    /// `heal` gets both.
     waiting: Vec<Fault>,
     unreported: Vec<Response>,
     /// The kinds of the faults that last until `heal`.
@@ -234,8 +242,8 @@ impl Caller {
 }
 
 impl ByHand {
-    /// Listens in the directory `run`, calls `announce` with the nodes and the network namespace of clients if that is another one,
-    /// and starts the command of the session.
+    /// Listens in the directory `run`, calls `announce` with the nodes and the network namespace of clients
+    /// if that is another one, and starts the command of the session.
     ///
     /// # Errors
     /// If the socket cannot be created.
@@ -256,7 +264,8 @@ impl ByHand {
         let variables = variables.ok_or_else(|| failed(io::Error::other("no node is running")))?;
         let listener = with_socket(&run, UnixListener::bind).map_err(failed)?;
         listener.set_nonblocking(true).map_err(failed)?;
-        let ((alive, ended), (report, thread)) = (mpsc::channel(), mpsc::channel());
+        let (alive, ended) = mpsc::channel();
+        let (report, thread) = mpsc::channel();
         cluster.spawn_beside_clients(Box::new(move || {
             let _ended = (report.send(fs::read_link("/proc/thread-self")), ended.recv());
         }));
@@ -275,8 +284,8 @@ impl ByHand {
         let socket = Some(run.join(SOCKET)).filter(|path| path.as_os_str().len() <= LONGEST_ADDRESS);
         session.start(&variables, (&run, &socket.unwrap_or_else(short)), cluster);
 
-        let (test, rng) =
-            ((spec.clone(), system.clone(), FaultSupport::of(cluster)), Rng::new(spec.seed.unwrap_or(0)));
+        let test = (spec.clone(), system.clone(), FaultSupport::of(cluster));
+        let rng = Rng::new(spec.seed.unwrap_or(0));
         Ok(ByHand {
             listener,
             run,
@@ -298,8 +307,8 @@ impl ByHand {
         self.session.status.get().is_some()
     }
 
-    /// Returns the steps that the next caller requests, due `at` once. `injected` has the kinds of all faults so far, and
-    /// `is_applied` is whether all of them are in force.
+    /// Returns the steps that the next caller requests, due `at` once. `injected` has the kinds of all faults
+    /// so far, and `is_applied` is whether all of them are in force.
     pub fn next_request(&mut self, at: Time, injected: &BTreeSet<Kind>, is_applied: bool) -> Plan {
         if let Some(mut caller) = self.caller.take_if(|caller| is_applied && caller.is_served()) {
             for fault in caller.open.clone() {
@@ -333,7 +342,8 @@ impl ByHand {
         self.listener.accept().map(|(stream, _)| self.begin_request(stream, at, injected)).unwrap_or_default()
     }
 
-    /// Returns what ends the faults of one kind of a caller. Those of other callers stay, if the kind allows that.
+    /// Returns what ends the faults of one kind of a caller. Those of other callers stay, if the kind allows
+    /// that.
     fn repairs(&self, caller: &Caller, kind: Kind) -> Vec<internal::Fault> {
         let has_others = self
             .earlier
@@ -386,7 +396,9 @@ impl ByHand {
             self.staying.clear();
             caller.open = std::mem::take(&mut self.waiting);
             self.session.reported_without_effect.fetch_add(self.unreported.len(), Ordering::Relaxed);
-            self.unreported.drain(..).for_each(|response| caller.send(&response));
+            for response in self.unreported.drain(..) {
+                caller.send(&response);
+            }
         }
         let steps: Vec<Step> =
             steps.map_err(|error| caller.send(&Response::Refused { error })).unwrap_or_default();

@@ -17,9 +17,11 @@ impl PreparedTest {
     /// Returns the configuration of the run, as in `test.json`.
     pub(crate) fn test_file(&self) -> TestFile {
         let Assembly { test, system, workload, level, nodes, concurrency, seed, bug, .. } = &self.assembly;
-        let (spec, faults, run) = (&test.spec, &self.faults, &self.run_directory.path);
+        let spec = &test.spec;
+        let faults = &self.faults;
+        let run = &self.run_directory.path;
         let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
-        let repeated = test.is_built_in().then(|| self.repeated());
+        let repeated = if test.is_built_in() { Some(self.repeated()) } else { None };
         let reproduce =
             repeated.as_ref().map(|spec| passwords::hide(&command::words(spec))).unwrap_or_default();
         let (nemesis_file, plan_file) = match &spec.faults {
@@ -90,7 +92,8 @@ impl PreparedTest {
         }
     }
 
-    /// Returns the test that repeats the run. The original files may change or vanish, so it names the copies in the run.
+    /// Returns the test that repeats the run. The original files may change or vanish, so it names the copies
+    /// in the run.
     fn repeated(&self) -> TestSpec {
         let run = &self.run_directory.path;
         let mut spec = self.assembly.reproducible(&self.faults).naming_copies(run);

@@ -1,4 +1,5 @@
-//! Runs a test in an enclosure, such as a virtual machine: the part of the host, and that of the program inside.
+//! Runs a test in an enclosure, such as a virtual machine: the part of the host, and that of the program
+//! inside.
 
 use super::main_loop::EndReason;
 use super::prepared::UncheckedRun;
@@ -186,8 +187,8 @@ impl PreparedTest {
         )
     }
 
-    /// Repeats the run in its virtual machine up to the time `until`, and opens a shell there. `on_stop` gets the history so
-    /// far before the shell starts. Leaves no run directory.
+    /// Repeats the run in its virtual machine up to the time `until`, and opens a shell there. `on_stop` gets
+    /// the history so far before the shell starts. Leaves no run directory.
     pub(crate) fn open_shell(
         mut self,
         until: Time,
@@ -215,7 +216,8 @@ impl PreparedTest {
     }
 }
 
-/// Returns whether this process is inside an enclosure, and its store is the run directory that the host has begun.
+/// Returns whether this process is inside an enclosure, and its store is the run directory that the host has
+/// begun.
 pub(super) fn shares_run_directory() -> bool {
     linux::virtual_time::internal::is_inside()
 }
@@ -226,7 +228,8 @@ fn inside(spec: TestSpec, Interior { on, store, inputs }: Interior) -> TestSpec 
     let fail_fast = Some(spec.fail_fast.unwrap_or(false));
     // Otherwise the host copies the enclosure for the branch.
     let branch = if on.properties().replays_exactly { spec.branch.clone() } else { Vec::new() };
-    // The world has the strikes and the steps. If the controller knew them, they would change the run before their time.
+    // The world has the strikes and the steps. If the controller knew them, they would change the run before
+    // their time.
     let strikes = Vec::from_iter(spec.strikes.first().map(|_| strikes::NONE.to_owned()));
     let steps = Vec::from_iter(spec.steps.first().map(|_| steps::NONE.to_owned()));
     let first_start =

@@ -6,8 +6,8 @@ use cluster::HarnessError;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
 
-/// Runs tests silently. Most of their runs are deleted, so the links `latest` stay as they are, and a virtual machine that is
-/// interrupted is discarded.
+/// Runs tests silently. Most of their runs are deleted, so the links `latest` stay as they are, and a virtual
+/// machine that is interrupted is discarded.
 #[derive(Clone, Copy)]
 pub struct Executor<'e> {
     /// Ends a run early.
@@ -38,8 +38,8 @@ impl<'e> Executor<'e> {
         .run(&mut Silent, self.stop)
     }
 
-    /// Runs a simulated test without files, which takes a fraction of the time. Returns `None` for other targets, and after an
-    /// error or a panic: a run with files finds out why.
+    /// Runs a simulated test without files, which takes a fraction of the time. Returns `None` for other
+    /// targets, and after an error or a panic: a run with files finds out why.
     pub fn preview(&self, test: &Test) -> Option<Simulated> {
         let simulate = || catch_unwind(AssertUnwindSafe(|| test.simulate(self.stop))).ok()?.ok();
         test.spec.on.properties().runs_without_files.then(simulate)?

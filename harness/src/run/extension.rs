@@ -1,8 +1,8 @@
 //! Extends a main phase that has not tested what was planned.
 //!
-//! Faults get in each other's way: a node that is down cannot be paused, and during a partition there may be no leader to kill,
-//! and no operation may succeed. The system is not to blame for that. So all faults are repaired, and those that never took
-//! effect are planned again, alone and for longer each time.
+//! Faults get in each other's way: a node that is down cannot be paused, and during a partition there may be
+//! no leader to kill, and no operation may succeed. The system is not to blame for that. So all faults are
+//! repaired, and those that never took effect are planned again, alone and for longer each time.
 
 use history::internal::Kind;
 use history::{FaultKind, History, Phase, Rng, Time};
@@ -51,8 +51,8 @@ impl Extension {
             .collect()
     }
 
-    /// Returns whether another round should follow. `installed` has the kinds of faults that took effect, and `is_starved` is whether
-    /// too few operations have succeeded under them.
+    /// Returns whether another round should follow. `installed` has the kinds of faults that took effect, and
+    /// `is_starved` is whether too few operations have succeeded under them.
     pub fn is_needed(&self, installed: &BTreeSet<Kind>, is_starved: bool) -> bool {
         let lacks_fault = self.schedule.faults.iter().any(|fault| !installed.contains(&fault.intent.kind));
         self.rounds < INTERVALS.len() && (self.needs_faults && lacks_fault || is_starved)
@@ -72,7 +72,8 @@ impl Extension {
         self.draw(&schedule, at, duration, &format!("repetition at {}", self.steps.len()))
     }
 
-    /// Returns the faults of a round from the time `at` on, and its duration. There are none if only successes are lacking.
+    /// Returns the faults of a round from the time `at` on, and its duration. There are none if only
+    /// successes are lacking.
     pub fn faults(&mut self, at: Time, installed: &BTreeSet<Kind>) -> (Plan, Duration) {
         let interval = INTERVALS[self.rounds];
         self.rounds += 1;
@@ -93,7 +94,9 @@ impl Extension {
 
     fn draw(&mut self, schedule: &Schedule, at: Time, duration: Duration, stream: &str) -> Plan {
         let mut plan = schedule.draw_repeated(duration, self.rng.split(stream), usize::MAX);
-        plan.0.iter_mut().for_each(|step| step.at = Time(at.0 + step.at.0));
+        for step in plan.0.iter_mut() {
+            step.at = Time(at.0 + step.at.0);
+        }
         self.add(if self.reports_leader { plan } else { plan.without_leaders() })
     }
 
@@ -103,7 +106,8 @@ impl Extension {
     }
 }
 
-/// Returns the time limit with which a recorded run is repeated: the given one, or more if its main phase was extended.
+/// Returns the time limit with which a recorded run is repeated: the given one, or more if its main phase was
+/// extended.
 pub fn recorded_time_limit(given: Duration, history: &History) -> Duration {
     let after_main = [Phase::Heal, Phase::Final].into_iter().find_map(|phase| history.began(phase));
     let end = after_main.or_else(|| Some(history.entries().last()?.time));

@@ -1,4 +1,5 @@
-//! A node that does not start again after a kill during its first start is an anomaly, and no error of the harness.
+//! A node that does not start again after a kill during its first start is an anomaly, and no error of the
+//! harness.
 
 use super::main_loop::EndReason;
 use super::{Executor, PreparedTest, Reporter, Test};

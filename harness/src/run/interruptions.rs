@@ -18,8 +18,11 @@ impl Interruptions {
     /// Returns `None` if the workload of a test makes no such requests.
     pub fn of(assembly: &Assembly) -> Option<Interruptions> {
         let database = api::of_test(&assembly.test.spec, &assembly.system)?.database?;
-        (assembly.concurrency > 1)
-            .then(|| Interruptions { registry: faults::registry(&assembly.system), database })
+        if assembly.concurrency > 1 {
+            Some(Interruptions { registry: faults::registry(&assembly.system), database })
+        } else {
+            None
+        }
     }
 
     /// # Errors

@@ -1,7 +1,8 @@
 //! Calls that stay open after their timeout: `--late-answers`.
 //!
-//! At the timeout, the client goes on as a new process, and generators learn that the outcome is unknown. The history records no
-//! completion then, but the answer if one still comes. So it has more known outcomes, and clients do not wait for them.
+//! At the timeout, the client goes on as a new process, and generators learn that the outcome is unknown. The
+//! history records no completion then, but the answer if one still comes. So it has more known outcomes, and
+//! clients do not wait for them.
 
 use history::internal::CallName;
 use history::{ProcessId, Time};

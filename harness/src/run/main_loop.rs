@@ -1,9 +1,10 @@
-//! The main loop of a run: sends operations, injects faults and records both. It is the same for simulated and real
-//! clusters.
+//! The main loop of a run: sends operations, injects faults and records both. It is the same for simulated
+//! and real clusters.
 //!
-//! Each iteration handles received events first, then due faults, then new operations. All of these are recorded and
-//! written to the operating system in one write before any is executed. A completion recorded late or an invocation
-//! recorded early only widens an interval: it can hide an anomaly, but never create one.
+//! Each iteration handles received events first, then due faults, then new operations. All of these are
+//! recorded and written to the operating system in one write before any is executed. A completion recorded
+//! late or an invocation recorded early only widens an interval: it can hide an anomaly, but never create
+//! one.
 
 use crate::check::claims::DataAcross;
 use crate::check::rules::progress::ProgressChecks;
@@ -107,7 +108,8 @@ pub struct Run<'r, W: Write> {
     unrepaired: BTreeSet<Kind>,
     /// Those of them that took effect.
     installed: BTreeSet<Kind>,
-    /// Whether the faults that stop nodes have had data to act on, if the main phase can be extended for that.
+    /// Whether the faults that stop nodes have had data to act on, if the main phase can be extended for
+    /// that.
     data: DataAcross,
     violated: bool,
     observer: Option<&'r mut Observer>,
@@ -133,7 +135,8 @@ pub struct Run<'r, W: Write> {
     faulty_disks: BTreeSet<NodeId>,
     /// Whether the last repairs have begun.
     is_healed: bool,
-    /// Whether a node has exited without a fault that could explain it. No further round can make such a run valid.
+    /// Whether a node has exited without a fault that could explain it. No further round can make such a run
+    /// valid.
     has_lost_node: bool,
 }
 
@@ -153,14 +156,16 @@ enum Action {
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The shortest time for which faults are planned again while a job runs.
 const SHORTEST_REPETITION: Duration = Duration::from_secs(30);
-/// How many times [`RunConfig::heal`] a single fault or repair may take, such as a restart of all nodes one by one.
+/// How many times [`RunConfig::heal`] a single fault or repair may take, such as a restart of all nodes one
+/// by one.
 const SLOWEST_INJECTION: u32 = 20;
 /// The longest wait between two checks of the events that trigger a fault.
 const TRIGGER_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 impl<'r, W: Write> Run<'r, W> {
-    /// Creates a run, which writes its history to `sink`. It calls `on_progress` regularly with the time and the counts
-    /// so far, and ends early once `stop` is true. `rng` chooses the nodes of faults that the plan leaves open.
+    /// Creates a run, which writes its history to `sink`. It calls `on_progress` regularly with the time and
+    /// the counts so far, and ends early once `stop` is true. `rng` chooses the nodes of faults that the plan
+    /// leaves open.
     ///
     /// # Errors
     /// If the history cannot be written.
@@ -240,7 +245,8 @@ impl<'r, W: Write> Run<'r, W> {
         self
     }
 
-    /// Makes the main phase go on if a fault has not taken effect by its end, or too few operations have succeeded.
+    /// Makes the main phase go on if a fault has not taken effect by its end, or too few operations have
+    /// succeeded.
     pub(crate) fn extended_by(mut self, extension: Option<&'r mut Extension>) -> Run<'r, W> {
         let has_writes = self.workload.calls.iter().any(|kind| *kind != CallKind::Leader);
         if let Some(extension) = &extension
@@ -257,7 +263,8 @@ impl<'r, W: Write> Run<'r, W> {
         Run { plan, places: Some(places), ..self }
     }
 
-    /// Makes the main phase go on while `jobs` is not zero, and take the faults that the user or the workload requests.
+    /// Makes the main phase go on while `jobs` is not zero, and take the faults that the user or the workload
+    /// requests.
     pub(super) fn following(
         self,
         jobs: Arc<AtomicUsize>,
@@ -267,16 +274,17 @@ impl<'r, W: Write> Run<'r, W> {
         Run { jobs, by_hand, interruptions, ..self }
     }
 
-    /// Makes the main phase end with a time without faults, which lasts until these checks have their results.
+    /// Makes the main phase end with a time without faults, which lasts until these checks have their
+    /// results.
     pub(super) fn awaiting(self, progress: Option<&'r mut ProgressChecks>) -> Run<'r, W> {
         Run { progress: progress.filter(|checks| !checks.is_empty()), ..self }
     }
 
-    /// Keeps calls of the main phase open for `late_answers` after their timeout. If the order is paced, faults wait until the system has
-    /// recovered. The final reads wait for that for the time `recovery`.
+    /// Keeps calls of the main phase open for `late_answers` after their timeout. If the order is paced,
+    /// faults wait until the system has recovered. The final reads wait for that for the time `recovery`.
     pub(super) fn patient(self, late_answers: Duration, order: Order, recovery: Duration) -> Run<'r, W> {
         let has_replicas = !order.sparse && self.cluster.nodes().len() > 1;
-        let pace = order.paced.then(|| Pace::new(self.config.heal, has_replicas));
+        let pace = if order.paced { Some(Pace::new(self.config.heal, has_replicas)) } else { None };
         Run { late: LateCalls::new(late_answers), pace, recovery, ..self }
     }
 
@@ -292,7 +300,8 @@ impl<'r, W: Write> Run<'r, W> {
         self
     }
 
-    /// Runs all phases on a cluster that has been started. The events recorded so far are kept after any error.
+    /// Runs all phases on a cluster that has been started. The events recorded so far are kept after any
+    /// error.
     pub fn run(mut self) -> RunSummary {
         let end_reason = self.phases().unwrap_or_else(|error| {
             // Repair as many faults as possible before returning the error.
@@ -333,16 +342,21 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(EndReason::Complete)
     }
 
-    /// Runs the workload under the faults of the plan, for its time limit and for as much longer as is needed.
+    /// Runs the workload under the faults of the plan, for its time limit and for as much longer as is
+    /// needed.
     fn main_phase(&mut self) -> Result<(), HarnessError> {
         self.enter(Phase::Main)?;
         self.record_usage();
 
         let begin = self.cluster.now();
         let mut executor = Executor::new(std::mem::take(&mut self.plan), begin, self.rng.clone());
-        self.places.iter().try_for_each(|places| places.begin())?;
+        for places in self.places.iter() {
+            places.begin()?;
+        }
         self.run_phase(Phase::Main, Some(&mut executor), begin + self.config.time)?;
-        self.places.iter_mut().try_for_each(|places| places.end_given())?;
+        for places in self.places.iter_mut() {
+            places.end_given()?;
+        }
         if let Some(extension) = self.extension.take() {
             self.outlast_jobs(&mut executor, extension)?;
             self.make_up_for_faults(&mut executor, extension)?;
@@ -354,8 +368,12 @@ impl<'r, W: Write> Run<'r, W> {
             self.stop.store(false, Ordering::Relaxed);
         }
         self.record_usage();
-        executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
-        self.places.iter_mut().try_for_each(|places| places.follow(&executor, begin).map(drop))?;
+        for act in executor.end() {
+            self.apply_nemesis_action(act)?;
+        }
+        for places in self.places.iter_mut() {
+            places.follow(&executor, begin).map(drop)?;
+        }
         self.cluster.await_messages(Vec::new());
 
         if self.progress.is_some() && self.config.healing && self.goes_on(Phase::Main) {
@@ -365,10 +383,13 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Makes the final reads. While none has succeeded they get growing pauses, so that their attempts outlast a slow recovery.
+    /// Makes the final reads. While none has succeeded they get growing pauses, so that their attempts
+    /// outlast a slow recovery.
     fn final_phase(&mut self) -> Result<(), HarnessError> {
         self.enter(Phase::Final)?;
-        let (begin, calls, successes) = (self.cluster.now(), self.tally.calls, self.tally.ok);
+        let begin = self.cluster.now();
+        let calls = self.tally.calls;
+        let successes = self.tally.ok;
         let mut end = begin + self.config.finale;
 
         let is_patient =
@@ -378,8 +399,8 @@ impl<'r, W: Write> Run<'r, W> {
             let attempt = if made == calls { 30 * POLL_INTERVAL } else { POLL_INTERVAL };
             self.run_phase(Phase::Final, None, self.cluster.now() + attempt)?;
             let pause = self.cluster.now().since(begin);
-            let (has_called, next) =
-                (self.tally.calls > made, self.cluster.now() + pause.min(self.recovery / 5));
+            let has_called = self.tally.calls > made;
+            let next = self.cluster.now() + pause.min(self.recovery / 5);
             while has_called && self.tally.ok == successes && self.cluster.now() < next && !self.stopped() {
                 self.receive_events(next)?;
                 end = self.cluster.now() + self.config.finale;
@@ -394,7 +415,9 @@ impl<'r, W: Write> Run<'r, W> {
 
     /// Repairs all faults, and lets the clients go on until each node has shown its work or its time is over.
     fn await_progress(&mut self) -> Result<(), HarnessError> {
-        self.injected.clone().into_iter().try_for_each(|kind| self.inject_fault(Fault::Repair(kind)))?;
+        for kind in self.injected.clone() {
+            self.inject_fault(Fault::Repair(kind))?;
+        }
         self.execute_actions()?;
 
         let limit = self.cluster.now() + self.config.heal * SLOWEST_INJECTION;
@@ -422,10 +445,13 @@ impl<'r, W: Write> Run<'r, W> {
             run.goes_on(Phase::Main) && !run.has_lost_node && run.jobs.load(Ordering::Relaxed) > 0
         };
 
-        // Faults may come faster than a job recovers from them, so each repetition begins with a longer pause.
-        let (duration, mut pause) = (self.config.time.max(SHORTEST_REPETITION), Duration::ZERO);
+        // Faults may come faster than a job recovers from them, so each repetition begins with a longer
+        // pause.
+        let duration = self.config.time.max(SHORTEST_REPETITION);
+        let mut pause = Duration::ZERO;
         while has_job(self) {
-            let (at, end) = (self.plan_time(executor), self.cluster.now() + pause + duration);
+            let at = self.plan_time(executor);
+            let end = self.cluster.now() + pause + duration;
             executor.append(extension.repairs(at));
             executor.append(extension.repetition(at + pause, duration));
             pause += SHORTEST_REPETITION;
@@ -437,7 +463,8 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Adds rounds while a fault has not taken effect, or too few operations have succeeded. Clients go on with their operations.
+    /// Adds rounds while a fault has not taken effect, or too few operations have succeeded. Clients go on
+    /// with their operations.
     fn make_up_for_faults(
         &mut self,
         executor: &mut Executor,
@@ -447,7 +474,9 @@ impl<'r, W: Write> Run<'r, W> {
             && !self.has_lost_node
             && extension.is_needed(&self.tested_kinds(), self.is_starved(extension))
         {
-            executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+            for act in executor.end() {
+                self.apply_nemesis_action(act)?;
+            }
             executor.append(extension.repairs(self.plan_time(executor)));
 
             let limit = self.cluster.now() + self.config.heal;
@@ -469,7 +498,8 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Returns the kinds of faults that took effect, except for those whose effect on the data no read can show any more.
+    /// Returns the kinds of faults that took effect, except for those whose effect on the data no read can
+    /// show any more.
     fn tested_kinds(&self) -> BTreeSet<Kind> {
         self.installed.iter().filter(|kind| !self.data.is_hopeless(kind.name())).cloned().collect()
     }
@@ -479,7 +509,8 @@ impl<'r, W: Write> Run<'r, W> {
         Time::ZERO + self.cluster.now().since(executor.start_time())
     }
 
-    /// Returns whether too few operations have succeeded for a valid verdict. Without faults, more time would not change that.
+    /// Returns whether too few operations have succeeded for a valid verdict. Without faults, more time would
+    /// not change that.
     fn is_starved(&self, extension: &Extension) -> bool {
         let has_few = self.tally.ok < checkers::coverage::MIN_SUCCESSES as u64
             && self.workload.name != workloads::own::NONE;
@@ -542,7 +573,8 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Takes the branches that fell into the last wait of the main phase, and refuses later ones, unless the phase ended early.
+    /// Takes the branches that fell into the last wait of the main phase, and refuses later ones, unless the
+    /// phase ended early.
     fn finish_branches(&mut self, executor: &mut Executor) -> Result<(), HarnessError> {
         while self.goes_on(Phase::Main)
             && let Some(time) = self.branch_points.as_ref().and_then(BranchPoints::unreached)
@@ -569,15 +601,20 @@ impl<'r, W: Write> Run<'r, W> {
             pace.hold(executor, now, self.is_leaderless());
         }
         if self.unrepaired.is_empty() && self.injecting == 0 {
-            self.progress.iter_mut().for_each(|progress| progress.watch(now));
+            for progress in self.progress.iter_mut() {
+                progress.watch(now);
+            }
         }
         self.hold_for_progress(executor, now);
 
         if !self.skipped.is_empty() {
-            self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
+            for fault in self.skipped.drain(..) {
+                executor.record_skipped(&fault);
+            }
         }
 
-        // Most iterations end here. The executor is not optimised in the profile `release`, so they call it as little as possible.
+        // Most iterations end here. The executor is not optimised in the profile `release`, so they call it
+        // as little as possible.
         let next_due = executor.next_due();
         let is_waiting = executor.is_waiting() || self.places.as_ref().is_some_and(|it| it.is_waiting());
         if !is_waiting && next_due > now {
@@ -585,11 +622,15 @@ impl<'r, W: Write> Run<'r, W> {
         }
 
         let view = ClusterView { received: self.cluster.take_awaited_messages(), ..self.view(now) };
-        self.places.iter_mut().for_each(|places| places.strike(&view, executor));
+        for places in self.places.iter_mut() {
+            places.strike(&view, executor);
+        }
         let acts = executor.due_actions(&view);
         let of_places = self.places.as_mut().map_or(Ok(Vec::new()), |places| places.follow(executor, now))?;
         self.cluster.await_messages([executor.awaited_messages(), of_places].concat());
-        acts.into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+        for act in acts {
+            self.apply_nemesis_action(act)?;
+        }
 
         Ok(if executor.is_waiting() {
             executor.next_due().min(now + TRIGGER_POLL_INTERVAL)
@@ -599,8 +640,10 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     fn view(&self, now: Time) -> ClusterView {
-        let (nodes, spares) = (self.cluster.nodes(), self.cluster.spares());
-        let (primaries, serving) = (self.cluster.primaries(), self.cluster.serving());
+        let nodes = self.cluster.nodes();
+        let spares = self.cluster.spares();
+        let primaries = self.cluster.primaries();
+        let serving = self.cluster.serving();
         ClusterView {
             now,
             nodes,
@@ -612,8 +655,9 @@ impl<'r, W: Write> Run<'r, W> {
         }
     }
 
-    /// Postpones a fault that is due while all earlier ones are repaired, until each node has shown its work. The fault might restart
-    /// a node that is stuck, and so hide that. It also waits until an orchestrator has brought back all nodes, or it would be skipped.
+    /// Postpones a fault that is due while all earlier ones are repaired, until each node has shown its work.
+    /// The fault might restart a node that is stuck, and so hide that. It also waits until an orchestrator
+    /// has brought back all nodes, or it would be skipped.
     fn hold_for_progress(&mut self, executor: &mut Executor, now: Time) {
         if self.may_postpone && (self.progress.is_some() || self.cluster.orchestration().is_some()) {
             executor.part_fault_from_repairs(now);
@@ -639,7 +683,8 @@ impl<'r, W: Write> Run<'r, W> {
             Due::Noticed(trigger, node) => self.record(Event::Noticed { moment: trigger.into(), node }),
             Due::Inject(fault) => self.inject_fault(fault),
             Due::Skip(fault, why) => {
-                let (fault, result) = (Box::new(fault.into()), Box::new(Injection::Skipped(why)));
+                let fault = Box::new(fault.into());
+                let result = Box::new(Injection::Skipped(why));
                 self.record(Event::Injected { fault, result })
             }
         }
@@ -673,7 +718,9 @@ impl<'r, W: Write> Run<'r, W> {
             if let Some(step) = self.interruptions.as_ref().and_then(|it| it.step(&call)) {
                 let view = self.view(self.cluster.now());
                 let acts = Executor::new(Plan(vec![step]), view.now, self.rng.clone()).due_actions(&view);
-                acts.into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+                for act in acts {
+                    self.apply_nemesis_action(act)?;
+                }
             }
 
             // In the final phase a client waits for a late answer itself.
@@ -708,7 +755,9 @@ impl<'r, W: Write> Run<'r, W> {
             self.unrepaired.remove(&fault.kind());
         } else {
             self.unrepaired.insert(fault.kind());
-            self.progress.iter_mut().for_each(|progress| progress.record_fault());
+            for progress in self.progress.iter_mut() {
+                progress.record_fault();
+            }
         }
         if fault.kind() == FaultKind::Disk {
             self.faulty_disks.extend(fault.victims());
@@ -719,8 +768,8 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Writes the record, then executes all recorded actions, even if one of them fails. If the record cannot be
-    /// written, only repairs are executed.
+    /// Writes the record, then executes all recorded actions, even if one of them fails. If the record cannot
+    /// be written, only repairs are executed.
     fn execute_actions(&mut self) -> Result<(), HarnessError> {
         let mut done = self.writer.commit().map_err(history_write_error);
         if self.actions.is_empty() {
@@ -773,8 +822,9 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Waits for the calls that the final reads must follow: those that may be answered late, and the user's own operations.
-    /// Tribunal's checkers allow for other calls that overlap a final read, but the user's checks need not.
+    /// Waits for the calls that the final reads must follow: those that may be answered late, and the user's
+    /// own operations. Tribunal's checkers allow for other calls that overlap a final read, but the user's
+    /// checks need not.
     fn await_open_calls(&mut self) -> Result<(), HarnessError> {
         let limit = self.cluster.now() + self.config.timeout + self.late.patience + Duration::from_secs(1);
         let has_own_call = |worker: &Worker| matches!(worker.open, Some(CallName::Own(_)));
@@ -807,8 +857,12 @@ impl<'r, W: Write> Run<'r, W> {
         if let Some((strike, _, node)) =
             strikes::of_hold(&fault).filter(|_| matches!(result, Injection::Installed(_)))
         {
-            self.places.iter_mut().for_each(|places| places.add_hit(strike, node));
-            self.progress.iter_mut().for_each(|progress| progress.record_fault());
+            for places in self.places.iter_mut() {
+                places.add_hit(strike, node);
+            }
+            for progress in self.progress.iter_mut() {
+                progress.record_fault();
+            }
             self.record(Event::Inject(Box::new(fault.clone().into())))?;
         } else {
             self.injecting = self.injecting.saturating_sub(1);
@@ -828,8 +882,8 @@ impl<'r, W: Write> Run<'r, W> {
         self.record(Event::Injected { fault: Box::new(fault.into()), result: Box::new(result) })
     }
 
-    /// Records an exit. Once the disks are repaired, nothing might start a node that exits late because of an I/O error. So that
-    /// repair is repeated, once for each fault of the node's disk.
+    /// Records an exit. Once the disks are repaired, nothing might start a node that exits late because of an
+    /// I/O error. So that repair is repeated, once for each fault of the node's disk.
     fn handle_exit(&mut self, node: NodeId, how: String) -> Result<(), HarnessError> {
         self.record(Event::Died { node, how })?;
         let explaining = [FaultKind::Disk, FaultKind::Damage, FaultKind::Pressure];
@@ -860,7 +914,8 @@ impl<'r, W: Write> Run<'r, W> {
         self.write(event)
     }
 
-    /// Lets the worker of `process` make its next call, and returns the name of the one that had this outcome.
+    /// Lets the worker of `process` make its next call, and returns the name of the one that had this
+    /// outcome.
     fn free_worker(&mut self, process: ProcessId, outcome: &Outcome) -> Result<CallName, HarnessError> {
         let worker = &mut self.workers[(process.0 % self.config.concurrency) as usize];
         let Some(name) = worker.open.take_if(|_| worker.process == process) else {
@@ -875,8 +930,8 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(name)
     }
 
-    /// Repairs every kind of fault that was injected, and waits until there is a leader, if the system has one. `patience` is how
-    /// long to wait for the next result of a fault or repair.
+    /// Repairs every kind of fault that was injected, and waits until there is a leader, if the system has
+    /// one. `patience` is how long to wait for the next result of a fault or repair.
     fn heal(&mut self, patience: Duration) -> Result<(), HarnessError> {
         self.is_healed = true;
         for kind in self.injected.clone() {
@@ -893,10 +948,11 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Waits until all faults and repairs have their results, or none has arrived for the time `patience`. A cluster injects them one
-    /// after the other, so a long queue needs more than any fixed time.
+    /// Waits until all faults and repairs have their results, or none has arrived for the time `patience`. A
+    /// cluster injects them one after the other, so a long queue needs more than any fixed time.
     fn await_injections(&mut self, patience: Duration) -> Result<(), HarnessError> {
-        let (begin, mut open) = (self.cluster.now(), self.injecting);
+        let begin = self.cluster.now();
+        let mut open = self.injecting;
         let mut last_result = begin;
         while self.injecting > 0 && !self.violated {
             // After Ctrl-C there are no final reads that would have to wait.
@@ -912,7 +968,8 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Keeps the final reads from beginning while a fault or a repair is in progress: they would blame the system for its effects.
+    /// Keeps the final reads from beginning while a fault or a repair is in progress: they would blame the
+    /// system for its effects.
     fn await_last_faults(&mut self) -> Result<(), HarnessError> {
         if !self.goes_on(Phase::Heal) {
             return Ok(());
@@ -970,8 +1027,12 @@ impl<'r, W: Write> Run<'r, W> {
         let now = self.cluster.now();
         self.tally.count(&event);
         self.data.observe(now, &event);
-        self.by_hand.iter_mut().for_each(|by_hand| by_hand.observe(&event));
-        self.pace.iter_mut().for_each(|pace| pace.observe(now, &event));
+        for by_hand in self.by_hand.iter_mut() {
+            by_hand.observe(&event);
+        }
+        for pace in self.pace.iter_mut() {
+            pace.observe(now, &event);
+        }
         let Some(history) = &mut self.history else {
             return self.writer.add(now, event).map(drop).map_err(history_write_error);
         };

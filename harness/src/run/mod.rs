@@ -1,4 +1,5 @@
-//! Runs a test: assembles its parts, deploys the cluster, executes the workload under faults, and checks the history.
+//! Runs a test: assembles its parts, deploys the cluster, executes the workload under faults, and checks the
+//! history.
 
 mod assembly;
 mod branch_points;

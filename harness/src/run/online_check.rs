@@ -1,8 +1,9 @@
 //! Checks the history while a run is in progress, so that the main phase can end at the first violation.
 //!
-//! A thread follows the history file and checks repeatedly what has been written, using only a small share of one core.
-//! It runs only checkers with violations that no later event can remove. It does not decide the verdict: after the main
-//! phase, faults are repaired and final reads made as always, and the whole history is checked from disk.
+//! A thread follows the history file and checks repeatedly what has been written, using only a small share of
+//! one core. It runs only checkers with violations that no later event can remove. It does not decide the
+//! verdict: after the main phase, faults are repaired and final reads made as always, and the whole history
+//! is checked from disk.
 
 use checkers::{Budget, Checker, OnlineChecker, online};
 use history::{Sequence, TimedEvent, jsonl};
@@ -14,7 +15,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// A check of the history in a second thread while the run is in progress. It ends with [`OnlineCheck::finish`].
+/// A check of the history in a second thread while the run is in progress. It ends with
+/// [`OnlineCheck::finish`].
 pub struct OnlineCheck {
     /// Becomes true when a violation is found, so that the run can end its main phase.
     pub violation_found: Arc<AtomicBool>,
@@ -32,14 +34,15 @@ const MEMORY_BUDGET: usize = 512 << 20;
 const TIME_BUDGET: Duration = Duration::from_secs(10);
 
 impl OnlineCheck {
-    /// Starts to check the history file at `path`, which must exist, while it is written. Only those of `checkers` are
-    /// run that can check an unfinished history.
+    /// Starts to check the history file at `path`, which must exist, while it is written. Only those of
+    /// `checkers` are run that can check an unfinished history.
     ///
     /// # Errors
     /// If it cannot be read.
     pub fn start(path: &Path, checkers: Vec<Box<dyn Checker>>) -> io::Result<OnlineCheck> {
         let file = BufReader::new(File::open(path)?);
-        let (violation_found, stop) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+        let violation_found = Arc::new(AtomicBool::new(false));
+        let stop = Arc::new(AtomicBool::new(false));
         let violation = Arc::new(Mutex::new(None));
         let worker = Worker {
             tail: Tail { file, line: Vec::new(), header: true },
@@ -52,8 +55,8 @@ impl OnlineCheck {
         Ok(OnlineCheck { violation_found, stop, violation, thread })
     }
 
-    /// Ends the check. Returns the violation that it found, in words. `None` does not mean that the history is valid: its last
-    /// events may not have been checked.
+    /// Ends the check. Returns the violation that it found, in words. `None` does not mean that the history
+    /// is valid: its last events may not have been checked.
     pub fn finish(self) -> Option<String> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.thread().unpark();
@@ -76,7 +79,9 @@ impl Worker {
         let checkers = std::mem::take(&mut self.checkers);
         let mut online_checkers: Vec<Box<dyn OnlineChecker + '_>> =
             checkers.iter().map(|checker| online(&**checker)).collect();
-        let (mut sequence, mut checked_events, mut interval) = (Sequence::default(), 0, MIN_INTERVAL);
+        let mut sequence = Sequence::default();
+        let mut checked_events = 0;
+        let mut interval = MIN_INTERVAL;
         while !self.stop.load(Ordering::Relaxed) && !online_checkers.is_empty() {
             thread::park_timeout(interval);
             // Errors in the history are reported by the final check from disk.
@@ -108,7 +113,9 @@ impl Worker {
         while let Some(entry) = self.tail.next()? {
             let index = sequence.len();
             sequence.admit(entry.time, &entry.event).map_err(io::Error::other)?;
-            online_checkers.iter_mut().for_each(|online| online.observe(index, &entry));
+            for online in online_checkers.iter_mut() {
+                online.observe(index, &entry);
+            }
         }
         Ok(())
     }

@@ -1,7 +1,8 @@
 //! Lets the faults of a plan follow the pace of the system: `--nemesis …,paced`.
 //!
-//! A system that takes longer to elect a leader than faults take to follow each other serves no client, and so shows no anomaly. Here
-//! each step waits until the system has recovered from the one before: until it has acknowledged a write that was sent after it.
+//! A system that takes longer to elect a leader than faults take to follow each other serves no client, and
+//! so shows no anomaly. Here each step waits until the system has recovered from the one before: until it has
+//! acknowledged a write that was sent after it.
 
 use history::internal::{HOLD, Kind};
 use history::{Event, ProcessId, Time};
@@ -28,7 +29,8 @@ pub struct Pace {
     is_fault: bool,
     /// The clients with a call since then that shows a recovery if it succeeds.
     callers: BTreeSet<ProcessId>,
-    /// Whether clients have made any call, and any write. A node without a leader may serve reads, so they count only without writes.
+    /// Whether clients have made any call, and any write. A node without a leader may serve reads, so they
+    /// count only without writes.
     has_calls: bool,
     has_writes: bool,
     /// The longest time that the system took to recover while a fault was in force, as by an election.
@@ -38,7 +40,8 @@ pub struct Pace {
 impl Pace {
     /// Creates the pace of a run in which a fault waits at most for `limit`.
     pub fn new(limit: Duration, holds_repairs: bool) -> Pace {
-        let (callers, longest) = (BTreeSet::new(), Duration::ZERO);
+        let callers = BTreeSet::new();
+        let longest = Duration::ZERO;
         Pace {
             limit,
             holds_repairs,
@@ -72,7 +75,8 @@ impl Pace {
         }
     }
 
-    /// Postpones the plan if a step is due and the system has not recovered. Without clients, only a missing leader shows that.
+    /// Postpones the plan if a step is due and the system has not recovered. Without clients, only a missing
+    /// leader shows that.
     pub fn hold(&self, executor: &mut Executor, now: Time, is_leaderless: bool) {
         executor.part_fault_from_repairs(now);
 
@@ -113,8 +117,12 @@ mod tests {
 
         let mut injected_at = |now: Time| {
             pace.hold(&mut executor, now, true);
-            let (nodes, none) = (NodeId::all(1), Vec::new);
-            let (spares, primaries, serving, recovering) = (none(), none(), none(), none());
+            let nodes = NodeId::all(1);
+            let none = Vec::new;
+            let spares = none();
+            let primaries = none();
+            let serving = none();
+            let recovering = none();
             let view =
                 ClusterView { now, nodes, spares, primaries, serving, recovering, received: Vec::new() };
 

@@ -1,7 +1,7 @@
 //! Lets faults wait for places during the main phase.
 //!
-//! The world of servers watches their code by itself, and has the strikes of `--strike` from outside. A simulated protocol reports
-//! its messages, and the strikes wait here.
+//! The world of servers watches their code by itself, and has the strikes of `--strike` from outside. A
+//! simulated protocol reports its messages, and the strikes wait here.
 
 use crate::spec::faults::strikes;
 use cluster::{Cluster, HarnessError};
@@ -109,10 +109,13 @@ impl Places {
                 self.explored.survey.places.entry(place).or_insert(visit);
             }
         }
-        self.hits.drain(..).for_each(|(strike, node)| executor.strike(&strike, node, view.now));
+        for (strike, node) in self.hits.drain(..) {
+            executor.strike(&strike, node, view.now);
+        }
     }
 
-    /// Waits for the places of the executor's steps. Returns the kinds of messages that the cluster must report for all places.
+    /// Waits for the places of the executor's steps. Returns the kinds of messages that the cluster must
+    /// report for all places.
     pub fn follow(&mut self, executor: &Executor, now: Time) -> Result<Vec<MessageKind>, HarnessError> {
         let awaited = executor.awaited_places();
         if !self.planned.iter().map(|(strike, _)| strike).eq(awaited) {

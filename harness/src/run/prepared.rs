@@ -53,8 +53,8 @@ pub struct PreparedTest {
     sent_messages: Option<u64>,
     /// Where the nodes are, if the name of the target does not say that.
     pub(super) place: Option<String>,
-    /// Cleans up if this process is killed. Declared after the cluster, so that after a panic the cluster is dropped
-    /// first.
+    /// Cleans up if this process is killed. Declared after the cluster, so that after a panic the cluster is
+    /// dropped first.
     warden: Option<Warden>,
     /// The warden until the test runs.
     idle_warden: IdleWarden,
@@ -78,15 +78,16 @@ pub struct PreparedTest {
     sink: Option<HistorySink>,
     /// The reports of the checks that needed the running system, if the store has not taken them.
     unstored_reports: Vec<Report>,
-    /// Why a file of the run could not be written. The run is checked nevertheless, because it may have seen a violation.
+    /// Why a file of the run could not be written. The run is checked nevertheless, because it may have seen
+    /// a violation.
     store_error: Option<HarnessError>,
 }
 
 impl PreparedTest {
     pub(super) fn new(assembly: Assembly) -> Result<PreparedTest, HarnessError> {
         let started = jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string();
-        let (spec, name) =
-            (&assembly.test.spec, format!("{}-{}", assembly.system.name(), assembly.workload.name));
+        let spec = &assembly.test.spec;
+        let name = format!("{}-{}", assembly.system.name(), assembly.workload.name);
         let (run_directory, created) = match shares_run_directory() {
             true => (RunDirectory { path: spec.store.clone() }, NewDirectories::default()),
             false => RunDirectory::create(&spec.store, &name, &started)?,
@@ -135,8 +136,8 @@ impl PreparedTest {
         self.deployed.take().expect("a test runs only once")
     }
 
-    /// Makes the run treat faults without effect as the recorded run did. If it `is_exact`, it fails if its virtual machine
-    /// differs from the recorded one.
+    /// Makes the run treat faults without effect as the recorded run did. If it `is_exact`, it fails if its
+    /// virtual machine differs from the recorded one.
     #[must_use]
     pub(crate) fn repeating(mut self, recorded: &TestFile, is_exact: bool) -> PreparedTest {
         let faults = &mut self.faults;
@@ -155,8 +156,8 @@ impl PreparedTest {
         }
     }
 
-    /// Runs the test and checks its history. It ends early once `stop` is true. Returns an error if the harness failed before
-    /// there was anything to check, for example because the cluster did not start.
+    /// Runs the test and checks its history. It ends early once `stop` is true. Returns an error if the
+    /// harness failed before there was anything to check, for example because the cluster did not start.
     pub(crate) fn run(
         mut self,
         reporter: &mut dyn Reporter,
@@ -164,7 +165,9 @@ impl PreparedTest {
     ) -> Result<RunResult, HarnessError> {
         let secrets = self.secrets.clone();
         let reporter = &mut MaskedReporter { reporter, secrets: &secrets };
-        secrets.warning().iter().for_each(|warning| reporter.warning(warning));
+        for warning in secrets.warning().iter() {
+            reporter.warning(warning);
+        }
 
         let recorded = match self.take_deployed() {
             Deployed::Cluster(cluster) => self.record(cluster, reporter, stop),
@@ -193,10 +196,9 @@ impl PreparedTest {
         let sink = self.run_directory.begin(&file, &self.faults.plan)?;
         self.copy_inputs()?;
         let written = jsonl::Writer::new(sink).and_then(|mut writer| {
-            history
-                .entries()
-                .iter()
-                .try_for_each(|entry| writer.add(entry.time, entry.event.clone()).map(drop))?;
+            for entry in history.entries().iter() {
+                writer.add(entry.time, entry.event.clone()).map(drop)?;
+            }
             writer.commit()
         });
         written.map_err(|error| HarnessError::new("write the history to the run directory", error))?;
@@ -288,8 +290,9 @@ impl PreparedTest {
         }
     }
 
-    /// Stores the reports of the definition's checks. If they or some events do not fit, it keeps a copy of the run elsewhere, and
-    /// returns a note that says so. If the copy had secrets, `history` becomes the masked one.
+    /// Stores the reports of the definition's checks. If they or some events do not fit, it keeps a copy of
+    /// the run elsewhere, and returns a note that says so. If the copy had secrets, `history` becomes the
+    /// masked one.
     fn store_checks(
         &mut self,
         checks: &[Report],
@@ -297,11 +300,14 @@ impl PreparedTest {
         history: &mut History,
         reporter: &mut dyn Reporter,
     ) -> Option<String> {
-        let written = (!checks.is_empty()).then(|| self.run_directory.write_json(CHECKS_FILE, &checks));
+        let written =
+            if !checks.is_empty() { Some(self.run_directory.write_json(CHECKS_FILE, &checks)) } else { None };
         let error = written.and_then(Result::err);
         let is_incomplete = error.is_some() || self.overflow().is_some();
         self.store_error = self.store_error.take().or(error);
-        self.store_error.iter().for_each(|error| reporter.warning(&error.to_string()));
+        for error in self.store_error.iter() {
+            reporter.warning(&error.to_string());
+        }
 
         let note = "the record in the store was cut off, but all events were checked";
         let rescued = self.sink.as_ref().filter(|_| is_incomplete)?.rescue(file, checks).and_then(|path| {
@@ -365,7 +371,13 @@ impl PreparedTest {
         }
         let (history, _) = self.read_history()?;
         let obstacle = match end {
-            EndReason::Complete => self.spec().no_heal.then_some("--no-heal left the faults in force"),
+            EndReason::Complete => {
+                if self.spec().no_heal {
+                    Some("--no-heal left the faults in force")
+                } else {
+                    None
+                }
+            }
             _ => Some("the run ended early"),
         };
         let finish = || checks.finish(&history, obstacle, cluster, stop);
@@ -437,7 +449,8 @@ impl PreparedTest {
         }
     }
 
-    /// Stores the faults that were given by hand as the plan of the run, and the time that it took. Returns its new description.
+    /// Stores the faults that were given by hand as the plan of the run, and the time that it took. Returns
+    /// its new description.
     fn record_session(&mut self) -> Result<TestFile, HarnessError> {
         let (history, _) = self.read_history()?;
         let plan = Plan(faults::recorded_steps(&history));
@@ -472,16 +485,19 @@ impl PreparedTest {
 
     /// Returns a remark if the clients could not reach the requested rate.
     fn too_slow(&self, calls: u64) -> Option<String> {
-        let (rate, reached) = (self.spec().rate, calls as f64 / self.spec().time_limit.as_secs_f64());
+        let rate = self.spec().rate;
+        let reached = calls as f64 / self.spec().time_limit.as_secs_f64();
         let clients = self.assembly.concurrency;
         let has_rate =
             self.assembly.workload.name != workloads::own::NONE && !self.assembly.application.own_model;
-        (reached < 0.75 * rate && self.spec().operations.is_none() && has_rate).then(|| {
-            format!(
+        if reached < 0.75 * rate && self.spec().operations.is_none() && has_rate {
+            Some(format!(
                 "only {reached:.0} of {rate} operations per second were sent, because all {clients} clients waited for \
                  replies; increase --concurrency or reduce --rate"
-            )
-        })
+            ))
+        } else {
+            None
+        }
     }
 
     /// Starts the cluster and runs the test. The caller stops the cluster, also after an error.
@@ -495,7 +511,8 @@ impl PreparedTest {
         reporter.progress(Time::ZERO, &Tally::default());
         cluster.start().inspect_err(|_| reporter.status(""))?;
 
-        let (online_check, planned_stop) = (self.online_check(reporter), self.planned_stop);
+        let online_check = self.online_check(reporter);
+        let planned_stop = self.planned_stop;
         let stop_main = online_check.as_ref().map(|check| Arc::clone(&check.violation_found));
         // Without a load that goes on, further faults would meet nothing.
         let has_only_suites = self.assembly.workload.name == workloads::own::NONE && self.session.is_none();
@@ -509,7 +526,9 @@ impl PreparedTest {
         let by_hand = self.session.clone().map(|session| {
             let test = (self.spec(), &self.assembly.system);
             ByHand::start(session, test, cluster, &self.run_directory.path, |it, at| {
-                cluster.orchestration().iter().for_each(|it| reporter.services(&it.environment));
+                for it in cluster.orchestration().iter() {
+                    reporter.services(&it.environment);
+                }
                 reporter.nodes(&it.nodes, at.as_deref());
             })
         });
@@ -537,7 +556,9 @@ impl PreparedTest {
 
         // The checks may have seen a violation before the error.
         let end = end.unwrap_or_else(EndReason::Failed);
-        cluster.remarks().iter().for_each(|remark| reporter.warning(remark));
+        for remark in cluster.remarks().iter() {
+            reporter.warning(remark);
+        }
         self.observations = observer.finish(cluster.take_messages());
         self.observations.epoch_ns = cluster.log_epoch_ns().or(self.observations.epoch_ns);
         if let Err(error) = traffic::write(&self.run_directory.path, &cluster.traffic()) {
@@ -568,8 +589,8 @@ impl PreparedTest {
         Ok(end)
     }
 
-    /// Starts the check that can end the run early. The simulator does without: it is faster than the check, and must
-    /// repeat exactly.
+    /// Starts the check that can end the run early. The simulator does without: it is faster than the check,
+    /// and must repeat exactly.
     fn online_check(&self, reporter: &mut dyn Reporter) -> Option<OnlineCheck> {
         if !self.spec().fail_fast.unwrap_or_else(in_ci) || self.spec().on.properties().is_simulated {
             return None;

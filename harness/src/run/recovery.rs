@@ -1,4 +1,5 @@
-//! Decides which runs are checked for their recovery, and makes the control run for a finding that rests only on a log.
+//! Decides which runs are checked for their recovery, and makes the control run for a finding that rests only
+//! on a log.
 
 use super::{Executor, PreparedTest, Reporter, Test};
 use crate::check::rules::recovery::{self, RecoveryCheck};
@@ -32,14 +33,17 @@ impl super::assembly::Assembly {
     pub(super) fn patience(&self) -> Option<Duration> {
         let SystemSpec::Defined(definition) = &self.system else { return None };
         let start = Duration::from_secs(definition.cluster.start_seconds.unwrap_or(0));
-        (self.checks_recovery() && linux::virtual_time::internal::is_inside())
-            .then(|| recovery::PATIENCE.max(start))
+        if self.checks_recovery() && linux::virtual_time::internal::is_inside() {
+            Some(recovery::PATIENCE.max(start))
+        } else {
+            None
+        }
     }
 }
 
 impl PreparedTest {
-    /// Returns a report if the system does not work after the complete run with this history. If another check `is_violated`, waiting
-    /// would add nothing.
+    /// Returns a report if the system does not work after the complete run with this history. If another
+    /// check `is_violated`, waiting would add nothing.
     pub(super) fn check_recovery(
         &self,
         history: &History,
@@ -70,7 +74,8 @@ impl PreparedTest {
         RecoveryCheck { history, run: &self.run_directory.path, patience, may_write }.run(cluster, stop)
     }
 
-    /// Removes a report of endless retries, unless a run without faults lacks them. A program may try for ever to reach the internet.
+    /// Removes a report of endless retries, unless a run without faults lacks them. A program may try for
+    /// ever to reach the internet.
     pub(super) fn set_aside_usual_retries(
         &self,
         reports: &mut Vec<Report>,

@@ -21,7 +21,8 @@ impl Assembly {
     /// # Errors
     /// If a setting of the protocol is invalid.
     pub fn request(&self, run: Option<&Path>) -> Result<Request<'_>, HarnessError> {
-        let (spec, workload) = (&self.test.spec, &self.workload);
+        let spec = &self.test.spec;
+        let workload = &self.workload;
         let ProtocolSettings { timing, elections, conditions } = ProtocolSettings::of(spec, &self.system)?;
 
         Ok(Request {

@@ -18,7 +18,8 @@ pub trait Reporter {
     /// Receives the time since the start and the counts so far, very often.
     fn progress(&mut self, _now: Time, _tally: &Tally) {}
 
-    /// Receives the progress of a virtual machine as text. An empty text says that no more progress follows, of either kind.
+    /// Receives the progress of a virtual machine as text. An empty text says that no more progress follows,
+    /// of either kind.
     fn status(&mut self, _text: &str) {}
 
     /// Receives a warning, which does not affect the verdict.
@@ -31,8 +32,8 @@ pub trait Reporter {
     #[doc(hidden)]
     fn services(&mut self, _environment: &[(String, String)]) {}
 
-    /// Receives the nodes of `tribunal up` when they are ready, and the network namespace from which they can be reached, unless
-    /// it is that of this process.
+    /// Receives the nodes of `tribunal up` when they are ready, and the network namespace from which they can
+    /// be reached, unless it is that of this process.
     fn nodes(&mut self, _nodes: &[systems::NodeVariables], _namespace: Option<&std::path::Path>) {}
 }
 
@@ -72,7 +73,8 @@ impl RunResult {
         self.analysis.verdict
     }
 
-    /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its summary.
+    /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its
+    /// summary.
     pub fn reason(&self) -> Option<String> {
         reason(&self.analysis.reports, self.verdict())
     }
@@ -101,7 +103,8 @@ impl RunResult {
     /// Writes the results into the run directory.
     pub(crate) fn write(&mut self) -> Result<(), HarnessError> {
         let valid = self.analysis.verdict == Verdict::Valid;
-        // They explain nothing then, and are larger than the history; but the author of a node wants to see what it does.
+        // They explain nothing then, and are larger than the history; but the author of a node wants to see
+        // what it does.
         if valid && !self.file.workload.starts_with(workloads::maelstrom::PREFIX) {
             self.observations.messages.clear();
         }
@@ -134,6 +137,9 @@ pub(super) fn reason(reports: &[Report], verdict: Verdict) -> Option<String> {
 impl Display for RunResult {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(&text::summary(&self.analysis, &self.file, &self.run_directory.path))?;
-        self.failure.iter().try_for_each(|error| writeln!(f, "error:      {error}"))
+        for error in self.failure.iter() {
+            writeln!(f, "error:      {error}")?;
+        }
+        Ok(())
     }
 }

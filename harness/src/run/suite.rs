@@ -1,4 +1,5 @@
-//! What a run does around the test suite of a user: it aims faults at the requests, and checks who is to blame for lasting failures.
+//! What a run does around the test suite of a user: it aims faults at the requests, and checks who is to
+//! blame for lasting failures.
 
 use super::{Executor, PreparedTest, Reporter, Test};
 use crate::check::fault_results::fault_attempts;
@@ -33,7 +34,8 @@ impl PreparedTest {
         if self.faults.follows_requests { self.run_directory.write_plan(&self.faults.plan) } else { Ok(()) }
     }
 
-    /// Sets aside the tests that still fail after the repair only because a fault has interrupted their suite.
+    /// Sets aside the tests that still fail after the repair only because a fault has interrupted their
+    /// suite.
     pub(super) fn set_aside_leftovers(
         &self,
         reports: &mut [Report],

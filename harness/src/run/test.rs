@@ -18,7 +18,8 @@ use workloads::{Settings, Workload};
 
 type MakeWorkload = dyn Fn(&Settings, Rng) -> Workload + Send + Sync;
 
-/// A test: a system, a workload with its checkers, and faults. It can be cloned, changed, and run any number of times.
+/// A test: a system, a workload with its checkers, and faults. It can be cloned, changed, and run any number
+/// of times.
 ///
 /// The methods set the most common options; [`Test::spec`] has all of them.
 #[derive(Clone)]
@@ -51,7 +52,8 @@ impl From<TestSpec> for Test {
 }
 
 impl Test {
-    /// Creates the test that `tribunal test SYSTEM` runs. `system` is a name such as `raft` or `etcd`, or the path of a definition.
+    /// Creates the test that `tribunal test SYSTEM` runs. `system` is a name such as `raft` or `etcd`, or the
+    /// path of a definition.
     pub fn new(system: impl Into<String>) -> Test {
         TestSpec::new(system).into()
     }
@@ -107,18 +109,19 @@ impl Test {
         Test { workload: None, ..self.with(|spec| spec.workload = Some(name.to_owned())) }
     }
 
-    /// Uses generators and checkers of your own. `make` gets the rate and the other settings of the test, and the source of
-    /// randomness. It may be called several times for one run.
+    /// Uses generators and checkers of your own. `make` gets the rate and the other settings of the test, and
+    /// the source of randomness. It may be called several times for one run.
     #[must_use]
     pub fn own_workload(self, make: impl Fn(&Settings, Rng) -> Workload + Send + Sync + 'static) -> Test {
         Test { workload: Some(Arc::new(make)), ..self }
     }
 
-    /// Uses a client of your own with real nodes. `connect` opens a connection to the node that serves clients at an address, and
-    /// returns the function that executes a call on it.
+    /// Uses a client of your own with real nodes. `connect` opens a connection to the node that serves
+    /// clients at an address, and returns the function that executes a call on it.
     ///
-    /// Each connection has a thread, so both may block. A call that takes longer than the timeout, or returns an error, has an
-    /// unknown outcome, and its connection is not used again. Never retry a call that may have taken effect.
+    /// Each connection has a thread, so both may block. A call that takes longer than the timeout, or returns
+    /// an error, has an unknown outcome, and its connection is not used again. Never retry a call that may
+    /// have taken effect.
     #[must_use]
     pub fn own_client<C>(self, connect: impl Fn(SocketAddr) -> io::Result<C> + Send + Sync + 'static) -> Test
     where
@@ -137,7 +140,8 @@ impl Test {
         self.protocol.is_none() && self.workload.is_none() && self.client.is_none()
     }
 
-    /// Runs the test, checks its history, and writes the same run directory as `tribunal test`. Prints nothing.
+    /// Runs the test, checks its history, and writes the same run directory as `tribunal test`. Prints
+    /// nothing.
     ///
     /// # Errors
     /// If the description is invalid, or the harness failed before there was anything to check.
@@ -151,7 +155,9 @@ impl Test {
     /// Those of [`Test::run`].
     pub fn run_with(&self, reporter: &mut dyn Reporter) -> Result<RunResult, HarnessError> {
         let (on, why) = self.spec.on.clone().resolve_for(&self.spec.system)?;
-        why.iter().for_each(|why| reporter.warning(&format!("--on auto chose local: {why}")));
+        for why in why.iter() {
+            reporter.warning(&format!("--on auto chose local: {why}"));
+        }
         let mut result = self.clone().on(on).prepare()?.run(reporter, &AtomicBool::new(false))?;
         if let Err(error) = result.write() {
             result.failure.get_or_insert(error);
@@ -159,7 +165,8 @@ impl Test {
         Ok(result)
     }
 
-    /// Runs the test in the simulator without any file, which is several times as fast. It ends early once `stop` is true.
+    /// Runs the test in the simulator without any file, which is several times as fast. It ends early once
+    /// `stop` is true.
     ///
     /// # Errors
     /// If the description is invalid, or its target is not the simulator.

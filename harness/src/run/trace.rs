@@ -1,4 +1,5 @@
-//! Obtains what the nodes of a run have sent and written, and stores the sequence diagram of its first anomaly.
+//! Obtains what the nodes of a run have sent and written, and stores the sequence diagram of its first
+//! anomaly.
 
 use super::{RunResult, Simulated, Test};
 use crate::check::analyze::Analysis;
@@ -86,7 +87,8 @@ impl RunResult {
         let is_node = |name: &str| self.file.application.nodes.iter().any(|node| node == name);
         let is_client = |name: &str| name.starts_with('c') && !is_node(name);
 
-        // The journal is written when a message is sent, so only the observations know that its receiver was down.
+        // The journal is written when a message is sent, so only the observations know that its receiver was
+        // down.
         let mut observed = self.observations.messages.iter();
         let read = |line: Vec<u8>| {
             let maelstrom::Record { sent, mut arrives, src, dest, body } =
@@ -94,12 +96,16 @@ impl RunResult {
             if is_node(src) && is_node(dest) {
                 arrives = observed.next().map_or(arrives, |message| message.1);
             }
-            (sent >= from && !is_client(src) && !is_client(dest)).then(|| Traced {
-                time: sent,
-                node: src.to_owned(),
-                activity: Activity::Sent { to: dest.to_owned(), arrives },
-                text: label(&serde_json::from_str(body.get()).unwrap_or_default()),
-            })
+            if sent >= from && !is_client(src) && !is_client(dest) {
+                Some(Traced {
+                    time: sent,
+                    node: src.to_owned(),
+                    activity: Activity::Sent { to: dest.to_owned(), arrives },
+                    text: label(&serde_json::from_str(body.get()).unwrap_or_default()),
+                })
+            } else {
+                None
+            }
         };
         Some(files::lines(file).map_while(Result::ok).filter_map(read).take(MAX_MESSAGES).collect())
     }
@@ -108,7 +114,8 @@ impl RunResult {
 impl Simulated {
     /// Returns the [`Signs::steps`] of this run of `test`.
     pub(crate) fn steps(&self, test: &Test) -> Option<BTreeSet<String>> {
-        let (history, analysis) = (&self.history, &Analysis::new(&self.history, self.reports.clone()));
+        let history = &self.history;
+        let analysis = &Analysis::new(&self.history, self.reports.clone());
         let anomaly = analysis.first_anomaly()?;
         let trace =
             simulated_trace(test, history, history.entries().get(*anomaly.events.first()?)?.time - LEAD)?;
@@ -118,8 +125,8 @@ impl Simulated {
 }
 
 impl Test {
-    /// Returns the nodes that have served the operations of an anomaly, or that its explanation names, in the simulated run of this
-    /// test. Unless it `is_traced`, they are the nodes that the clients have asked.
+    /// Returns the nodes that have served the operations of an anomaly, or that its explanation names, in the
+    /// simulated run of this test. Unless it `is_traced`, they are the nodes that the clients have asked.
     pub(crate) fn nodes_of(&self, anomaly: &Anomaly, history: &History, is_traced: bool) -> Vec<NodeId> {
         let first = anomaly.events.first().and_then(|it| history.entries().get(*it)).filter(|_| is_traced);
         let trace = first.and_then(|it| simulated_trace(self, history, it.time - LEAD)).unwrap_or_default();
@@ -131,7 +138,8 @@ impl Test {
     }
 }
 
-/// Repeats a simulation that had this history with a tracer, which would slow down all the runs without an anomaly.
+/// Repeats a simulation that had this history with a tracer, which would slow down all the runs without an
+/// anomaly.
 fn simulated_trace(test: &Test, history: &History, from: Time) -> Option<Vec<Traced>> {
     // An interrupted run would go on to its time limit.
     let is_violated = history.entries().iter().any(|it| matches!(it.event, Event::Violated(_)));
@@ -152,7 +160,7 @@ fn label(body: &Value) -> String {
             let shown =
                 fields.iter().filter(|(name, _)| !["type", "msg_id", "in_reply_to"].contains(&name.as_str()));
             let words = shown.map(|(name, value)| format!("{name}={}", label(value)));
-            Vec::from_iter(fields.get("type").map(label).into_iter().chain(words)).join(" ")
+            fields.get("type").map(label).into_iter().chain(words).collect::<Vec<_>>().join(" ")
         }
         Value::Array(items) => format!("[{}]", Vec::from_iter(items.iter().map(label)).join(", ")),
         Value::String(text) => text.replace(char::is_control, " "),

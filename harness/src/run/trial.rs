@@ -63,8 +63,8 @@ impl Trial {
         Trial::of("raft", seed)
     }
 
-    /// Creates a test of one minute of a protocol with its first workload, under every fault that the protocol
-    /// documents to tolerate, in quick succession.
+    /// Creates a test of one minute of a protocol with its first workload, under every fault that the
+    /// protocol documents to tolerate, in quick succession.
     ///
     /// # Panics
     /// If there is no such protocol, or its catalogue entry is invalid; a test checks all of them.
@@ -129,7 +129,8 @@ impl Trial {
             finale: Duration::from_secs(60),
             healing: true,
         };
-        let (mut written, stop) = (Vec::new(), AtomicBool::new(false));
+        let mut written = Vec::new();
+        let stop = AtomicBool::new(false);
         let mut on_progress = |_: history::Time, _: &crate::check::tally::Tally| {};
         cluster.start()?;
         let run = Run::new(
@@ -154,8 +155,8 @@ impl Trial {
         workloads::lookup(self.workload).ok()?.strongest_level(claims)
     }
 
-    /// Checks the history of this test with the checkers that `tribunal test` would run. The consistency level to check
-    /// is the strongest one of the workload that the protocol documents.
+    /// Checks the history of this test with the checkers that `tribunal test` would run. The consistency
+    /// level to check is the strongest one of the workload that the protocol documents.
     ///
     /// # Errors
     /// If there is no such workload.

@@ -13,14 +13,14 @@ use std::process::Command;
 /// The variable in which the warden gets the secrets of its run. Other users could read its arguments.
 const SECRETS_VARIABLE: &str = "TRIBUNAL_WARDEN_MASKS";
 
-/// The warden of a process that only probes which faults are possible. Probes mount disks and create control groups for a moment.
-/// It is stopped on drop, since nothing is left between probes.
+/// The warden of a process that only probes which faults are possible. Probes mount disks and create control
+/// groups for a moment. It is stopped on drop, since nothing is left between probes.
 #[derive(Debug)]
 pub struct IdleWarden(Option<Warden>);
 
 impl IdleWarden {
-    /// Starts the warden of a test with the run directory `run`, if its target is probed. If that fails, the test can do without,
-    /// or [`IdleWarden::activate`] returns the error.
+    /// Starts the warden of a test with the run directory `run`, if its target is probed. If that fails, the
+    /// test can do without, or [`IdleWarden::activate`] returns the error.
     pub fn before_probes(on: &Target, run: &Path, secrets: &Secrets) -> IdleWarden {
         let probes =
             !on.properties().is_simulated && !vm::is_guest() && !super::enclosed::shares_run_directory();
@@ -37,9 +37,10 @@ impl IdleWarden {
         IdleWarden(None)
     }
 
-    /// Returns the warden for a test that begins. There may be none if the run creates nothing that would remain after a kill: no
-    /// mounts of lossy disks, containers or control groups. `lossy_disks` is whether nodes store data on disks that can lose it,
-    /// `presses` whether the run injects resource pressure. `run` is the run directory.
+    /// Returns the warden for a test that begins. There may be none if the run creates nothing that would
+    /// remain after a kill: no mounts of lossy disks, containers or control groups. `lossy_disks` is whether
+    /// nodes store data on disks that can lose it, `presses` whether the run injects resource pressure. `run`
+    /// is the run directory.
     ///
     /// # Errors
     /// If a warden is needed and cannot be started.

@@ -1,4 +1,5 @@
-//! Fits the workloads for any API into a test: their documents, their defaults, and the calls that they repeat.
+//! Fits the workloads for any API into a test: their documents, their defaults, and the calls that they
+//! repeat.
 
 use super::rules::{self, Rules};
 use super::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Operations, TestSpec, setup};
@@ -19,7 +20,8 @@ fn speaks_redis(definition: &Description) -> bool {
     definition.client.driver.as_deref() == Some("redis")
 }
 
-/// Returns these workloads of a definition. A name in `writes` or `reads` becomes the request of its section `[client.NAME]`.
+/// Returns these workloads of a definition. A name in `writes` or `reads` becomes the request of its section
+/// `[client.NAME]`.
 ///
 /// # Errors
 /// If one is invalid: where, and why.
@@ -128,8 +130,8 @@ pub fn of_test(spec: &TestSpec, system: &SystemSpec) -> Option<ApiWorkload> {
     rules.api(&name).map(|(_, api)| api.clone())
 }
 
-/// Fills in what differs for such a workload. Each fault spoils the pairs around it, so by default there is only one: all nodes are
-/// killed at the end, for the comparison at rest.
+/// Fills in what differs for such a workload. Each fault spoils the pairs around it, so by default there is
+/// only one: all nodes are killed at the end, for the comparison at rest.
 pub fn with_defaults(mut spec: TestSpec, system: &SystemSpec) -> TestSpec {
     if of_test(&spec, system).is_none() {
         return spec;
@@ -139,7 +141,8 @@ pub fn with_defaults(mut spec: TestSpec, system: &SystemSpec) -> TestSpec {
     spec.concurrency.get_or_insert_with(|| "2".to_owned());
 
     // In virtual time, only the rate limits the work of a run.
-    let (is_real, chosen) = (!spec.on.properties().replays_exactly, &mut spec.chosen_defaults);
+    let is_real = !spec.on.properties().replays_exactly;
+    let chosen = &mut spec.chosen_defaults;
     if is_real && spec.rate == DEFAULT_RATE && !chosen.rate {
         spec.rate = 0.0;
     }

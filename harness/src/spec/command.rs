@@ -8,9 +8,9 @@ use crate::backends::interface::Words;
 use std::path::Path;
 use std::time::Duration;
 
-/// Returns the arguments after `tribunal` that repeat a run: every option that differs from its default, except
-/// `--password`. Other options may contain passwords too: `passwords::hide` must be called before the arguments are stored
-/// or printed.
+/// Returns the arguments after `tribunal` that repeat a run: every option that differs from its default,
+/// except `--password`. Other options may contain passwords too: `passwords::hide` must be called before the
+/// arguments are stored or printed.
 pub fn words(args: &TestSpec) -> Vec<String> {
     // Destructured completely, so that the compiler reports a missing option.
     #[rustfmt::skip]
@@ -65,10 +65,10 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.with_results(store, *time_budget).ending_with(command)
 }
 
-/// Returns the default of an option, in milliseconds, with which it can be left out; `None` if a swarm or a scenario
-/// could replace it then.
+/// Returns the default of an option, in milliseconds, with which it can be left out; `None` if a swarm or a
+/// scenario could replace it then.
 fn usual(ms: u128, could_be_replaced: bool) -> Option<u128> {
-    (!could_be_replaced).then_some(ms)
+    if !could_be_replaced { Some(ms) } else { None }
 }
 
 /// Joins arguments to one line that can be pasted into a shell, with quotation marks where they are needed.
@@ -78,7 +78,8 @@ pub fn quote_for_shell(words: &[String]) -> String {
 
 // The kinds of values that only the options of a test have.
 impl Words {
-    /// Adds the options of the target and some others: those of the simulator before the others, and the rest after them.
+    /// Adds the options of the target and some others: those of the simulator before the others, and the rest
+    /// after them.
     ///
     /// A stored test counts only if it still gives its stored words, so each option must keep its place.
     fn with_target(&mut self, on: &Target, add_others: impl FnOnce(&mut Words)) {
@@ -104,7 +105,9 @@ impl Words {
 
     fn settings(&mut self, options: [(&str, &[super::Setting]); 2]) {
         for (name, settings) in options {
-            settings.iter().for_each(|setting| self.if_some(name, Some(&setting.0)));
+            for setting in settings.iter() {
+                self.if_some(name, Some(&setting.0));
+            }
         }
     }
 
@@ -115,11 +118,15 @@ impl Words {
     }
 
     fn flags<const N: usize>(&mut self, flags: [(&str, bool); N]) {
-        flags.into_iter().for_each(|(name, is_set)| self.flag(name, is_set));
+        for (name, is_set) in flags {
+            self.flag(name, is_set);
+        }
     }
 
     fn texts<const N: usize>(&mut self, texts: [(&str, &Option<String>); N]) {
-        texts.into_iter().for_each(|(name, text)| self.if_some(name, text.as_deref()));
+        for (name, text) in texts {
+            self.if_some(name, text.as_deref());
+        }
     }
 
     fn span(&mut self, name: &str, value: Option<Duration>, usual_ms: Option<u128>) {
@@ -186,8 +193,8 @@ mod tests {
             let words: Vec<String> =
                 format!("test {line}").split(' ').map(|word| word.replace('␣', " ")).collect();
             let words: &[&str] = &words.iter().map(String::as_str).collect::<Vec<_>>();
-            let (args, secret) =
-                (parsed(words), [&words[..2], &["--password", "open sesame"], &words[2..]].concat());
+            let args = parsed(words);
+            let secret = [&words[..2], &["--password", "open sesame"], &words[2..]].concat();
             let mut repeated_words = super::words(&args);
             assert!(!super::words(&parsed(&secret)).iter().any(|word| word.contains("sesame")));
             let parsed_again = parsed(&repeated_words.iter().map(String::as_str).collect::<Vec<_>>());

@@ -33,7 +33,8 @@ pub fn is_project(system: &str) -> bool {
             && systems::internal::find(system).is_ok_and(|it| it.application().compose.is_some())
 }
 
-/// Like [`systems::internal::find`], but also accepts manifests of Kubernetes, and a Compose file, which the engine of the target reads.
+/// Like [`systems::internal::find`], but also accepts manifests of Kubernetes, and a Compose file, which the
+/// engine of the target reads.
 ///
 /// # Errors
 /// If there is no such system, or its file is invalid.
@@ -46,7 +47,8 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
 /// # Errors
 /// Those of [`find`].
 pub fn of_test(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
-    let (system, on) = (&*spec.system, &spec.on);
+    let system = &*spec.system;
+    let on = &spec.on;
     if let Some(text) = std::env::var(simulated::DEFINITION).ok().filter(|_| is_inside()) {
         let definition = Description::parse(&text, Some(PROJECT.into()));
         return Ok(SystemSpec::Defined(Arc::new(
@@ -68,10 +70,8 @@ pub fn of_test(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     }
     let needs_manifests = on.backend().forms() == [Form::Manifests] && !Path::new(system).exists();
     if needs_manifests || !is_file(system) {
-        let (text, home) = (
-            manifests::Outline::of_files(&[system.into()])?.text(None),
-            Path::new(system).canonicalize().ok(),
-        );
+        let text = manifests::Outline::of_files(&[system.into()])?.text(None);
+        let home = Path::new(system).canonicalize().ok();
         let definition =
             Description::parse(&text, home.as_deref().and_then(Path::parent).map(Path::to_owned));
         return Ok(SystemSpec::Defined(Arc::new(
@@ -84,7 +84,8 @@ pub fn of_test(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
 
 /// Returns the definition that stands for the Compose file of a test.
 fn of_file(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
-    let (system, on) = (&*spec.system, &spec.on);
+    let system = &*spec.system;
+    let on = &spec.on;
     let suite =
         InService::of(&spec.command).map_err(|why| HarnessError::new("use the command after --", why))?;
     let engine = on.engine().cloned().unwrap_or_default();
@@ -113,7 +114,8 @@ fn of_file(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     parse(outline.text(home.as_deref()) + check)
 }
 
-/// Warns of what the runs of a system can change outside of their projects, for runs whose own warnings are not shown.
+/// Warns of what the runs of a system can change outside of their projects, for runs whose own warnings are
+/// not shown.
 ///
 /// # Errors
 /// If the system has a Compose file that would change what is not its own.
@@ -127,7 +129,9 @@ pub fn announce(spec: &TestSpec) -> Result<(), HarnessError> {
         notes.extend(
             restarted.map(|it| format!("{} has a restart policy, so its exits are no anomalies", it.name)),
         );
-        simulated::purposes(&containers).iter().chain(&notes).for_each(|note| tracing::warn!("{note}"));
+        for note in simulated::purposes(&containers).iter().chain(&notes) {
+            tracing::warn!("{note}");
+        }
         return Ok(());
     }
     if application.manifests.as_ref().is_some_and(|files| !files.is_empty()) {
@@ -137,8 +141,8 @@ pub fn announce(spec: &TestSpec) -> Result<(), HarnessError> {
     }
 
     let Some(first) = application.compose.clone() else { return Ok(()) };
-    let (files, command) =
-        ([vec![first], application.compose_overrides.clone()].concat(), EngineOptions::default().command);
+    let files = [vec![first], application.compose_overrides.clone()].concat();
+    let command = EngineOptions::default().command;
 
     // The runs may use another engine, and report it if they cannot read the files.
     let Ok(file) = ComposeFile::read_all(&command, &files) else { return Ok(()) };
@@ -148,11 +152,12 @@ pub fn announce(spec: &TestSpec) -> Result<(), HarnessError> {
         .map_err(|why| unreadable(&files[0], why))
 }
 
-/// Returns the roles that the user neither builds nor mounts, if the system is a Compose file that also has others.
+/// Returns the roles that the user neither builds nor mounts, if the system is a Compose file that also has
+/// others.
 pub fn stock_services(system: &SystemSpec) -> Vec<String> {
     let Ok(Some(project)) = simulated::read(system.application()) else { return Vec::new() };
-    let (own, roles) =
-        (project.own_services(), system.application().roles.iter().map(|(role, _)| role.to_owned()));
+    let own = project.own_services();
+    let roles = system.application().roles.iter().map(|(role, _)| role.to_owned());
     let (own, stock): (Vec<_>, Vec<_>) = roles.partition(|role| own.contains(role));
     if own.is_empty() { own } else { stock }
 }
@@ -240,7 +245,7 @@ impl Outline {
         let relative = |file: &PathBuf| {
             quoted(&home.and_then(|home| file.strip_prefix(home).ok()).unwrap_or(file).to_string_lossy())
         };
-        let files = Vec::from_iter(self.files.iter().map(relative)).join(", ");
+        let files = self.files.iter().map(relative).collect::<Vec<_>>().join(", ");
         let files = if self.files.len() > 1 { format!("[{files}]") } else { files };
 
         let mut text = format!("name = {}\ncompose = {files}\n", quoted(&self.name()));

@@ -63,7 +63,7 @@ mod tests {
     use FirstStart::{Synced, Unsynced};
 
     fn spec(line: &str) -> TestSpec {
-        spec_of_words(&Vec::from_iter(line.split(' ')))
+        spec_of_words(&line.split(' ').collect::<Vec<_>>())
     }
 
     /// Returns for how many of 100 seeds the first start is synced, and for how many unsynced.

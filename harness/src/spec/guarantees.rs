@@ -1,4 +1,5 @@
-//! The section `[guarantees]` of a definition, read with the names of workloads and levels. `test` and `doctor` both check it here.
+//! The section `[guarantees]` of a definition, read with the names of workloads and levels. `test` and
+//! `doctor` both check it here.
 
 use crate::spec::rules::Rules;
 use crate::spec::suggest;
@@ -36,7 +37,8 @@ pub fn of(definition: &Description) -> Result<Vec<Guarantee>, String> {
     Ok(guarantees)
 }
 
-/// Checks what parsing a definition does not: its rules, the options of its client, and that this can execute each documented workload.
+/// Checks what parsing a definition does not: its rules, the options of its client, and that this can execute
+/// each documented workload.
 ///
 /// # Errors
 /// If one of them is invalid.

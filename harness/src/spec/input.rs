@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 /// The largest plan or nemesis file, in bytes.
 const MAX_FAULT_BYTES: u64 = 64 << 20;
 
-/// A value, or the text of a file that has it. A text is parsed when the test begins, because what it may contain depends on the
-/// numbers of nodes and clients.
+/// A value, or the text of a file that has it. A text is parsed when the test begins, because what it may
+/// contain depends on the numbers of nodes and clients.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Input<T> {
     /// The value.
@@ -54,7 +54,8 @@ impl<T: Serialize> Input<T> {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Faults {
-    /// Those of partition, kill, pause and packets that the system documents to tolerate and the target supports.
+    /// Those of partition, kill, pause and packets that the system documents to tolerate and the target
+    /// supports.
     #[default]
     Default,
     /// A list such as `partition:ring,kill@new-leader`, or `all` or `none`.
@@ -121,7 +122,8 @@ impl TestSpec {
         faults.into_iter().chain(operations).collect()
     }
 
-    /// Returns the test with only the paths of its operations and faults: those of their copies in a run directory.
+    /// Returns the test with only the paths of its operations and faults: those of their copies in a run
+    /// directory.
     pub(crate) fn naming_copies(mut self, run: &Path) -> TestSpec {
         self.operations = self.operations.map(|_| Input::unread(run.join(operations::FILE)));
         self.faults = match self.faults {

@@ -12,7 +12,8 @@ pub fn is_file(file: &Path) -> bool {
         .is_ok_and(|text| text.lines().any(|line| line.starts_with("apiVersion:")))
 }
 
-/// Returns whether a path is a directory with manifests, or one in JSON. A chart counts too, so that its error says how to render it.
+/// Returns whether a path is a directory with manifests, or one in JSON. A chart counts too, so that its
+/// error says how to render it.
 pub fn are_at(path: &Path) -> bool {
     let is_json = |file: &Path| {
         file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
@@ -76,7 +77,7 @@ impl Outline {
                 path => quoted(&path.to_string_lossy()),
             };
         let name = self.name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
-        let files = Vec::from_iter(self.files.iter().map(relative)).join(", ");
+        let files = self.files.iter().map(relative).collect::<Vec<_>>().join(", ");
 
         let mut text = format!("name = {}\nmanifests = [{files}]\n", quoted(&name));
         text += "cluster.start_seconds = 120\n";

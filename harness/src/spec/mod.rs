@@ -67,8 +67,8 @@ pub(crate) const NEMESIS_INTERVAL_OF_PLAN: &str = "the plan defines the times of
 
 /// The description of a test. Its fields are the options of `tribunal test`, and errors name them so.
 ///
-/// What is `None` gets a default, or with `swarm` a value that the seed chooses. The result of a run has the description with
-/// these choices filled in.
+/// What is `None` gets a default, or with `swarm` a value that the seed chooses. The result of a run has the
+/// description with these choices filled in.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TestSpec {
@@ -86,7 +86,8 @@ pub struct TestSpec {
     pub nodes: Option<u16>,
     /// The name of the workload.
     pub workload: Option<String>,
-    /// A test suite or a job that must succeed under faults. Unless `workload` is set, it replaces the operations.
+    /// A test suite or a job that must succeed under faults. Unless `workload` is set, it replaces the
+    /// operations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
     /// The consistency model to check.
@@ -109,7 +110,8 @@ pub struct TestSpec {
     pub rate: f64,
     /// The time after which a client records an unanswered operation as unknown.
     pub timeout: Option<Duration>,
-    /// How long an operation stays open after its timeout, while its client goes on; an answer in this time is recorded.
+    /// How long an operation stays open after its timeout, while its client goes on; an answer in this time
+    /// is recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_answers: Option<Duration>,
     /// Whether clients retry unanswered and rejected operations on other nodes.
@@ -172,8 +174,8 @@ pub struct TestSpec {
     pub keep_data: bool,
 }
 
-/// The options that count as chosen even if they have their default. A scenario does not replace these, and the command that repeats
-/// the run has them.
+/// The options that count as chosen even if they have their default. A scenario does not replace these, and
+/// the command that repeats the run has them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ChosenDefaults {
@@ -277,7 +279,10 @@ impl TestSpec {
         let Target::Sim(options) = &self.on else { return None };
         let is_protocol =
             matches!(crate::spec::setup::system(self), Ok(systems::internal::SystemSpec::Protocol(_)));
-        is_protocol.then(|| options.snapshot_every.unwrap_or(protocols::Compaction::default().every))
+        if !is_protocol {
+            return None;
+        }
+        Some(options.snapshot_every.unwrap_or(protocols::Compaction::default().every))
     }
 
     /// Changes what [`TestSpec::snapshot_every`] returns.
@@ -287,7 +292,8 @@ impl TestSpec {
         }
     }
 
-    /// Returns how many processors the seed draws for each node; `None` without a seed, or if the target cannot choose them.
+    /// Returns how many processors the seed draws for each node; `None` without a seed, or if the target
+    /// cannot choose them.
     pub(crate) fn drawn_processors(&self) -> Option<u32> {
         // Runtimes start threads for each processor, so more of them cost time.
         const COUNTS: [u32; 8] = [1, 1, 1, 2, 2, 2, 2, 4];
@@ -314,7 +320,8 @@ impl TestSpec {
 
     /// Refuses options that the run would ignore although they change what is tested.
     pub(crate) fn refuse_without_effect(&self) -> Result<(), HarnessError> {
-        let (on, branch) = (self.on.properties(), &self.branch);
+        let on = self.on.properties();
+        let branch = &self.branch;
         let refusals = [
             (
                 !self.steps.is_empty() && !self.can_have_steps(),

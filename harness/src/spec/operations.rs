@@ -1,4 +1,5 @@
-//! The operations of a run as a file, so that another run can repeat them: which client makes which call, and when.
+//! The operations of a run as a file, so that another run can repeat them: which client makes which call, and
+//! when.
 
 use super::Input;
 use cluster::HarnessError;
@@ -9,10 +10,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use workloads::{Schedule, ScheduledCall, Workload};
 
-/// The name of the file in the run directory with the operations that the run repeats: a copy of the file of `--operations`.
+/// The name of the file in the run directory with the operations that the run repeats: a copy of the file of
+/// `--operations`.
 pub const FILE: &str = "operations.json";
 
-/// The calls that clients make in the main and in the final phase of a run, each list in the order of their times.
+/// The calls that clients make in the main and in the final phase of a run, each list in the order of their
+/// times.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operations {
@@ -21,7 +24,8 @@ pub struct Operations {
     /// The calls of the final phase, which usually read every key.
     #[serde(rename = "final")]
     pub finale: Vec<ScheduledCall>,
-    /// Whether the workload makes its own calls in the final phase, repeated until they succeed, instead of those in `finale`.
+    /// Whether the workload makes its own calls in the final phase, repeated until they succeed, instead of
+    /// those in `finale`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_final: bool,
 }
@@ -52,11 +56,13 @@ impl Operations {
         Operations::select(history, clients, |_| true)
     }
 
-    /// Returns those operations of a recorded run for which `wanted` is true. `clients` is its number of clients.
+    /// Returns those operations of a recorded run for which `wanted` is true. `clients` is its number of
+    /// clients.
     pub fn select(history: &History, clients: u32, wanted: impl Fn(&Op<'_>) -> bool) -> Operations {
         let selected: BTreeSet<usize> = history.ops().filter(wanted).map(|op| op.invoked).collect();
         let mut operations = Operations::default();
-        let (mut phase, mut begin) = (Phase::Main, Time::ZERO);
+        let mut phase = Phase::Main;
+        let mut begin = Time::ZERO;
         for (index, entry) in history.entries().iter().enumerate() {
             match &entry.event {
                 Event::Phase(began) => (phase, begin) = (*began, entry.time),

@@ -1,5 +1,5 @@
-//! Hides passwords in command lines before they are stored or printed, and takes them from the environment when such a
-//! command line is used again.
+//! Hides passwords in command lines before they are stored or printed, and takes them from the environment
+//! when such a command line is used again.
 
 use super::TestSpec;
 use crate::backends::interface::secret::{self, HIDDEN};
@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize, Serializer};
 use std::fmt::{self, Debug, Formatter};
 use std::ops::Range;
 
-/// How the environment variables for secrets in `--set`, in `--client-option` and in the command after `--` begin.
+/// How the environment variables for secrets in `--set`, in `--client-option` and in the command after `--`
+/// begin.
 const SETTING_PREFIX: &str = "TRIBUNAL_SET";
 const CLIENT_PREFIX: &str = "TRIBUNAL_CLIENT";
 const COMMAND_PREFIX: &str = "TRIBUNAL_COMMAND";
@@ -35,8 +36,9 @@ const SECRET_ENDINGS: &[&str] = &[
     "signingkey",
 ];
 
-/// A change of a definition, written as `KEY=VALUE`. If the key is the name of a secret, the value is printed and serialised as `…`,
-/// which stands for the value of an environment variable such as `TRIBUNAL_SET_ADMIN_PASSWORD`.
+/// A change of a definition, written as `KEY=VALUE`. If the key is the name of a secret, the value is printed
+/// and serialised as `…`, which stands for the value of an environment variable such as
+/// `TRIBUNAL_SET_ADMIN_PASSWORD`.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 pub struct Setting(pub(crate) String);
 
@@ -64,7 +66,8 @@ impl Serialize for Setting {
 }
 
 impl TestSpec {
-    /// Returns the test as JSON for another process of this program. Unlike its serialisation, this has the passwords.
+    /// Returns the test as JSON for another process of this program. Unlike its serialisation, this has the
+    /// passwords.
     pub(crate) fn to_json_with_passwords(&self) -> Result<String, HarnessError> {
         let mut json =
             serde_json::to_value(self).map_err(|why| HarnessError::new("pass on the test", why))?;
@@ -78,8 +81,8 @@ impl TestSpec {
     }
 }
 
-/// Returns the words of a command line with `…` in place of each secret: the value of `--password`, and the secrets in `--set`, in
-/// `--client-option` and in the command after `--`.
+/// Returns the words of a command line with `…` in place of each secret: the value of `--password`, and the
+/// secrets in `--set`, in `--client-option` and in the command after `--`.
 pub fn hide(words: &[String]) -> Vec<String> {
     with_secrets_as(HIDDEN, words, false)
 }
@@ -89,14 +92,14 @@ pub fn hide_in_command(command: &[String]) -> Vec<String> {
     with_secrets_as(HIDDEN, command, true)
 }
 
-/// Returns the words of a command line with another word in place of each password, also of a hidden one. They can be parsed
-/// without the environment variables that have the passwords.
+/// Returns the words of a command line with another word in place of each password, also of a hidden one.
+/// They can be parsed without the environment variables that have the passwords.
 pub fn replace(words: &[String]) -> Vec<String> {
     with_secrets_as("replaced", words, false)
 }
 
-/// Returns the command after `--` with the secrets that were hidden in it, which are taken from the environment: that of
-/// `--api-token=…` from `TRIBUNAL_COMMAND_API_TOKEN`.
+/// Returns the command after `--` with the secrets that were hidden in it, which are taken from the
+/// environment: that of `--api-token=…` from `TRIBUNAL_COMMAND_API_TOKEN`.
 ///
 /// # Errors
 /// If the environment lacks one.
@@ -116,7 +119,8 @@ struct Found {
 impl Found {
     /// Looks for a secret in `value`, which is the end of `word` and has this `name`.
     fn in_value(word: &str, prefix: &str, name: &str, value: &str) -> Option<Found> {
-        let (place, offset) = (secret_in(name, value)?, word.len() - value.len());
+        let place = secret_in(name, value)?;
+        let offset = word.len() - value.len();
         Some(Found { variable: variable(prefix, name), place: offset + place.start..offset + place.end })
     }
 
@@ -131,11 +135,12 @@ impl Found {
         }
     }
 
-    /// Looks for a secret in a word of the user's command: in `NAME=VALUE`, in the value of the option `previous`, or in a URL.
+    /// Looks for a secret in a word of the user's command: in `NAME=VALUE`, in the value of the option
+    /// `previous`, or in a URL.
     fn in_command(word: &str, previous: &str) -> Option<Found> {
         let is_name = |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
         let takes_value = previous.starts_with('-') && !previous.starts_with("--no-") && is_name(previous);
-        let after_option = (takes_value && !word.starts_with('-')).then_some((previous, word));
+        let after_option = if takes_value && !word.starts_with('-') { Some((previous, word)) } else { None };
         let joined = word.split_once('=').filter(|(name, _)| is_name(name));
 
         let named = after_option.into_iter().chain(joined).chain([("url", word)]);
@@ -153,10 +158,11 @@ impl Found {
     }
 }
 
-/// Returns the secret of each word, if it has one. The words are those of a command of the user from the beginning if `is_command`,
-/// and otherwise after `--`.
+/// Returns the secret of each word, if it has one. The words are those of a command of the user from the
+/// beginning if `is_command`, and otherwise after `--`.
 fn secrets_of(words: &[String], mut is_command: bool) -> Vec<Option<Found>> {
-    let (mut secrets, mut previous) = (Vec::new(), "");
+    let mut secrets = Vec::new();
+    let mut previous = "";
     for word in words.iter().map(String::as_str) {
         // A value is a word of its own, or follows its option after `=`.
         let joined = word.split_once('=').filter(|(option, _)| option.starts_with("--"));
@@ -189,7 +195,8 @@ fn with_secrets_as(replacement: &str, words: &[String], is_command: bool) -> Vec
         .collect()
 }
 
-/// Returns where a value with this name has a secret: all of it if the name is that of a secret, or else the password of a URL.
+/// Returns where a value with this name has a secret: all of it if the name is that of a secret, or else the
+/// password of a URL.
 pub fn secret_in(name: &str, value: &str) -> Option<Range<usize>> {
     // `fencing_token=true` and `private_key=/etc/key.pem` are settings, which a repeated run needs.
     let is_switch = ["", "true", "false", "yes", "no", "on", "off", "none"].contains(&value);
@@ -202,8 +209,9 @@ pub fn secret_in(name: &str, value: &str) -> Option<Range<usize>> {
 
     let login = value.find("://")? + "://".len();
     let authority = value[login..].split(['/', ' ']).next()?;
-    let (start, end) = (authority.find(':')? + 1, authority.rfind('@')?);
-    (start < end).then_some(login + start..login + end)
+    let start = authority.find(':')? + 1;
+    let end = authority.rfind('@')?;
+    if start < end { Some(login + start..login + end) } else { None }
 }
 
 fn names_secret(name: &str) -> bool {
@@ -213,8 +221,8 @@ fn names_secret(name: &str) -> bool {
     ["pass", "pwd"].contains(&last_word) || SECRET_ENDINGS.iter().any(|ending| joined.ends_with(ending))
 }
 
-/// Reads the value of `--set`. A hidden password is taken from the environment: that of `admin_password=…` from
-/// `TRIBUNAL_SET_ADMIN_PASSWORD`.
+/// Reads the value of `--set`. A hidden password is taken from the environment: that of `admin_password=…`
+/// from `TRIBUNAL_SET_ADMIN_PASSWORD`.
 ///
 /// # Errors
 /// If it is hidden, and the environment does not have it.
@@ -222,8 +230,8 @@ pub fn setting(text: &str) -> Result<String, String> {
     with_password(text, SETTING_PREFIX)
 }
 
-/// Reads the value of `--client-option`. A hidden password is taken from the environment: that of `password=…` from
-/// `TRIBUNAL_CLIENT_PASSWORD`.
+/// Reads the value of `--client-option`. A hidden password is taken from the environment: that of
+/// `password=…` from `TRIBUNAL_CLIENT_PASSWORD`.
 ///
 /// # Errors
 /// If it is hidden, and the environment does not have it.
@@ -239,8 +247,8 @@ fn variable(prefix: &str, key: &str) -> String {
     format!("{prefix}_{}", key.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_"))
 }
 
-/// Returns the secrets in the settings and in the command of a test, each with the environment variable that stands for it once it
-/// is hidden.
+/// Returns the secrets in the settings and in the command of a test, each with the environment variable that
+/// stands for it once it is hidden.
 pub fn variables(spec: &TestSpec) -> Vec<(String, String)> {
     let settings = [(SETTING_PREFIX, &spec.set), (CLIENT_PREFIX, &spec.client_option)];
     let settings = settings.into_iter().flat_map(|(prefix, settings)| {

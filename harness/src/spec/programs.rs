@@ -11,7 +11,7 @@ use workloads::WorkloadInfo;
 /// Returns the definition of a system if it is such a program.
 pub fn definition(system: &SystemSpec) -> Option<&Description> {
     if let SystemSpec::Defined(definition) = system {
-        definition.speaks_maelstrom().then_some(definition)
+        if definition.speaks_maelstrom() { Some(definition) } else { None }
     } else {
         None
     }
@@ -23,7 +23,8 @@ pub fn is_program(system: &str) -> bool {
         && systems::internal::find(system).is_ok_and(|system| definition(&system).is_some())
 }
 
-/// Returns whether the system with this name can run in the simulator here: a protocol of the reference node, or such a program.
+/// Returns whether the system with this name can run in the simulator here: a protocol of the reference node,
+/// or such a program.
 pub fn is_simulated(system: &str) -> bool {
     protocols::catalog::lookup(system).is_some() || is_program(system) && Supervisor::check_support().is_ok()
 }

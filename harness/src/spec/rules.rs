@@ -73,7 +73,8 @@ pub enum Method {
     Output(When, String),
     /// The command must succeed, again and again. One from the command line runs in the current directory.
     Suite { is_typed: bool },
-    /// The command is a model of these operations, or of all but those to ignore. Those with different values of one argument are independent.
+    /// The command is a model of these operations, or of all but those to ignore. Those with different values
+    /// of one argument are independent.
     Model { operations: Vec<String>, ignore: Vec<String>, partition_by: Option<String> },
     /// No line of a log may match this pattern.
     Log(String),
@@ -112,7 +113,7 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
         section.assertions.then_some((Method::Assertions { is_requested: true }, Vec::new())),
         section.test_commands.then_some((Method::TestCommands { seed: 0 }, Vec::new())),
     ];
-    let Ok([(method, words)]) = <[_; 1]>::try_from(Vec::from_iter(methods.into_iter().flatten())) else {
+    let Ok([(method, words)]) = <[_; 1]>::try_from(methods.into_iter().flatten().collect::<Vec<_>>()) else {
         return Err(
             "it needs exactly one of `command`, `suite`, `model`, `log`, `progress`, `replicas`, `assertions = true` and `test_commands = true`"
                 .to_owned(),
@@ -231,7 +232,8 @@ impl Check {
         )
     }
 
-    /// Returns whether a service is the workload, so that faults must wait until it has reported `setup_complete`.
+    /// Returns whether a service is the workload, so that faults must wait until it has reported
+    /// `setup_complete`.
     pub fn awaits_setup(&self) -> bool {
         self.method == Method::Assertions { is_requested: true } && self.place == IMPLIED
     }
@@ -250,7 +252,8 @@ impl Check {
             checkers::LogPattern::new(pattern, Vec::new())?;
         }
 
-        let history = matches!(self.method, Method::Output(..)).then_some(Path::new("history"));
+        let history =
+            if matches!(self.method, Method::Output(..)) { Some(Path::new("history")) } else { None };
         let with_data = |data: &str| {
             Variables { data: data.into(), ..placeholders(definition, 1) }
                 .render_check(&self.command, history)
@@ -308,10 +311,12 @@ impl Rules {
     /// Like [`Rules::of_system`], for a definition.
     pub fn of(definition: &Description) -> Result<Rules, String> {
         let check = |section: &CheckSection| {
-            let (name, line) = (section.name.get_ref(), definition.line_of(&section.name));
+            let name = section.name.get_ref();
+            let line = definition.line_of(&section.name);
             Check::of(section, definition).map_err(|why| format!("the check {name:?} in line {line}: {why}"))
         };
-        let (workloads, apis) = (definition.workloads(false)?, super::api::of(definition)?);
+        let workloads = definition.workloads(false)?;
+        let apis = super::api::of(definition)?;
         let sections = definition.checks.iter().filter(|section| definition.is_in(&section.scenarios));
         let has_compose = definition.application().compose.is_some();
         let rules =
@@ -389,7 +394,7 @@ impl Rules {
             },
             ..Check::implied(name, method, command)
         };
-        let mut checks = Vec::from_iter(self.checks.into_iter().filter(|check| check.applies_to(workload)));
+        let mut checks: Vec<_> = self.checks.into_iter().filter(|check| check.applies_to(workload)).collect();
         if !spec.command.is_empty() {
             let method =
                 if spec.steps.is_empty() { Method::Suite { is_typed: true } } else { Method::Scenario };

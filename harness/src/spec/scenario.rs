@@ -20,7 +20,8 @@ pub fn of(system: &SystemSpec) -> Option<&Scenario> {
     if let SystemSpec::Defined(definition) = system { definition.scenario() } else { None }
 }
 
-/// Fills in what a test leaves open with values of its scenario, if it has one. They become part of the command that repeats the run.
+/// Fills in what a test leaves open with values of its scenario, if it has one. They become part of the
+/// command that repeats the run.
 ///
 /// # Errors
 /// If the scenario has an unknown option or an invalid value.
@@ -50,7 +51,8 @@ pub fn draw(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> Result<TestSp
     Ok(without_refused_shape(spec, &given, system))
 }
 
-/// Takes back the drawn keys and lengths that the workload does not have, so that one scenario can mix all workloads.
+/// Takes back the drawn keys and lengths that the workload does not have, so that one scenario can mix all
+/// workloads.
 fn without_refused_shape(drawn: TestSpec, given: &TestSpec, system: &SystemSpec) -> TestSpec {
     let without_length = TestSpec { txn_length: given.txn_length, ..drawn.clone() };
     let without_keys =
@@ -101,8 +103,8 @@ fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> 
     Ok(())
 }
 
-/// Returns the further options of a sweep's tests for each scenario that can run here, and warns of the others. `on` is the value of
-/// `--on`, if it was given.
+/// Returns the further options of a sweep's tests for each scenario that can run here, and warns of the
+/// others. `on` is the value of `--on`, if it was given.
 pub fn for_sweep(definition: &Description, on: Option<&str>, is_search: bool) -> Vec<Vec<String>> {
     let options = |scenario: &Scenario| {
         if let Err(why) = check_needs(scenario, definition, on) {
@@ -158,7 +160,7 @@ mod tests {
 
     #[test]
     fn a_scenario_fills_in_what_the_test_leaves_open() {
-        let all = Vec::from_iter((0..20).map(|seed| drawn(TestSpec::new("a"), "single", seed).unwrap()));
+        let all: Vec<_> = (0..20).map(|seed| drawn(TestSpec::new("a"), "single", seed).unwrap()).collect();
         assert!(all.iter().all(|it| it.nodes == Some(1)
             && it.time_limit.as_secs() == 5
             && it.set[0].0 == "sync=\"always\""));
@@ -167,7 +169,8 @@ mod tests {
         let given =
             TestSpec { nodes: Some(3), rate: 7.0, set: vec![Setting::new("sync=x")], ..TestSpec::new("a") };
         let filled = drawn(given.clone(), "single", 1).unwrap();
-        let (time_limit, chosen_defaults) = (Duration::from_secs(5), filled.chosen_defaults);
+        let time_limit = Duration::from_secs(5);
+        let chosen_defaults = filled.chosen_defaults;
         assert_eq!(filled, TestSpec { time_limit, chosen_defaults, ..given });
     }
 

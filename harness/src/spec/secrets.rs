@@ -13,10 +13,12 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 use std::{env, fs};
 use systems::internal::SystemSpec;
 
-/// Replaces each byte of a secret. The length stays, so that files can be masked in place, also on a full disk.
+/// Replaces each byte of a secret. The length stays, so that files can be masked in place, also on a full
+/// disk.
 pub const MASK: u8 = b'*';
 
-/// The shortest text that counts as a secret, and the shortest number. Shorter ones occur everywhere by chance.
+/// The shortest text that counts as a secret, and the shortest number. Shorter ones occur everywhere by
+/// chance.
 const SHORTEST: usize = 4;
 const SHORTEST_NUMBER: usize = 8;
 
@@ -43,7 +45,8 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    /// Collects the secrets in the options of a test, and those in the environment and in `.env`, which its programs may print.
+    /// Collects the secrets in the options of a test, and those in the environment and in `.env`, which its
+    /// programs may print.
     pub fn of(spec: &TestSpec, system: &SystemSpec) -> Secrets {
         // The reference node and its clients get none.
         let SystemSpec::Defined(definition) = system else { return Secrets::default() };
@@ -64,7 +67,8 @@ impl Secrets {
         Secrets::new(given, inherited.chain(of_file), &definition.source)
     }
 
-    /// `given` are the secrets of options, and `variables` may have further ones. `public` is a text that is stored in any case.
+    /// `given` are the secrets of options, and `variables` may have further ones. `public` is a text that is
+    /// stored in any case.
     fn new(
         given: Vec<(String, String)>,
         variables: impl Iterator<Item = (String, String)>,
@@ -96,7 +100,8 @@ impl Secrets {
         secrets
     }
 
-    /// Masks these secrets in the log lines of this process from now on. Those quote commands, as of a repair that has failed.
+    /// Masks these secrets in the log lines of this process from now on. Those quote commands, as of a repair
+    /// that has failed.
     pub fn hide_in_log_lines(&self) {
         let known = &mut OF_PROCESS.lock().unwrap_or_else(PoisonError::into_inner).spellings;
         known.extend_from_slice(&self.spellings);
@@ -181,7 +186,8 @@ fn spellings(secret: &str) -> Vec<String> {
     all.extend([in_url("-._~"), in_url("-._~/"), in_url("-._~ ").replace(' ', "+")]);
     all.push(in_url(systems::drivers::KEPT_IN_URLS));
 
-    // As in `Authorization: Basic`. The encoding depends on how many bytes come before, and its edges on their values.
+    // As in `Authorization: Basic`. The encoding depends on how many bytes come before, and its edges on
+    // their values.
     for (before, edge) in [(0, 0), (1, 2), (2, 3)] {
         let bytes = [&[0; 2][..before], secret.as_bytes()].concat();
         let encoded = BASE64_STANDARD_NO_PAD.encode(&bytes);
@@ -223,9 +229,9 @@ mod tests {
 
     #[test]
     fn log_lines_lack_the_secrets_of_every_test_of_the_process() {
-        ["first-door-key", "second-door-key"]
-            .iter()
-            .for_each(|given| secrets(given, &[]).hide_in_log_lines());
+        for given in ["first-door-key", "second-door-key"].iter() {
+            secrets(given, &[]).hide_in_log_lines();
+        }
         assert_eq!(
             masked_log_line("-p first-door-key, second-door-key"),
             "-p **************, ***************"

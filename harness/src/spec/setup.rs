@@ -13,7 +13,8 @@ use std::time::Duration;
 use systems::internal::SystemSpec;
 use workloads::{SINGLE_LEVEL, Settings, Workload, WorkloadInfo, own};
 
-/// How much longer than `--time-limit` a workload has to generate operations: longer than all rounds that can extend the main phase.
+/// How much longer than `--time-limit` a workload has to generate operations: longer than all rounds that can
+/// extend the main phase.
 const RESERVE: Duration = Duration::from_secs(3600);
 
 /// The largest value of `--late-answers`.
@@ -35,8 +36,8 @@ pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
     }
 }
 
-/// Returns the workload of a test, whose operations `rng` chooses, and the consistency model to check: the one in
-/// `--expect`, or what the system documents.
+/// Returns the workload of a test, whose operations `rng` chooses, and the consistency model to check: the
+/// one in `--expect`, or what the system documents.
 ///
 /// # Errors
 /// If the workload does not exist, or does not support a setting or the consistency model.
@@ -218,8 +219,8 @@ pub fn documented_level<'a>(system: &'a SystemSpec, workload: &WorkloadInfo) -> 
     })
 }
 
-/// Returns whether the system supports all calls of a workload, as far as that is known before the test, and documents a guarantee
-/// that the workload checks.
+/// Returns whether the system supports all calls of a workload, as far as that is known before the test, and
+/// documents a guarantee that the workload checks.
 pub fn supports(system: &SystemSpec, workload: &WorkloadInfo) -> bool {
     let serves_calls = match system {
         SystemSpec::Protocol(entry) => workload.calls.iter().all(|call| entry.serves.contains(call)),
@@ -240,7 +241,8 @@ pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, 
         return Ok(Some(nodes));
     }
 
-    // Swarms draw three nodes or more. A system with fewer may not replicate at all, and its copies would seem to lose data.
+    // Swarms draw three nodes or more. A system with fewer may not replicate at all, and its copies would
+    // seem to lose data.
     let of_definition = match system {
         SystemSpec::Defined(definition) if !args.swarm || definition.nodes < 3 => Some(definition.nodes),
         _ => None,
@@ -248,7 +250,8 @@ pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, 
     Ok(backend.default_nodes()?.or(of_definition))
 }
 
-/// Returns the number of nodes of all roles; `None` if the system has no roles. `given` is the value of `--nodes`.
+/// Returns the number of nodes of all roles; `None` if the system has no roles. `given` is the value of
+/// `--nodes`.
 ///
 /// # Errors
 /// If that is another number.
@@ -266,8 +269,8 @@ pub fn nodes_of_roles(system: &SystemSpec, given: Option<u16>) -> Result<Option<
     }
 }
 
-/// Returns the number of spare nodes, which can join the cluster during the run: as many as the target has room for, if
-/// membership changes are requested. `nodes` is the initial number of nodes.
+/// Returns the number of spare nodes, which can join the cluster during the run: as many as the target has
+/// room for, if membership changes are requested. `nodes` is the initial number of nodes.
 ///
 /// # Errors
 /// If the target has no room for these.
@@ -328,8 +331,8 @@ pub fn check_nodes(nodes: u16) -> Result<(), HarnessError> {
     }
 }
 
-/// Refuses a cluster without nodes or with more than 99, a negative or infinite rate, a timeout of zero, and other numbers
-/// that are out of range.
+/// Refuses a cluster without nodes or with more than 99, a negative or infinite rate, a timeout of zero, and
+/// other numbers that are out of range.
 ///
 /// # Errors
 /// If one of them is out of range.
@@ -363,8 +366,8 @@ pub fn check_numbers(args: &TestSpec, nodes: u16) -> Result<(), HarnessError> {
     Ok(())
 }
 
-/// Returns the number of clients that the value of `--concurrency` stands for: `10`, or `2n` for twice the number of
-/// nodes.
+/// Returns the number of clients that the value of `--concurrency` stands for: `10`, or `2n` for twice the
+/// number of nodes.
 ///
 /// # Errors
 /// If it is no number of clients.

@@ -23,9 +23,11 @@ const SYNONYMS: [(&str, &str); 16] = [
     ("transactions", "append"),
 ];
 
-/// Returns the one of the `known` names that is most similar to a misspelt one; `None` if none is similar enough.
+/// Returns the one of the `known` names that is most similar to a misspelt one; `None` if none is similar
+/// enough.
 pub fn closest<'n>(typed: &str, known: impl IntoIterator<Item = &'n str>) -> Option<&'n str> {
-    let (typed, known) = (typed.to_lowercase(), Vec::from_iter(known));
+    let typed = typed.to_lowercase();
+    let known = Vec::from_iter(known);
     if let Some(meant) = known.iter().find(|name| SYNONYMS.contains(&(&typed, name))) {
         return Some(meant);
     }
@@ -37,8 +39,8 @@ pub fn closest<'n>(typed: &str, known: impl IntoIterator<Item = &'n str>) -> Opt
     best.map(|(_, name)| name)
 }
 
-/// Returns a hint for an error about the unknown name `typed`, such as ` (did you mean "raft"?)`; an empty text if no
-/// `known` name is similar enough.
+/// Returns a hint for an error about the unknown name `typed`, such as ` (did you mean "raft"?)`; an empty
+/// text if no `known` name is similar enough.
 pub fn hint<'n>(typed: &str, known: impl IntoIterator<Item = &'n str>) -> String {
     closest(typed, known).map(|name| format!(" (did you mean {name:?}?)")).unwrap_or_default()
 }

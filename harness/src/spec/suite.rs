@@ -37,7 +37,8 @@ pub struct Control {
 pub struct Baseline {
     /// How long a pass takes.
     pub milliseconds: u64,
-    /// If it is a test runner in the simulator: the milliseconds of a pass that part its requests into equal shares.
+    /// If it is a test runner in the simulator: the milliseconds of a pass that part its requests into equal
+    /// shares.
     pub requests: Vec<u64>,
     /// The full names of the tests that fail.
     pub failing: BTreeSet<String>,
@@ -46,14 +47,16 @@ pub struct Baseline {
     pub ending: Option<Ending>,
 }
 
-/// What the exit code and the output of a pass show besides the names of failed tests. It is written as five numbers with commas.
+/// What the exit code and the output of a pass show besides the names of failed tests. It is written as five
+/// numbers with commas.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ending {
     pub code: u32,
     /// The numbers of tests that the runner has not skipped, and of the failures among them.
     pub executed: u32,
     pub failed: u32,
-    /// Hashes of the lines before the first failure and after the runner's summary; 0 if they vary without faults.
+    /// Hashes of the lines before the first failure and after the runner's summary; 0 if they vary without
+    /// faults.
     pub leading: u32,
     pub trailing: u32,
 }
@@ -72,9 +75,10 @@ impl Display for Baseline {
         }
         let requests: Vec<String> = self.requests.iter().map(u64::to_string).collect();
         write!(f, ";{}", requests.join(","))?;
-        self.failing
-            .iter()
-            .try_for_each(|test| write!(f, ";{}", test.replace('%', "%25").replace(';', "%3B")))
+        for test in self.failing.iter() {
+            write!(f, ";{}", test.replace('%', "%25").replace(';', "%3B"))?;
+        }
+        Ok(())
     }
 }
 

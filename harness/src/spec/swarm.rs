@@ -1,7 +1,7 @@
 //! `--swarm`: the seed also draws what the command line leaves open about clients and operations.
 //!
-//! A bug may need many clients or a single one, long transactions or one contended key. No setting is best for all of them,
-//! so each seed has its own.
+//! A bug may need many clients or a single one, long transactions or one contended key. No setting is best
+//! for all of them, so each seed has its own.
 
 use super::faults::strikes::is_blind;
 use super::protocol_settings::ProtocolSettings;
@@ -26,9 +26,11 @@ const LEASES_MS: [Option<u64>; 5] = [None, None, Some(100), Some(1_500), Some(0)
 const SNAPSHOTS: [u64; 3] = [150, 40, 10];
 /// Those of runs with a short election timeout, in which a leader commits only a few entries.
 const SNAPSHOTS_IN_STORMS: [u64; 4] = [40, 10, 3, 1];
-/// The workloads that show most: a single lost or reordered write, a stale read, or a transaction with two outcomes.
+/// The workloads that show most: a single lost or reordered write, a stale read, or a transaction with two
+/// outcomes.
 const SENSITIVE_WORKLOADS: [&str; 4] = ["register", "append", "list", "commit"];
-/// Further turns for the workloads whose anomalies depend on timing. A mistake in a data type shows in almost any run of its workload.
+/// Further turns for the workloads whose anomalies depend on timing. A mistake in a data type shows in almost
+/// any run of its workload.
 const FURTHER_TURNS: [&str; 3] = ["lock", "election", "lock"];
 /// The settings of protocols; an empty value leaves the default.
 const SIMULATED_SETTINGS: [(&str, &[&str]); 3] = [
@@ -46,7 +48,8 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
         return args;
     }
     let args = with_theme(for_strikes(args, system, seed), system, seed);
-    let (args, mut rng) = (with_settings(args, system, seed), Rng::new(seed).split("swarm options"));
+    let args = with_settings(args, system, seed);
+    let mut rng = Rng::new(seed).split("swarm options");
     let is_usable = |entry: &&WorkloadInfo| setup::supports(system, entry);
     let rules = Rules::of_system(system).unwrap_or_default();
     let built_in = workloads::WORKLOADS.iter().filter(is_usable).map(|entry| entry.name);
@@ -61,12 +64,13 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let timeout = Duration::from_millis(rng.pick(&TIMEOUTS_MS).copied().unwrap_or(1_000));
     // On a busy machine, a sound system would miss a shorter one.
     let timeout = if args.on.is_deterministic() { timeout } else { timeout.max(DEFAULT_TIMEOUT) };
-    let (keys, length) = (rng.pick(&KEYS).copied().flatten(), rng.pick(&LENGTHS).copied().flatten());
+    let keys = rng.pick(&KEYS).copied().flatten();
+    let length = rng.pick(&LENGTHS).copied().flatten();
     let lease = rng.pick(&LEASES_MS).copied().flatten().map(Duration::from_millis);
     let retry = visit % 3 == 1 && system.detects_retries();
     let is_storm = short_election(&args, system).is_some();
     let frequent = rng.pick(if is_storm { &SNAPSHOTS_IN_STORMS[..] } else { &SNAPSHOTS }).copied();
-    let snapshots = frequent.filter(|_| visit % 4 != 1);
+    let snapshots = if visit % 4 != 1 { frequent } else { None };
     // Where delays of threads do not repeat exactly, they may not even be permitted.
     let on = args.on.properties();
     let delay_threads = rng.coin(0.5) && on.delays_threads && on.replays_exactly;
@@ -105,7 +109,8 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     drawn
 }
 
-/// Gives servers shorter runs and mostly a lighter load, unless these were chosen. A held thread needs few requests to be overtaken.
+/// Gives servers shorter runs and mostly a lighter load, unless these were chosen. A held thread needs few
+/// requests to be overtaken.
 fn for_strikes(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     const RATES: [f64; 4] = [30.0, 60.0, 60.0, DEFAULT_RATE];
     let is_server = !args.strikes.is_empty() && !args.on.properties().is_simulated;
@@ -131,8 +136,9 @@ fn for_strikes(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     args
 }
 
-/// Returns the workload of a seed, and how often it had its turn before. The workloads take turns, so that a few consecutive seeds use all of them. If there are many, every
-/// third seed has one of those that show most.
+/// Returns the workload of a seed, and how often it had its turn before. The workloads take turns, so that a
+/// few consecutive seeds use all of them. If there are many, every third seed has one of those that show
+/// most.
 fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> (Option<&'w str>, u64) {
     let (sensitive, mut others): (Vec<&str>, Vec<&str>) =
         all.iter().partition(|name| SENSITIVE_WORKLOADS.contains(name));
@@ -171,7 +177,11 @@ fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, Str
 /// Returns the election timeout of a simulated protocol if it is shorter than usual.
 fn short_election(args: &TestSpec, system: &SystemSpec) -> Option<Duration> {
     let election = ProtocolSettings::of(args, system).unwrap_or_default().timing.election;
-    (args.on.properties().is_simulated && election < Timing::default().election).then_some(election)
+    if args.on.properties().is_simulated && election < Timing::default().election {
+        Some(election)
+    } else {
+        None
+    }
 }
 
 /// Adds those of these settings that were not given.
@@ -187,7 +197,8 @@ fn add_settings(args: &mut TestSpec, system: &SystemSpec, settings: Vec<(String,
     args.set.extend(drawn);
 }
 
-/// Adds the cluster, the workload and the timing of the seed's theme, if it has one. Its faults follow from the seed when they are planned.
+/// Adds the cluster, the workload and the timing of the seed's theme, if it has one. Its faults follow from
+/// the seed when they are planned.
 fn with_theme(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let mut themed = TestSpec { seed: Some(seed), ..args.clone() };
     let Some(theme) = Theme::of(&themed, system) else { return args };
@@ -214,8 +225,8 @@ fn has_open_workload(args: &TestSpec) -> bool {
     args.expect.is_none() && args.command.is_empty()
 }
 
-/// Adds the settings that the seed draws and that were not given. A short election timeout brings faults and timeouts of clients
-/// on its scale.
+/// Adds the settings that the seed draws and that were not given. A short election timeout brings faults and
+/// timeouts of clients on its scale.
 fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let drawn = settings(&args, system, seed);
     add_settings(&mut args, system, drawn);

@@ -25,8 +25,8 @@ impl Target {
         }
     }
 
-    /// Chooses the target for [`Target::Auto`], and makes network namespaces usable, for which this process must have a single
-    /// thread. The text is the reason for local processes.
+    /// Chooses the target for [`Target::Auto`], and makes network namespaces usable, for which this process
+    /// must have a single thread. The text is the reason for local processes.
     pub(crate) fn resolve(self) -> Result<(Target, Option<String>), HarnessError> {
         match self {
             Target::Auto => Ok(netns::enable().map_or_else(|why| (Target::Local, Some(why)), |()| (Target::Netns, None))),

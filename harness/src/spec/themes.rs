@@ -1,7 +1,8 @@
 //! The themes of a swarm: seeds whose cluster, timing and faults are chosen to fit each other.
 //!
-//! A swarm draws each choice by itself. A race that needs a small cluster, late messages, a stalled clock and the absence of other faults
-//! then gets one seed in a thousand. So every third seed of a simulated protocol has a theme, and draws only what that leaves open.
+//! A swarm draws each choice by itself. A race that needs a small cluster, late messages, a stalled clock and
+//! the absence of other faults then gets one seed in a thousand. So every third seed of a simulated protocol
+//! has a theme, and draws only what that leaves open.
 
 use super::{Faults, TestSpec};
 use history::CallKind;
@@ -31,7 +32,8 @@ const ISOLATED_LEADER: &str = "partition:isolate:primaries";
 const ISOLATED_MINORITY: &str = "partition:isolate:minority";
 const STALLED_LEADER: &str = "clock:drift=0.05:primaries";
 
-/// What most themes have. Lists keep the trace of a lost write, which the next write to a register would erase.
+/// What most themes have. Lists keep the trace of a lost write, which the next write to a register would
+/// erase.
 const ROUNDS: Theme = Theme {
     nodes: 3,
     elections: &[20, 20, 30],
@@ -42,7 +44,8 @@ const ROUNDS: Theme = Theme {
     order: Some("rounds"),
 };
 
-/// Leaders fall while their proposals have reached only some nodes, so logs have gaps and differ at their ends.
+/// Leaders fall while their proposals have reached only some nodes, so logs have gaps and differ at their
+/// ends.
 const RAGGED_LOGS: Theme = Theme {
     faults: &[
         "packets:all:loss=50%",
@@ -74,7 +77,8 @@ const FEW_COPIES: Theme = Theme {
     ..ROUNDS
 };
 
-/// Two leaders each remove a member, while the cluster is split in half since the election of the second. Each may then have a majority.
+/// Two leaders each remove a member, while the cluster is split in half since the election of the second.
+/// Each may then have a majority.
 const RIVAL_CHANGES: Theme = Theme {
     nodes: 4,
     interval: 4,
@@ -90,11 +94,13 @@ const RIVAL_CHANGES: Theme = Theme {
     ..ROUNDS
 };
 
-/// The themes of protocols with a leader, in turn. Ragged logs do harm in the fewest runs, so they get the most.
+/// The themes of protocols with a leader, in turn. Ragged logs do harm in the fewest runs, so they get the
+/// most.
 const OF_LEADERS: [&Theme; 7] =
     [&RAGGED_LOGS, &SHORT_TERMS, &RIVAL_CHANGES, &RAGGED_LOGS, &STALE_LEADERS, &FEW_COPIES, &RAGGED_LOGS];
 
-/// One node after the other is down until the others have given up on it. This is for protocols that tolerate no partitions.
+/// One node after the other is down until the others have given up on it. This is for protocols that tolerate
+/// no partitions.
 const OUTAGES: Theme =
     Theme { interval: 8, stragglers: 0, workloads: &[], faults: &["kill:one"], order: None, ..ROUNDS };
 
@@ -118,20 +124,21 @@ impl Theme {
         };
 
         let is_tolerated = theme.faults.first().is_none_or(|fault| tolerates(protocol, fault));
-        (is_tolerated && spec.nodes.is_none_or(|nodes| nodes == theme.nodes)).then_some(theme)
+        if is_tolerated && spec.nodes.is_none_or(|nodes| nodes == theme.nodes) { Some(theme) } else { None }
     }
 
     /// Returns those of its faults that a system tolerates, as a list for `--nemesis`.
     pub fn list(&self, system: &SystemSpec) -> String {
         let is_tolerated = |fault: &&str| matches!(system, SystemSpec::Protocol(it) if tolerates(it, fault));
-        let words = Vec::from_iter(self.faults.iter().copied().filter(is_tolerated).chain(self.order));
+        let words: Vec<_> = self.faults.iter().copied().filter(is_tolerated).chain(self.order).collect();
         if words.is_empty() { "none".to_owned() } else { words.join(",") }
     }
 }
 
-/// Returns whether a fault has all the words of one that a protocol tolerates, as `kill:restart:one` has those of `kill:one`.
+/// Returns whether a fault has all the words of one that a protocol tolerates, as `kill:restart:one` has
+/// those of `kill:one`.
 fn tolerates(protocol: &ProtocolInfo, fault: &str) -> bool {
-    let words = Vec::from_iter(fault.split([':', '@']));
+    let words: Vec<_> = fault.split([':', '@']).collect();
     protocol.tolerates.iter().any(|tolerated| tolerated.split(':').all(|word| words.contains(&word)))
 }
 

@@ -46,8 +46,8 @@ impl Cause {
         serde_json::from_slice(&files::optional(files::read(run, FILE))?).ok()
     }
 
-    /// Returns the two neighbouring moments between which the chance rises most, if it rises by more than a quarter. Less would
-    /// often be luck. Of equal rises it returns the first.
+    /// Returns the two neighbouring moments between which the chance rises most, if it rises by more than a
+    /// quarter. Less would often be luck. Of equal rises it returns the first.
     pub fn jump(&self) -> Option<[Moment; 2]> {
         let rise = |[before, after]: &[Moment; 2]| after.chance() - before.chance();
         let pairs = self.moments.windows(2).map(|pair| [pair[0], pair[1]]);

@@ -21,14 +21,15 @@ pub struct ClockRecord {
     pub time: Time,
     /// The node whose clock was read.
     pub node: NodeId,
-    /// The offset of the node's wall clock from the controller's, in nanoseconds; positive if the node's clock is
-    /// ahead.
+    /// The offset of the node's wall clock from the controller's, in nanoseconds; positive if the node's
+    /// clock is ahead.
     pub ahead_ns: i64,
     /// The maximum error of the offset, in nanoseconds.
     pub within_ns: u64,
 }
 
-/// Writes the clock readings of a run to `clocks.jsonl`. The file is created when the first reading is written.
+/// Writes the clock readings of a run to `clocks.jsonl`. The file is created when the first reading is
+/// written.
 #[derive(Debug)]
 pub struct ClockWriter {
     run: PathBuf,
@@ -42,7 +43,8 @@ impl ClockWriter {
         ClockWriter { run: run.to_owned(), file: None, last: BTreeMap::new() }
     }
 
-    /// Writes these readings. One with the same time as the node's previous reading is that reading again, and is skipped.
+    /// Writes these readings. One with the same time as the node's previous reading is that reading again,
+    /// and is skipped.
     ///
     /// # Errors
     /// If the file cannot be written.
@@ -66,8 +68,8 @@ impl ClockWriter {
     }
 }
 
-/// Reads the clock readings in the run directory `run`; there are none if the file does not exist. Lines that cannot be parsed
-/// are skipped, such as an incomplete last one.
+/// Reads the clock readings in the run directory `run`; there are none if the file does not exist. Lines that
+/// cannot be parsed are skipped, such as an incomplete last one.
 pub fn read(run: &Path) -> Vec<ClockRecord> {
     let text = files::optional(files::read_text(run, FILE)).unwrap_or_default();
     text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()

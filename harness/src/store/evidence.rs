@@ -1,6 +1,7 @@
 //! Records the evidence of faults as data, in `evidence.jsonl`.
 //!
-//! The history has the same evidence as sentences. No checker reads this file, and it does not affect the digest.
+//! The history has the same evidence as sentences. No checker reads this file, and it does not affect the
+//! digest.
 
 use super::files;
 use history::internal::{Fact, Fault};
@@ -22,7 +23,8 @@ struct Line<'a> {
     facts: &'a [Fact],
 }
 
-/// Returns the facts with this name in the evidence of all repairs of a run, each with the `index` of its event.
+/// Returns the facts with this name in the evidence of all repairs of a run, each with the `index` of its
+/// event.
 pub fn read_repairs(run: &Path, name: &str) -> Vec<serde_json::Value> {
     let text = files::optional(files::read_text(run, FILE)).unwrap_or_default();
     let lines = text.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());

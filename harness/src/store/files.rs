@@ -1,8 +1,8 @@
 //! Opens, reads and writes the files of runs, sweeps and stores. No other module does, which a test enforces.
 //!
-//! Such a directory may come from a stranger, whose archive can hold links, named pipes and devices. So each function takes a `root`,
-//! which the user has named and which may be a link itself, and a `name` below it. Nothing below the root leads out of it, and only
-//! regular files are opened.
+//! Such a directory may come from a stranger, whose archive can hold links, named pipes and devices. So each
+//! function takes a `root`, which the user has named and which may be a link itself, and a `name` below it.
+//! Nothing below the root leads out of it, and only regular files are opened.
 
 use nix::fcntl::{self, OFlag};
 use nix::sys::stat::Mode;
@@ -13,7 +13,8 @@ use std::iter;
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// The size of the largest file other than a history, in bytes. An archive of a few bytes can hold a sparse file of any size.
+/// The size of the largest file other than a history, in bytes. An archive of a few bytes can hold a sparse
+/// file of any size.
 const MAX_FILE: u64 = 2 << 30;
 /// The size up to which a file is read without a look at the available memory.
 const SMALL_FILE: u64 = 4 << 20;
@@ -65,7 +66,8 @@ fn resolve(root: &Path, name: &Path) -> io::Result<PathBuf> {
     Ok(inside)
 }
 
-/// Opens a regular file at a path without links. It follows none, so one that appears after [`resolve`] causes an error.
+/// Opens a regular file at a path without links. It follows none, so one that appears after [`resolve`]
+/// causes an error.
 fn open_resolved(root: &Path, inside: &Path, access: OFlag) -> io::Result<File> {
     let irregular = || io::Error::from(Refusal::Irregular(root.join(inside)));
     // Merely opening a device can have an effect.

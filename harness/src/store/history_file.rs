@@ -37,8 +37,8 @@ enum Origin {
 }
 
 impl HistoryFile {
-    /// Finds the history that `argument` names: a file, a run directory of Tribunal or Jepsen, or a directory of runs (for the
-    /// latest run).
+    /// Finds the history that `argument` names: a file, a run directory of Tribunal or Jepsen, or a directory
+    /// of runs (for the latest run).
     ///
     /// # Errors
     /// If there is no history, or it cannot be read.

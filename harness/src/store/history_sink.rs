@@ -1,4 +1,5 @@
-//! Writes the history of a run, and keeps in memory what its store does not take, so that a full disk loses no event.
+//! Writes the history of a run, and keeps in memory what its store does not take, so that a full disk loses
+//! no event.
 
 use super::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use checkers::Report;
@@ -12,8 +13,8 @@ use tempfile::TempDir;
 
 /// The file `history.jsonl` of a run in progress. Clones share it.
 ///
-/// The first write that fails returns its error, which ends the run. Later writes succeed, and must begin with the same bytes, as
-/// those of [`jsonl::Writer`] do.
+/// The first write that fails returns its error, which ends the run. Later writes succeed, and must begin
+/// with the same bytes, as those of [`jsonl::Writer`] do.
 #[derive(Debug, Clone)]
 pub struct HistorySink(Arc<Mutex<State>>);
 
@@ -80,8 +81,8 @@ impl HistorySink {
         read.map(|reading| reading.history).map_err(|why| HarnessError::new("read the history", why))
     }
 
-    /// Writes what `tribunal check` needs of a run into a new temporary directory, and returns that. `checks` are the reports of
-    /// the checks of its definition.
+    /// Writes what `tribunal check` needs of a run into a new temporary directory, and returns that. `checks`
+    /// are the reports of the checks of its definition.
     ///
     /// # Errors
     /// If there is no room either.

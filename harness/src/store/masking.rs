@@ -1,4 +1,5 @@
-//! Removes secrets from the files of a run, once its nodes have stopped and its checks have read them as they were.
+//! Removes secrets from the files of a run, once its nodes have stopped and its checks have read them as they
+//! were.
 
 use super::run_directory::RunDirectory;
 use super::{evidence, files};
@@ -21,7 +22,8 @@ const OUTPUTS: [&str; 6] =
 /// The number of bytes of a file that are searched at a time.
 const CHUNK: usize = 1 << 20;
 
-/// Masks the secrets in the history and in all that nodes, clients and commands have written. Returns whether the history changed.
+/// Masks the secrets in the history and in all that nodes, clients and commands have written. Returns whether
+/// the history changed.
 ///
 /// # Errors
 /// If a file may still have a secret. The others are masked nevertheless.
@@ -30,13 +32,15 @@ pub fn mask(run: &RunDirectory, secrets: &Secrets) -> Result<bool, HarnessError>
         return Ok(false);
     }
 
-    let (history, mut files) = (run.history_path(), Vec::new());
+    let history = run.history_path();
+    let mut files = Vec::new();
     let device = fs::metadata(&run.path).map_or(0, |directory| directory.dev());
     for name in OUTPUTS.into_iter().chain(["nodes", "suite", "history.jsonl"]) {
         collect(run.path.join(name), device, &mut files);
     }
 
-    let (mut masked, mut failure) = (Vec::new(), None);
+    let mut masked = Vec::new();
+    let mut failure = None;
     for (path, found) in files {
         let result =
             if path == history { mask_history(&path, secrets) } else { mask_file(&path, &found, secrets) };
@@ -58,14 +62,16 @@ pub fn mask(run: &RunDirectory, secrets: &Secrets) -> Result<bool, HarnessError>
     })
 }
 
-/// Returns whether secrets were masked in files that checks read, so that these could have another result now.
+/// Returns whether secrets were masked in files that checks read, so that these could have another result
+/// now.
 pub fn has_changed_evidence(run: &RunDirectory) -> bool {
     let is_evidence =
         |name: &str| name == "history.jsonl" || name.ends_with("/node.log") || name.contains("/assertions/");
     files::read_text(&run.path, FILE).is_ok_and(|list| list.lines().any(is_evidence))
 }
 
-/// Collects the regular files at or below `path`. Links and mounts lead to files that are not those of the run.
+/// Collects the regular files at or below `path`. Links and mounts lead to files that are not those of the
+/// run.
 fn collect(path: PathBuf, device: u64, files: &mut Vec<(PathBuf, Metadata)>) {
     match path.symlink_metadata() {
         Ok(found) if found.is_file() => files.push((path, found)),
@@ -79,7 +85,8 @@ fn collect(path: PathBuf, device: u64, files: &mut Vec<(PathBuf, Metadata)>) {
 }
 
 fn mask_file(path: &Path, found: &Metadata, secrets: &Secrets) -> io::Result<bool> {
-    let (file, mut places) = (File::open(path)?, Vec::new());
+    let file = File::open(path)?;
+    let mut places = Vec::new();
     for start in (0..found.len()).step_by(CHUNK) {
         let mut bytes = vec![0; (found.len() - start).min((CHUNK + secrets.longest()) as u64) as usize];
         file.read_exact_at(&mut bytes, start)?;
@@ -101,7 +108,9 @@ fn mask_file(path: &Path, found: &Metadata, secrets: &Secrets) -> io::Result<boo
     }
 
     let file = File::options().write(true).open(path)?;
-    places.into_iter().try_for_each(|(start, length)| file.write_all_at(&vec![MASK; length], start))?;
+    for (start, length) in places {
+        file.write_all_at(&vec![MASK; length], start)?;
+    }
     Ok(true)
 }
 
@@ -110,7 +119,8 @@ fn mask_history(path: &Path, secrets: &Secrets) -> io::Result<bool> {
     let mut lines = BufReader::new(File::open(path)?);
     let file = File::options().write(true).open(path)?;
     let mut line = Vec::new();
-    let (mut start, mut has_changed) = (lines.read_until(b'\n', &mut line)? as u64, false);
+    let mut start = lines.read_until(b'\n', &mut line)? as u64;
+    let mut has_changed = false;
 
     loop {
         line.clear();
@@ -142,8 +152,10 @@ mod tests {
 
     #[test]
     fn files_of_nodes_are_masked_and_those_of_the_user_stay() {
-        let (store, home) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (run, node) = (RunDirectory { path: store.path().to_owned() }, store.path().join("nodes/n1"));
+        let store = tempfile::tempdir().unwrap();
+        let home = tempfile::tempdir().unwrap();
+        let run = RunDirectory { path: store.path().to_owned() };
+        let node = store.path().join("nodes/n1");
         let original = home.path().join("app.conf");
         fs::create_dir_all(&node).unwrap();
         fs::write(&original, "a sesame").unwrap();

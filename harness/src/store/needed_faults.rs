@@ -17,7 +17,8 @@ pub struct NeededFaults {
     pub requested: Vec<Time>,
     /// The number of runs with fewer faults that have shown this.
     pub runs: u32,
-    /// Whether these faults have led to such an anomaly only at another time or on other nodes. They may not be the cause then.
+    /// Whether these faults have led to such an anomaly only at another time or on other nodes. They may not
+    /// be the cause then.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub elsewhere: bool,
 }

@@ -1,4 +1,5 @@
-//! Reads the logs of nodes and the events of their pods for the report page, with the time of each line on the clock of the history.
+//! Reads the logs of nodes and the events of their pods for the report page, with the time of each line on
+//! the clock of the history.
 
 pub(crate) mod sizes;
 
@@ -24,8 +25,8 @@ const LAST_LINES: usize = 3;
 /// A line of a node's log, for the report page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
-    /// The time in the line, which is that of the node's own clock, or else when it appeared; in nanoseconds since the start of
-    /// the run.
+    /// The time in the line, which is that of the node's own clock, or else when it appeared; in nanoseconds
+    /// since the start of the run.
     pub time: Time,
     /// The node that wrote the line.
     pub node: NodeId,
@@ -33,9 +34,10 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// Reads the lines that the nodes of the run in the directory `run` logged within `period`, of each node at most the
-/// last 2,000. `epoch_ns` is when the history began, in nanoseconds since 1970. A line without a time has that at
-/// which it appeared in the log; in runs that did not record this, that of the line before it.
+/// Reads the lines that the nodes of the run in the directory `run` logged within `period`, of each node at
+/// most the last 2,000. `epoch_ns` is when the history began, in nanoseconds since 1970. A line without a
+/// time has that at which it appeared in the log; in runs that did not record this, that of the line before
+/// it.
 pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<LogLine> {
     let timestamps = Timestamps::new();
     let mut lines = Vec::new();
@@ -51,7 +53,8 @@ pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<Log
     lines
 }
 
-/// Reads the log of a node once, and returns for each of the `moments` the last lines that it logged until then.
+/// Reads the log of a node once, and returns for each of the `moments` the last lines that it logged until
+/// then.
 pub fn last_lines(run: &Path, epoch_ns: i64, node: NodeId, moments: &[Time]) -> Vec<Vec<LogLine>> {
     let mut last = vec![Vec::new(); moments.len()];
     let folder = sizes::folder(node);
@@ -100,8 +103,10 @@ fn for_each_line(
     timestamps: &Timestamps,
     mut visit: impl FnMut(LogLine),
 ) {
-    let (mut bytes, mut time) = (Vec::new(), Some(Time::ZERO));
-    let (mut offset, mut appeared_before) = (0, None);
+    let mut bytes = Vec::new();
+    let mut time = Some(Time::ZERO);
+    let mut offset = 0;
+    let mut appeared_before = None;
     loop {
         bytes.clear();
         match file.by_ref().take(MAX_BYTES).read_until(b'\n', &mut bytes) {
@@ -177,7 +182,8 @@ fn zone(found: &Captures<'_>) -> Option<TimeZone> {
         return Some(TimeZone::UTC);
     };
     let digits: String = zone.chars().filter(char::is_ascii_digit).collect();
-    let (hours, minutes): (i32, i32) = (digits.get(..2)?.parse().ok()?, digits.get(2..)?.parse().ok()?);
+    let hours: i32 = digits.get(..2)?.parse().ok()?;
+    let minutes: i32 = digits.get(2..)?.parse().ok()?;
     let seconds = (hours * 60 + minutes) * 60;
     Offset::from_seconds(if sign == '-' { -seconds } else { seconds }).ok().map(TimeZone::fixed)
 }
@@ -221,7 +227,8 @@ mod tests {
         let log: String = (1..=5).chain([9; MAX_LINES + 1]).map(line).collect();
         fs::create_dir_all(run.path().join("nodes/n2")).unwrap();
         fs::write(run.path().join("nodes/n2/node.log"), log).unwrap();
-        let (epoch, moments) = (1_798_030_140_000_000_000, [0, 1, 6].map(Time::from_secs));
+        let epoch = 1_798_030_140_000_000_000;
+        let moments = [0, 1, 6].map(Time::from_secs);
         let seconds = |lines: &Vec<LogLine>| lines.iter().map(|line| line.time.0 / 1_000_000_000).collect();
         let last: Vec<Vec<u64>> =
             last_lines(run.path(), epoch, NodeId(2), &moments).iter().map(seconds).collect();
@@ -247,7 +254,8 @@ mod tests {
     fn lines_without_a_time_have_that_at_which_they_appeared() {
         let run = tempfile::tempdir().unwrap();
         fs::create_dir_all(run.path().join("nodes/n1")).unwrap();
-        let (mut sizes, mut log) = (sizes::SizeWriter::of(run.path()), String::new());
+        let mut sizes = sizes::SizeWriter::of(run.path());
+        let mut log = String::new();
         for (second, more) in [(1, "a\nb\n"), (2, ""), (4, "2026-12-23T12:49:03Z c\n  d\n"), (7, "e\n")] {
             log += more;
             fs::write(run.path().join("nodes/n1/node.log"), &log).unwrap();

@@ -20,13 +20,14 @@ pub const FILE: &str = "observations.json";
 /// The pause between two clock readings.
 const CLOCK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What was observed of a cluster besides its clients, as in `observations.json`: leaders, terms and messages. The
-/// report page shows it.
+/// What was observed of a cluster besides its clients, as in `observations.json`: leaders, terms and
+/// messages. The report page shows it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Observations {
     /// When the clock of the history was at zero, in nanoseconds since 1970; `None` in the simulator.
     pub epoch_ns: Option<i64>,
-    /// The nodes that reported that they are the leader: none, one or several. Each entry is a change, with its time.
+    /// The nodes that reported that they are the leader: none, one or several. Each entry is a change, with
+    /// its time.
     pub leaders: Vec<(Time, Vec<NodeId>)>,
     /// Each change of the term, epoch or view that a node reported: its time, the node and the new value.
     #[serde(default)]
@@ -41,8 +42,8 @@ pub struct Observations {
     pub syncs: Option<u64>,
 }
 
-/// A message between nodes: when it was sent, when it was received (`None` if it was lost or held back), its sender,
-/// its receiver and its kind.
+/// A message between nodes: when it was sent, when it was received (`None` if it was lost or held back), its
+/// sender, its receiver and its kind.
 pub type Message = (Time, Option<Time>, NodeId, NodeId, MessageKind);
 
 /// Records the leaders, terms and clocks of a cluster during a run.
@@ -65,11 +66,12 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Creates an observer for the run in the directory `run`. `real` is false for simulated clusters, whose time has no
-    /// relation to the time of day: then [`Observations::epoch_ns`] is `None`.
+    /// Creates an observer for the run in the directory `run`. `real` is false for simulated clusters, whose
+    /// time has no relation to the time of day: then [`Observations::epoch_ns`] is `None`.
     pub fn of(run: &Path, real: bool) -> Observer {
-        let log_sizes = real.then(|| SizeWriter::of(run));
-        let (clocks, evidence) = (Some(ClockWriter::of(run)), Some(EvidenceWriter::of(run)));
+        let log_sizes = if real { Some(SizeWriter::of(run)) } else { None };
+        let clocks = Some(ClockWriter::of(run));
+        let evidence = Some(EvidenceWriter::of(run));
         Observer { clocks, evidence, log_sizes, real, ..Observer::of_leaders() }
     }
 
@@ -94,12 +96,14 @@ impl Observer {
         self.usage.push(cluster.resource_usage());
     }
 
-    /// Records the changes of leaders and terms since the last call, and the nodes' clocks at most every 100 ms.
+    /// Records the changes of leaders and terms since the last call, and the nodes' clocks at most every 100
+    /// ms.
     ///
     /// # Errors
     /// If the clock readings cannot be written.
     pub fn record(&mut self, cluster: &dyn Cluster) -> Result<(), HarnessError> {
-        let (now, leaders) = (cluster.now(), cluster.primaries());
+        let now = cluster.now();
+        let leaders = cluster.primaries();
         if self.real && self.epoch_ns.is_none() {
             let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             self.epoch_ns = i64::try_from(since_1970.as_nanos()).ok().map(|wall| wall - now.0 as i64);
@@ -116,19 +120,23 @@ impl Observer {
         if now >= self.clocks_read_at + CLOCK_INTERVAL {
             self.clocks_read_at = now;
             clocks.record(&cluster.clocks())?;
-            self.log_sizes.iter_mut().for_each(|sizes| sizes.record(now, &cluster.nodes()));
+            for sizes in self.log_sizes.iter_mut() {
+                sizes.record(now, &cluster.nodes());
+            }
         }
         Ok(())
     }
 
-    /// Ends the recording, and returns the observations of the whole run together with these messages between nodes.
+    /// Ends the recording, and returns the observations of the whole run together with these messages between
+    /// nodes.
     pub fn finish(self, messages: Vec<SentMessage>) -> Observations {
         let messages = messages
             .into_iter()
             .map(|SentMessage { sent, arrives, from, to, kind }| (sent, arrives, from, to, kind))
             .collect();
         let used = |value: fn(&ResourceUsage) -> Option<u64>| match &self.usage[..] {
-            // Bytes are reported from the first one on. A protocol without a leader may have sent none before the main phase.
+            // Bytes are reported from the first one on. A protocol without a leader may have sent none before
+            // the main phase.
             [begin, end] => value(end)?.checked_sub(value(begin).unwrap_or(0)),
             _ => None,
         };
@@ -144,13 +152,14 @@ impl Observer {
 }
 
 impl Observations {
-    /// Returns the number of messages that nodes sent to each other in a period, as far as they were observed.
+    /// Returns the number of messages that nodes sent to each other in a period, as far as they were
+    /// observed.
     pub fn messages_sent(&self, period: &Range<Time>) -> usize {
         self.messages.iter().filter(|(sent, ..)| period.contains(sent)).count()
     }
 
-    /// Reads `observations.json` in the directory `run`. The result is empty if the file is missing or damaged, since
-    /// it only illustrates the history.
+    /// Reads `observations.json` in the directory `run`. The result is empty if the file is missing or
+    /// damaged, since it only illustrates the history.
     pub fn read(run: &Path) -> Observations {
         let bytes = files::optional(files::read(run, FILE)).unwrap_or_default();
         serde_json::from_slice(&bytes).unwrap_or_default()

@@ -30,7 +30,8 @@ const FILES: [&str; 8] = [
     maelstrom::ENVIRONMENT_FILE,
 ];
 
-/// The options that name a program or file of this machine, in runs of versions that recorded only a command line.
+/// The options that name a program or file of this machine, in runs of versions that recorded only a command
+/// line.
 const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];
 
 /// How the name of the temporary directory begins into which a portable file is unpacked.
@@ -111,7 +112,7 @@ impl Portable {
 
     /// Returns the names of the user's own files in it: the definition, and the files that this names.
     pub fn files_of_user(&self) -> Vec<&str> {
-        let definition = self.files.contains_key(DEFINITION_FILE).then_some("the definition");
+        let definition = if self.files.contains_key(DEFINITION_FILE) { Some("the definition") } else { None };
         definition.into_iter().chain(self.scripts.keys().map(String::as_str)).collect()
     }
 
@@ -136,7 +137,8 @@ pub fn is_unpacked(definition: &Path) -> bool {
     definition.ends_with(DEFINITION_FILE) && directory.to_string_lossy().starts_with(UNPACKED)
 }
 
-/// Returns the files that a definition names if it is the copy in a recorded run; otherwise none. `text` is its text.
+/// Returns the files that a definition names if it is the copy in a recorded run; otherwise none. `text` is
+/// its text.
 pub fn scripts_of_copy(definition: &Path, text: &str) -> BTreeMap<String, String> {
     let is_copy = definition.ends_with(DEFINITION_FILE) && definition.with_file_name("test.json").is_file();
     let home = definition.with_file_name(".").canonicalize().ok().filter(|_| is_copy);
@@ -160,10 +162,14 @@ pub fn write_scripts(scripts: &BTreeMap<String, String>, directory: &Path) -> io
 
 /// Returns why no other machine could repeat a run on this target; `None` if one could.
 pub fn obstacle(on: &Target) -> Option<&'static str> {
-    on.properties().has_given_nodes.then_some("the run uses your own hosts or containers")
+    if !on.properties().has_given_nodes {
+        return None;
+    }
+    Some("the run uses your own hosts or containers")
 }
 
-/// Returns whether the name of a system can only be the path of a definition, because no system of Tribunal has it.
+/// Returns whether the name of a system can only be the path of a definition, because no system of Tribunal
+/// has it.
 pub fn is_path(system: &str) -> bool {
     let name = history::typed::name(system);
     systems::names().all(|known| known != name)
@@ -187,8 +193,8 @@ fn names_in(text: &str) -> impl Iterator<Item = &str> {
     words.map(|word| word.trim_start_matches("./").trim_start_matches('/'))
 }
 
-/// Returns the text files below the directory `home` that the text of a definition names, and the scripts that these import. Links
-/// and files that not every user may read, such as keys, are left out.
+/// Returns the text files below the directory `home` that the text of a definition names, and the scripts
+/// that these import. Links and files that not every user may read, such as keys, are left out.
 pub(crate) fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String> {
     let read = |name: &str| {
         let path = home.join(name);
@@ -197,7 +203,8 @@ pub(crate) fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String>
         (file.is_file() && is_public && file.len() <= MAX_SCRIPT)
             .then(|| files::read_text(home, name).ok())?
     };
-    let (mut scripts, mut names) = (BTreeMap::new(), Vec::from_iter(names_in(definition).map(str::to_owned)));
+    let mut scripts = BTreeMap::new();
+    let mut names = Vec::from_iter(names_in(definition).map(str::to_owned));
     while let Some(name) = names.pop() {
         let is_new = can_be_script(&name) && !scripts.contains_key(&name);
         let Some(text) = is_new.then(|| read(&name)).flatten() else { continue };
@@ -238,11 +245,13 @@ fn without_own_programs(text: &str) -> Result<String, HarnessError> {
     serde_json::to_string_pretty(&test).map_err(failed)
 }
 
-/// Drops the options of a target for which another machine uses its own values. Returns their names on the command line.
+/// Drops the options of a target for which another machine uses its own values. Returns their names on the
+/// command line.
 fn make_portable(target: &mut Target) -> Vec<String> {
     let Some(backend) = target.options_mut() else { return Vec::new() };
 
-    let (mut before, mut after) = (Words::default(), Words::default());
+    let mut before = Words::default();
+    let mut after = Words::default();
     backend.add_words(&mut before);
     backend.make_portable();
     backend.add_words(&mut after);

@@ -14,7 +14,8 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Component, Path, PathBuf};
 
-/// The name of the file in the run directory with the definition of the system under test. Built-in protocols have none.
+/// The name of the file in the run directory with the definition of the system under test. Built-in protocols
+/// have none.
 pub const DEFINITION_FILE: &str = "system.toml";
 
 /// The name of the file in the run directory with the reports of the definition's checks.
@@ -60,7 +61,8 @@ impl ApplicationFacts {
     }
 }
 
-/// What [`TestFile::nemesis`], [`TestFile::missing`] and [`TestFile::left_out`] say, for the kinds of faults that they cannot name.
+/// What [`TestFile::nemesis`], [`TestFile::missing`] and [`TestFile::left_out`] say, for the kinds of faults
+/// that they cannot name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct NamedFaults {
@@ -92,7 +94,8 @@ impl NamedFaults {
     }
 }
 
-/// The contents of `test.json`: the configuration of a run, enough to check its history again and to repeat it.
+/// The contents of `test.json`: the configuration of a run, enough to check its history again and to repeat
+/// it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TestFile {
     /// The version of Tribunal.
@@ -109,7 +112,8 @@ pub struct TestFile {
     /// Where the nodes were, if the name of the target does not say that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) place: Option<String>,
-    /// The faults and the seed, as far as the user has given them, such as `, seed 7`; `None` in runs of older versions.
+    /// The faults and the seed, as far as the user has given them, such as `, seed 7`; `None` in runs of
+    /// older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) given: Option<String>,
     #[serde(default, skip_serializing_if = "ApplicationFacts::is_empty")]
@@ -124,7 +128,8 @@ pub struct TestFile {
     pub target: String,
     /// The name of the workload.
     pub workload: String,
-    /// The consistency model that the run is checked against; `None` for the strongest that the workload can check.
+    /// The consistency model that the run is checked against; `None` for the strongest that the workload can
+    /// check.
     #[serde(default)]
     pub expect: Option<String>,
     /// The number of keys in use at a time, if given.
@@ -165,13 +170,15 @@ pub struct TestFile {
     /// Default faults that were not planned, with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub left_out: BTreeMap<history::FaultKind, String>,
-    /// Whether only the seed chose the kinds of faults, so that one without effect does not make the verdict unknown.
+    /// Whether only the seed chose the kinds of faults, so that one without effect does not make the verdict
+    /// unknown.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nemesis_optional: bool,
     /// Whether the main phase is extended if a fault has not taken effect by its end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub extensible: bool,
-    /// What real disks keep in a power cut; `None` without power cuts, and in runs from before there was a choice.
+    /// What real disks keep in a power cut; `None` without power cuts, and in runs from before there was a
+    /// choice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) disk_model: Option<DiskModel>,
     /// The number of nodes.
@@ -182,8 +189,8 @@ pub struct TestFile {
     pub rate: f64,
     /// The duration of the main phase, in milliseconds.
     pub time_limit_ms: u64,
-    /// The average duration of a fault, and the average time from the beginning of one fault to that of the next, in
-    /// milliseconds.
+    /// The average duration of a fault, and the average time from the beginning of one fault to that of the
+    /// next, in milliseconds.
     pub nemesis_interval_ms: u64,
     /// The time after which a client gives up on an operation, in milliseconds.
     pub timeout_ms: u64,
@@ -211,7 +218,8 @@ pub struct TestFile {
     /// The virtual machine in which the run took place, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vm: Option<vm::Identity>,
-    /// Shows that the run was recorded in its directory, and not copied there; `None` in runs of older versions.
+    /// Shows that the run was recorded in its directory, and not copied there; `None` in runs of older
+    /// versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seal: Option<String>,
 }
@@ -235,11 +243,12 @@ impl TestFile {
         NamedFaults::join(&self.left_out, &self.named_faults.left_out)
     }
 
-    /// Returns the test that repeats the run, with only the paths of its files. `None` for runs of older versions, for those with
-    /// parts of a program in Rust, and if someone has changed [`TestFile::reproduce`], which then counts.
+    /// Returns the test that repeats the run, with only the paths of its files. `None` for runs of older
+    /// versions, for those with parts of a program in Rust, and if someone has changed
+    /// [`TestFile::reproduce`], which then counts.
     pub fn spec(&self) -> Option<TestSpec> {
         let spec = TestSpec::deserialize(self.spec.as_ref()?).ok()?;
-        (command::words(&spec) == self.reproduce).then_some(spec)
+        if command::words(&spec) == self.reproduce { Some(spec) } else { None }
     }
 
     /// Describes the run in a few words: system, bug, target and workload.
@@ -248,7 +257,8 @@ impl TestFile {
         format!("{}{bug} on {}, workload {}", self.system, self.target, self.workload)
     }
 
-    /// Returns the workload and the consistency model that the run is checked against, such as `register: linearizable`.
+    /// Returns the workload and the consistency model that the run is checked against, such as
+    /// `register: linearizable`.
     pub fn level(&self) -> String {
         format!("{}: {}", self.workload, self.expect.as_deref().unwrap_or_default())
     }
@@ -272,8 +282,9 @@ pub struct RunDirectory {
     pub path: PathBuf,
 }
 
-/// The directories that were created for a run, the innermost first. Those that are empty when this is dropped are
-/// removed, because the run never began. Until then the run directory is locked, which shows that its test is in progress.
+/// The directories that were created for a run, the innermost first. Those that are empty when this is
+/// dropped are removed, because the run never began. Until then the run directory is locked, which shows that
+/// its test is in progress.
 #[derive(Debug, Default)]
 pub struct NewDirectories {
     paths: Vec<PathBuf>,
@@ -290,8 +301,9 @@ impl Drop for NewDirectories {
 }
 
 impl RunDirectory {
-    /// Creates a run directory at `root/<name>/<started>`, such as `store/raft-register/20260314T092653.589`. If it exists
-    /// already, `-2` or a higher number is appended. Also returns all directories that were created for it.
+    /// Creates a run directory at `root/<name>/<started>`, such as `store/raft-register/20260314T092653.589`.
+    /// If it exists already, `-2` or a higher number is appended. Also returns all directories that were
+    /// created for it.
     ///
     /// # Errors
     /// If it cannot be created.
@@ -427,8 +439,8 @@ impl RunDirectory {
     }
 }
 
-/// Creates the directory `name` in `parent`. If it exists already, because two runs can start in the same millisecond, `-2` or
-/// a higher number is appended.
+/// Creates the directory `name` in `parent`. If it exists already, because two runs can start in the same
+/// millisecond, `-2` or a higher number is appended.
 ///
 /// # Errors
 /// If it cannot be created.
@@ -445,7 +457,8 @@ pub fn create_numbered(parent: &Path, name: &str) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns whether `at` is a link as Tribunal makes them: to a run beside or below it that is named after its start.
+/// Returns whether `at` is a link as Tribunal makes them: to a run beside or below it that is named after its
+/// start.
 pub(super) fn is_link_to_run(at: &Path) -> bool {
     let Ok(to) = fs::read_link(at) else { return false };
     let is_below =

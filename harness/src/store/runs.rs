@@ -39,7 +39,8 @@ struct VerdictOnly {
     reports: serde_json::Value,
 }
 
-/// Returns all recorded runs in the directory `store` (see `--store`), the newest first. There are none if it does not exist.
+/// Returns all recorded runs in the directory `store` (see `--store`), the newest first. There are none if it
+/// does not exist.
 ///
 /// # Errors
 /// If a directory cannot be read.
@@ -57,8 +58,8 @@ pub fn sort(runs: &mut [ListedRun]) {
     runs.sort_by(|a, b| b.test.started.cmp(&a.test.started));
 }
 
-/// Returns the directories in a directory, but not the links to the latest run. There are none if it does not exist, because it
-/// may be deleted at any time.
+/// Returns the directories in a directory, but not the links to the latest run. There are none if it does not
+/// exist, because it may be deleted at any time.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -121,7 +122,8 @@ impl ListedRun {
     /// Deletes the run directory, and directories above it that are empty then.
     ///
     /// # Errors
-    /// If the run may still be in progress (it has no verdict and is less than a day old), or a file cannot be deleted.
+    /// If the run may still be in progress (it has no verdict and is less than a day old), or a file cannot
+    /// be deleted.
     pub fn delete(&self) -> Result<(), HarnessError> {
         let doing = || format!("delete {}", self.run_directory.path.display());
         if self.verdict.is_none() && self.age < UNFINISHED && !self.run_directory.has_ended_without_events() {
@@ -137,8 +139,8 @@ impl ListedRun {
     }
 }
 
-/// Cleans up a directory from which runs were deleted: removes the link `latest` if it points to one of them, and then
-/// the directory if it is empty.
+/// Cleans up a directory from which runs were deleted: removes the link `latest` if it points to one of them,
+/// and then the directory if it is empty.
 pub fn remove_if_empty(directory: &Path) {
     let latest = directory.join("latest");
     if is_link_to_run(&latest) && !latest.exists() {

@@ -1,8 +1,9 @@
 //! Tells the runs that were recorded in their directories from copied ones.
 //!
-//! A downloaded run is a list of commands of a stranger. So each run gets a seal: a digest of what it executes and of the identity
-//! of its directory. An archive can set neither the inode nor the time of birth of a directory, so a copy never has a valid seal.
-//! This needs no key in a home directory, and survives `sudo`, `chown` and `mv`.
+//! A downloaded run is a list of commands of a stranger. So each run gets a seal: a digest of what it
+//! executes and of the identity of its directory. An archive can set neither the inode nor the time of birth
+//! of a directory, so a copy never has a valid seal. This needs no key in a home directory, and survives
+//! `sudo`, `chown` and `mv`.
 
 use super::files;
 use super::run_directory::{DEFINITION_FILE, Host, TestFile};
@@ -20,23 +21,27 @@ pub fn seal(directory: &Path, contents: &str) -> String {
     let machine =
         files::open_named(Path::new("/etc/machine-id")).and_then(io::read_to_string).unwrap_or_default();
     let born = identity.and_then(|(_, born)| born?.duration_since(SystemTime::UNIX_EPOCH).ok());
-    let (inode, born) = (identity.map_or(0, |(inode, _)| inode), born.unwrap_or_default().as_nanos());
+    let inode = identity.map_or(0, |(inode, _)| inode);
+    let born = born.unwrap_or_default().as_nanos();
     format!("{:032x}", xxh3_128(format!("{inode} {born} {machine} {contents}").as_bytes()))
 }
 
-/// Returns the seal of a run with these arguments and this text of its definition, which is empty if it has none.
+/// Returns the seal of a run with these arguments and this text of its definition, which is empty if it has
+/// none.
 pub fn seal_of_run(directory: &Path, arguments: &[String], definition: &str) -> String {
     seal(directory, &format!("{}\0\0{definition}", arguments.join("\0")))
 }
 
-/// Returns whether Tribunal has recorded this run in this directory, with these arguments and this definition.
+/// Returns whether Tribunal has recorded this run in this directory, with these arguments and this
+/// definition.
 pub fn is_own(directory: &Path, test: &TestFile) -> bool {
     let Some(seal) = &test.seal else { return was_created_at_start(directory, test).unwrap_or(false) };
     let definition = files::read_text(directory, DEFINITION_FILE).unwrap_or_default();
     *seal == seal_of_run(directory, &test.reproduce, &definition)
 }
 
-/// Returns whether a directory was created on this host when its run started. Runs of older versions have no seal.
+/// Returns whether a directory was created on this host when its run started. Runs of older versions have no
+/// seal.
 fn was_created_at_start(directory: &Path, test: &TestFile) -> Option<bool> {
     let born = jiff::Timestamp::try_from(fs::metadata(directory).ok()?.created().ok()?).ok()?;
     let started = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%S%.f", &test.started).ok()?;

@@ -13,7 +13,8 @@ pub fn write(run: &Path, traffic: &[ServiceTraffic]) -> io::Result<()> {
     if traffic.is_empty() { Ok(()) } else { files::replace(run, FILE, serde_json::to_vec(traffic)?) }
 }
 
-/// Reads the file of a run. The result is empty if it is missing or damaged, since it only illustrates the history.
+/// Reads the file of a run. The result is empty if it is missing or damaged, since it only illustrates the
+/// history.
 pub fn read(run: &Path) -> Vec<ServiceTraffic> {
     serde_json::from_slice(&files::optional(files::read(run, FILE)).unwrap_or_default()).unwrap_or_default()
 }

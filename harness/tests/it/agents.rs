@@ -26,7 +26,8 @@ fn start_agent(place: &Path) -> Child {
     command.args(["agent", "--guard", "--lease", "60", "--home"]).arg(place.join("n1"));
     command.arg("--lock").arg(place.join("agent.lock"));
     // A test can put its own programs there.
-    let (programs, path) = (place.join("programs"), std::env::var("PATH").unwrap_or_default());
+    let programs = place.join("programs");
+    let path = std::env::var("PATH").unwrap_or_default();
     command.env("PATH", format!("{}:{path}", programs.display()));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts")
 }
@@ -122,7 +123,8 @@ fn a_killed_agent_is_cleaned_up() {
     assert!(test_agent.is_mounted() && test_agent.groups().len() == 1);
     kill(test_agent.agent);
     test_agent.wait_until_clean(&processes);
-    let (mut errors, log) = (String::new(), fs::read_to_string(test_agent.home.join("node.log")));
+    let mut errors = String::new();
+    let log = fs::read_to_string(test_agent.home.join("node.log"));
     test_agent.guard.stderr.take().expect("it is piped").read_to_string(&mut errors).expect("it is text");
     for place in [errors, log.expect("the node has a log")] {
         assert!(place.contains("tribunal agent: the agent was killed by SIGKILL"), "{place:?}");

@@ -84,7 +84,9 @@ fn commands_of_redis_are_compared_across_a_restart() {
 #[test]
 #[ignore = "soak: makes 10,000 pairs"]
 fn soak_a_sound_service_has_no_alarm() {
-    let (project, mut pairs, mut seed) = (board(), 0, 0);
+    let project = board();
+    let mut pairs = 0;
+    let mut seed = 0;
     assert!(project.expect(0, "doctor board.toml --on sim").out.contains("the same history"));
     // The time of this trial grows with `settle`, and must suffice on a busy machine.
     project.write("patient.toml", &project.read("board.toml").replace("300ms", "4s"));

@@ -100,10 +100,8 @@ impl Project {
 
     /// Returns the events of the first anomaly of a checker, in words.
     fn events_of(&self, checker: &str) -> Vec<String> {
-        let (verdict, events) = (
-            json_file(&self.path("store/latest/verdict.json")),
-            &self.reports()[checker]["anomalies"][0]["events"],
-        );
+        let verdict = json_file(&self.path("store/latest/verdict.json"));
+        let events = &self.reports()[checker]["anomalies"][0]["events"];
         let named = verdict["exhibits"].as_array().into_iter().flatten();
         let named =
             named.filter(|event| events.as_array().is_some_and(|events| events.contains(&event["index"])));
@@ -272,7 +270,8 @@ fn a_check_that_fails_or_hangs_is_never_a_violation() {
 #[test]
 #[ignore = "real: needs namespaces and Python"]
 fn names_resolve_and_faults_hit_roles() {
-    let (project, hosts) = (Project::votes(VOTES), fs::read("/etc/hosts").unwrap());
+    let project = Project::votes(VOTES);
+    let hosts = fs::read("/etc/hosts").unwrap();
     let faults = "--nemesis partition:web1/store,pause:web:one --nemesis-interval 500ms --time-limit 4s";
     let ended = project
         .expect(0, &format!("test app.toml --on netns --set store=store --rate 40 --timeout 30s {faults}"));
@@ -396,7 +395,8 @@ fn soak_a_seat_that_is_sold_twice_is_shrunk_to_a_few_operations() {
     project.write("plan.json", &pauses_of_the_shop(15));
     project.expect(1, "test shop.toml --on sim --seed 1 --plan plan.json --time-limit 60s");
     let shrunk = project.expect(1, "shrink store/latest --time-budget 45m");
-    let (verdict, rule) = (json_file(&project.path("store/latest/verdict.json")), "no seat is sold twice");
+    let verdict = json_file(&project.path("store/latest/verdict.json"));
+    let rule = "no seat is sold twice";
     assert_eq!(project.reports()[rule]["verdict"], "invalid");
     let operations = json_file(&project.path("store/latest/operations.json"));
     assert!(

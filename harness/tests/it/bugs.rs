@@ -13,8 +13,8 @@ use tribunal::trial::Trial;
 /// The number of seeds within which a bug must be found.
 const SEEDS: u64 = 100;
 
-/// Bugs that the default workload of their protocol does not show, by the workload that does. Some concern one kind of
-/// object, others only transactions over several nodes.
+/// Bugs that the default workload of their protocol does not show, by the workload that does. Some concern
+/// one kind of object, others only transactions over several nodes.
 const WORKLOADS: &[(&[Bug], &str)] = &[
     (
         &[
@@ -64,8 +64,8 @@ pub fn test_for_bug(bug: Bug, seed: u64) -> Trial {
     test_for_bug_in(bug, bug.protocols()[0], seed)
 }
 
-/// Returns a test that shows a bug: frequent faults of every kind, or a special plan for bugs that need a sequence of
-/// faults.
+/// Returns a test that shows a bug: frequent faults of every kind, or a special plan for bugs that need a
+/// sequence of faults.
 pub fn test_for_bug_in(bug: Bug, protocol: &'static str, seed: u64) -> Trial {
     let trial = Trial { bug: Some(bug), ..Trial::of(protocol, seed) };
     if let Some(&(_, workload)) = WORKLOADS.iter().find(|(bugs, _)| bugs.contains(&bug)) {
@@ -138,7 +138,8 @@ fn late_replies(trial: Trial) -> Trial {
         parameters: FaultParameters { trouble: Some(late), ..FaultParameters::default() },
         ..FaultSpec::from(FaultKind::Packets)
     };
-    let (interval, timeout) = (Duration::from_millis(300), Duration::from_secs(3));
+    let interval = Duration::from_millis(300);
+    let timeout = Duration::from_secs(3);
     Trial { nodes: 3, nemesis: vec![leaders, slow], interval, timeout, rate: 300.0, ..trial }
 }
 
@@ -191,7 +192,8 @@ fn late_recoveries(trial: Trial) -> Trial {
     let these = |node: u64| Selector::These(vec![NodeId(node as u16)]);
     let steps = (0..8u64).flat_map(|round| {
         let at = |millis| Time::from_millis(500 + round * 7_000 + millis);
-        let (first, second) = (round % 5 + 1, (round + 1 + round / 5) % 5 + 1);
+        let first = round % 5 + 1;
+        let second = (round + 1 + round / 5) % 5 + 1;
         let away = Intent::Restart { of: these(second), times: 1, down_ms: 2_500, up_ms: 100 };
         [
             PlanStep::at(at(0), away),
@@ -202,17 +204,17 @@ fn late_recoveries(trial: Trial) -> Trial {
     Trial { plan: Some(Plan(steps.collect())), nemesis: vec![FaultKind::Kill.into()], rate: 400.0, ..trial }
 }
 
-/// Partitions a cluster of four nodes while nodes join and leave: with an even number, adding or removing one changes
-/// the size of a majority.
+/// Partitions a cluster of four nodes while nodes join and leave: with an even number, adding or removing one
+/// changes the size of a majority.
 fn membership_changes(trial: Trial) -> Trial {
     let nemesis = [FaultKind::Partition, FaultKind::Members].map(FaultSpec::from).to_vec();
     Trial { nodes: 4, nemesis, interval: Duration::from_millis(200), ..trial }
 }
 
 /// Repeats Ongaro's counterexample for membership changes: an isolated leader has to remove n3, and the next
-/// leader has to remove n4 before it has committed an entry. Then the network is partitioned again, with n4 on
-/// the side of the first leader. Slow messages leave enough time for this, and fast clocks make n1 and n2 the
-/// leaders.
+/// leader has to remove n4 before it has committed an entry. Then the network is partitioned again, with n4
+/// on the side of the first leader. Slow messages leave enough time for this, and fast clocks make n1 and n2
+/// the leaders.
 fn concurrent_membership_changes(trial: Trial) -> Trial {
     let these = |nodes: &[u16]| Selector::These(nodes.iter().copied().map(NodeId).collect());
     let fast = |node, rate_ppm| Intent::Clock { of: these(&[node]), jump_ms: 0, rate_ppm };
@@ -246,8 +248,8 @@ fn concurrent_membership_changes(trial: Trial) -> Trial {
     Trial { nodes: 4, spares: 0, nemesis, plan: Some(Plan(steps)), ..trial }
 }
 
-/// Isolates each leader, and its successor shortly after the election. Both have then proposed values for the same
-/// slot to different nodes when a third leader takes over. Slow messages extend this time.
+/// Isolates each leader, and its successor shortly after the election. Both have then proposed values for the
+/// same slot to different nodes when a third leader takes over. Slow messages extend this time.
 fn isolated_leaders(trial: Trial) -> Trial {
     let slow = LinkFault { delay_ms: 15, ..LinkFault::default() };
     let mut steps =
@@ -274,7 +276,8 @@ fn leaders_with_slow_clocks(trial: Trial) -> Trial {
         ]
     });
     let plan = Some(Plan(steps.collect()));
-    // With a long timeout, all clients would still be waiting for the isolated leader when the next one is elected.
+    // With a long timeout, all clients would still be waiting for the isolated leader when the next one is
+    // elected.
     let timeout = Duration::from_millis(100);
     Trial {
         plan,
@@ -307,8 +310,8 @@ pub fn violations(trial: &Trial) -> Vec<(String, String)> {
     invalid.map(|report| (report.checker.to_string(), report.anomalies[0].name.clone())).collect()
 }
 
-/// Bugs that violate no invariant in the simulator and are found only in client operations, with further workloads
-/// that find them. A long fork is never among them, because every node reads a prefix of one log.
+/// Bugs that violate no invariant in the simulator and are found only in client operations, with further
+/// workloads that find them. A long fork is never among them, because every node reads a prefix of one log.
 pub const VISIBLE_TO_CLIENTS: &[(Bug, &[&str])] = &[
     (
         Bug::StaleLocalReads,
@@ -372,14 +375,16 @@ fn soak_every_bug_is_found_and_runs_without_it_are_valid() {
         }
     });
     println!("protocol      bug                         seed  found by");
-    table.into_inner().expect("no test panics").values().for_each(|line| println!("{line}"));
+    for line in table.into_inner().expect("no test panics").values() {
+        println!("{line}");
+    }
 }
 
 #[test]
 fn a_run_has_a_verdict_also_if_a_bug_has_removed_stable_entries() {
     let store = tempfile::TempDir::new().unwrap();
     let line = "test primary-backup --on sim --bug backup-forgets-epoch --swarm --black-box --seed 7004";
-    let ended = crate::test_program::run(&Vec::from_iter(line.split(' ')), store.path());
+    let ended = crate::test_program::run(&line.split(' ').collect::<Vec<_>>(), store.path());
     assert!(matches!(ended.code, Some(0..=2)), "{}", ended.transcript());
 }
 

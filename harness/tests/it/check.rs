@@ -274,8 +274,8 @@ fn check_pipe(directory: &Path, args: &[&str], bytes: &[u8]) -> (Option<i32>, St
 #[test]
 fn a_long_pipe_is_read_completely() {
     let directory = TempDir::new().unwrap();
-    // All lines have the same length, so a missing block would not be a syntax error. The stale read is near the
-    // beginning.
+    // All lines have the same length, so a missing block would not be a syntax error. The stale read is near
+    // the beginning.
     let line = |process: usize, kind: &str, f: &str, value: &str| {
         format!("{:<63}\n", format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}"))
     };

@@ -57,8 +57,9 @@ impl FaultyRun {
         fs::read_to_string(self.store.path().join("latest/history.jsonl")).unwrap_or_default()
     }
 
-    /// Returns whether a fault of this kind was injected. The effect of a clock or disk fault is awaited for only two seconds. If
-    /// the nodes stall for that long, the fault is doubtful, but still has to be removed.
+    /// Returns whether a fault of this kind was injected. The effect of a clock or disk fault is awaited for
+    /// only two seconds. If the nodes stall for that long, the fault is doubtful, but still has to be
+    /// removed.
     fn is_in_force(&self, kind: &str) -> bool {
         let made = format!(r#""injected":{{"fault":{{"{kind}""#);
         let counts = |line: &str| line.contains("installed") || kind != "cut" && line.contains("doubtful");
@@ -96,7 +97,8 @@ impl FaultyRun {
         assert!(!self.store.path().join("latest/warden.log").exists());
     }
 
-    /// Ends the controller with a signal. It must repair all faults, check the history and leave nothing behind.
+    /// Ends the controller with a signal. It must repair all faults, check the history and leave nothing
+    /// behind.
     fn terminate(self, signal: &str) {
         let pid = self.child.id().to_string();
         let sent = std::process::Command::new("kill").args([signal, &pid]).status().expect("there is kill");
@@ -111,8 +113,8 @@ impl FaultyRun {
         let history = fs::read_to_string(store.path().join("latest/history.jsonl")).expect("it was recorded");
         for kind in ["partition", "clock", "disk"] {
             let place = |what: &str| history.find(&format!(r#""{what}":{{"kind":"{kind}"}}"#));
-            let (ordered, made) =
-                (place("repair"), history.rfind(&format!(r#"{{"repair":{{"kind":"{kind}"}}}},"result""#)));
+            let ordered = place("repair");
+            let made = history.rfind(&format!(r#"{{"repair":{{"kind":"{kind}"}}}},"result""#));
             assert!(
                 ordered < made && ordered.is_some(),
                 "{signal}: {kind} was repaired: {}",
@@ -192,7 +194,8 @@ fn panic_during_partition(directory: &Path) {
     };
     cluster::Cluster::start(&mut cluster).expect("it starts");
     let plan = serde_json::from_str(r#"[[100000000, {"partition": "halves"}]]"#).expect("it is a plan");
-    let (mut written, stop) = (Vec::new(), AtomicBool::new(false));
+    let mut written = Vec::new();
+    let stop = AtomicBool::new(false);
     let mut on_progress = |_: history::Time, tally: &tribunal::tally::Tally| {
         assert!(tally.faults.is_empty(), "a planted panic");
     };
@@ -277,7 +280,8 @@ fn start_small_run(on: &str, store: &Path) -> Child {
     command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the program starts")
 }
 
-/// Returns the processes, mounts, control groups and directories of probes that these controllers have in this store.
+/// Returns the processes, mounts, control groups and directories of probes that these controllers have in
+/// this store.
 fn remains(store: &Path, controllers: &[u32]) -> Vec<String> {
     let names = vec![store.to_str().expect("temporary paths are text").to_owned()];
     let mut left: Vec<String> = Inventory { names, ..no_resources() }.take().into_iter().collect();
@@ -298,7 +302,8 @@ fn remains(store: &Path, controllers: &[u32]) -> Vec<String> {
 fn a_controller_that_is_killed_while_it_probes_leaves_nothing() {
     let store = TempDir::new().expect("there is a temporary directory");
     let mut child = start_small_run("local", store.path());
-    let (place, mounts) = (store.path().to_string_lossy(), || fs::read_to_string("/proc/self/mounts"));
+    let place = store.path().to_string_lossy();
+    let mounts = || fs::read_to_string("/proc/self/mounts");
     // A probe takes only milliseconds.
     while !mounts().expect("there is /proc").contains(&*place) {
         assert_eq!(child.try_wait().expect("it is our child"), None);
@@ -310,7 +315,8 @@ fn a_controller_that_is_killed_while_it_probes_leaves_nothing() {
 #[test]
 #[ignore = "soak: kills 200 controllers"]
 fn soak_controllers_that_are_killed_at_random_moments_leave_nothing() {
-    let (mut rng, mut longest) = (history::Rng::new(1), Duration::ZERO);
+    let mut rng = history::Rng::new(1);
+    let mut longest = Duration::ZERO;
     for number in 0..200 {
         let store = TempDir::new().expect("there is a temporary directory");
         let delay = if number % 2 == 0 { rng.bits() % 300 } else { 300 + rng.bits() % 900 };

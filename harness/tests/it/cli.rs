@@ -7,7 +7,8 @@ use std::fs;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// Runs with `args`, which must fail with `code` and `what` on standard error, and leave nothing in the store.
+/// Runs with `args`, which must fail with `code` and `what` on standard error, and leave nothing in the
+/// store.
 fn refused(args: &[&str], code: i32, what: &str) {
     let store = TempDir::new().expect("there is a temporary directory");
     let ended = run(args, store.path());

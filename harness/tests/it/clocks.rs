@@ -11,7 +11,8 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 
-/// The size of a jump, in milliseconds and in seconds. It is large, so that the error of a reading is small in comparison.
+/// The size of a jump, in milliseconds and in seconds. It is large, so that the error of a reading is small
+/// in comparison.
 const JUMP_MS: i64 = 300_000;
 const JUMP: f64 = 300.0;
 /// The largest error of an offset, in seconds. A reading is wrong by up to half of the time that it takes.
@@ -83,7 +84,8 @@ fn wall_clock() -> Duration {
 #[test]
 #[ignore = "real: needs the right to trace processes"]
 fn clock_faults_change_the_clocks_of_nodes_but_not_of_the_machine() {
-    let (began, our_wall) = (Instant::now(), wall_clock());
+    let began = Instant::now();
+    let our_wall = wall_clock();
     let mut cluster = TestCluster::new();
     assert_eq!(cluster.local.abilities().faults[&FaultKind::Clock], Ok(()));
     assert_eq!(cluster.repair(FaultKind::Clock), "no clock was changed");
@@ -121,7 +123,8 @@ fn clock_faults_change_the_clocks_of_nodes_but_not_of_the_machine() {
     assert_eq!(cluster.repair(FaultKind::Clock), "no clock was changed");
     cluster.local.stop().unwrap();
 
-    let (truly, our_wall) = (began.elapsed().as_secs_f64(), (wall_clock() - our_wall).as_secs_f64());
+    let truly = began.elapsed().as_secs_f64();
+    let our_wall = (wall_clock() - our_wall).as_secs_f64();
     assert!(is_near(our_wall, truly, ERROR), "our own clock moved {our_wall} s in {truly} s");
 }
 

@@ -46,11 +46,13 @@ fn option(arg: &Arg) -> String {
     text + "\n"
 }
 
-/// Describes a command. `described` has the command at which each option stands, so that later ones only refer to it.
+/// Describes a command. `described` has the command at which each option stands, so that later ones only
+/// refer to it.
 fn section<'c>(command: &'c Command, described: &mut BTreeMap<String, &'c str>) -> String {
     let about = command.get_long_about().or(command.get_about()).map(ToString::to_string);
     // `maelstrom` has only `test`.
-    let (name, command) = (command.get_name(), command.get_subcommands().next().unwrap_or(command));
+    let name = command.get_name();
+    let command = command.get_subcommands().next().unwrap_or(command);
     let usage = command.clone().render_usage().to_string().replacen("Usage: ", "", 1);
     let mut text =
         format!("\n## {name}\n\n{}\n\n```text\n{usage}\n```\n\n", markdown(&about.unwrap_or_default()));

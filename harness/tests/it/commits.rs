@@ -67,7 +67,8 @@ fn one_client_is_enough_to_check_atomic_commitment() {
 #[test]
 #[ignore = "soak: searches for a seed with which the coordinator is killed at the right moment"]
 fn soak_two_phase_commit_blocks_while_a_coordinator_is_down() {
-    let (longest, rejected) = (Mutex::new(0), Mutex::new(0));
+    let longest = Mutex::new(0);
+    let rejected = Mutex::new(0);
     each_seed(1..=10, |seed| {
         let trial = long_outages("two-phase", seed);
         let (report, verdict) = check_atomicity(&trial)?;
@@ -85,7 +86,8 @@ fn soak_two_phase_commit_blocks_while_a_coordinator_is_down() {
         *longest = doubt.max(*longest);
         Ok(())
     });
-    let (longest, rejected) = (longest.into_inner().unwrap(), rejected.into_inner().unwrap());
+    let longest = longest.into_inner().unwrap();
+    let rejected = rejected.into_inner().unwrap();
     println!(
         "two-phase: in doubt for up to {longest} ms; {rejected} operations were rejected with this reason"
     );

@@ -1,4 +1,5 @@
-//! The failure scenarios of `tribunal compare` give the results that the literature predicts, and their page shows them.
+//! The failure scenarios of `tribunal compare` give the results that the literature predicts, and their page
+//! shows them.
 
 use crate::page::opened;
 use crate::test_program::{json_file, run};
@@ -12,7 +13,7 @@ const WHOLE_FAULT: f64 = 7500.0;
 
 /// Runs a comparison, and returns the cells of each row.
 fn compare(arguments: &str, store: &Path) -> Vec<Vec<Value>> {
-    let ended = run(&Vec::from_iter(["compare"].into_iter().chain(arguments.split(' '))), store);
+    let ended = run(&["compare"].into_iter().chain(arguments.split(' ')).collect::<Vec<_>>(), store);
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     let data = json_file(&store.join("compare.json"));
     data["scenarios"]
@@ -36,7 +37,8 @@ fn lasts(cells: &[Value], metric: &str) -> Vec<bool> {
 /// Gray and Lamport, and Skeen for 3PC.
 #[test]
 fn only_two_phase_commit_blocks_for_as_long_as_its_coordinator_is_down() {
-    let (store, runs) = (TempDir::new().unwrap(), tiers::scaled(1, 20));
+    let store = TempDir::new().unwrap();
+    let runs = tiers::scaled(1, 20);
     let rows = compare(
         &format!("2pc 3pc paxos-commit --scenarios crash-after-votes --runs {runs} -- --nodes 3 --rate 60"),
         store.path(),
@@ -55,14 +57,17 @@ fn three_phase_commit_can_lose_atomicity_in_a_partition() {
     let cell = &compare("3pc --scenarios leader-in-minority --runs 2", store.path())[0][0];
     assert_eq!((&cell["verdict"], &cell["outside_guarantees"]), (&json!("invalid: AC1"), &json!(true)));
 
-    let repeated = run(&Vec::from_iter(cell["command"].as_str().unwrap().split(' ').skip(1)), store.path());
+    let repeated =
+        run(&cell["command"].as_str().unwrap().split(' ').skip(1).collect::<Vec<_>>(), store.path());
     assert_eq!(repeated.code, Some(1), "{}", repeated.transcript());
 }
 
-/// The authors of Omni-Paxos. PreVote keeps a follower loyal to a leader without a quorum, unless CheckQuorum makes that step down.
+/// The authors of Omni-Paxos. PreVote keeps a follower loyal to a leader without a quorum, unless CheckQuorum
+/// makes that step down.
 #[test]
 fn raft_behaves_under_partial_connectivity_as_published() {
-    let (store, runs) = (TempDir::new().unwrap(), tiers::scaled(1, 20));
+    let store = TempDir::new().unwrap();
+    let runs = tiers::scaled(1, 20);
     let variants = "raft raft:pre_vote=off,check_quorum=off raft:check_quorum=off";
     let rows = compare(
         &format!("{variants} --scenarios quorum-loss,constrained-election --runs {runs} -- --rate 50"),
@@ -71,7 +76,8 @@ fn raft_behaves_under_partial_connectivity_as_published() {
     assert_eq!(lasts(&rows[0], "unavailable_ms"), [false, false, true]);
     assert_eq!(lasts(&rows[1], "unavailable_ms"), [true, true, true]);
 
-    // In a chain, only PreVote keeps the far end from deposing the leader. The node in the middle has the longest log, and ends the duel.
+    // In a chain, only PreVote keeps the far end from deposing the leader. The node in the middle has the
+    // longest log, and ends the duel.
     let chained = &compare(
         &format!("{variants} --scenarios chained --runs {runs} -- --rate 50 --nodes 3"),
         store.path(),

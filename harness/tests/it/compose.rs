@@ -37,7 +37,8 @@ impl MockEngine {
         self.place.path().join("compose.yaml")
     }
 
-    /// Runs the program with the containers of the Compose file. `project` is the value of `COMPOSE_PROJECT_NAME`.
+    /// Runs the program with the containers of the Compose file. `project` is the value of
+    /// `COMPOSE_PROJECT_NAME`.
     fn run(&self, args: &[&str], project: &str) -> ProgramResult {
         let mut command = tribunal(args, self.place.path());
         command.arg("--docker-command").arg(self.command()).arg("--compose").arg(self.file());
@@ -49,7 +50,8 @@ impl MockEngine {
 #[test]
 fn the_project_is_chosen_as_by_compose() {
     let mock = MockEngine::new(&[("ours", "ours-n1", false), ("theirs", "theirs-n1", false)]);
-    let (command, file) = (mock.command().display().to_string(), mock.file().display().to_string());
+    let command = mock.command().display().to_string();
+    let file = mock.file().display().to_string();
     for (project, reason) in [
         (
             "",

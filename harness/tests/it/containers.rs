@@ -80,7 +80,9 @@ impl UserContainers {
         let address = |node: u32| format!("10.83.{third}.{}", 10 + node);
         docker(&["network", "create", "--subnet", &format!("10.83.{third}.0/24"), &containers.name]);
         for node in 1..=5 {
-            let (container, ip, id) = (containers.container(node), address(node), format!("n{node}"));
+            let container = containers.container(node);
+            let ip = address(node);
+            let id = format!("n{node}");
             let mut args = vec!["run", "--detach", "--pull", "never", "--name", &container];
             args.extend(more(node));
             args.extend(["--network", &containers.name, "--ip", &ip, "--volume", "/data", &containers.name]);
@@ -88,7 +90,9 @@ impl UserContainers {
             args.extend(["--data", "/data", "--ready", "/data/ready"]);
             let peers = (1..=5).filter(|peer| *peer != node);
             let peers: Vec<String> = peers.map(|peer| format!("n{peer}={}:7001", address(peer))).collect();
-            peers.iter().for_each(|peer| args.extend(["--peer", peer]));
+            for peer in peers.iter() {
+                args.extend(["--peer", peer]);
+            }
             docker(&args);
         }
         containers
@@ -126,8 +130,8 @@ impl Drop for UserContainers {
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_containers_of_a_user_are_repaired_and_left_running() {
     let program = static_program();
-    let (store, containers) =
-        (TempDir::new().expect("there is a temporary directory"), UserContainers::make(program, |_| &[]));
+    let store = TempDir::new().expect("there is a temporary directory");
+    let containers = UserContainers::make(program, |_| &[]);
     let names = containers.all().join(",");
     let args =
         ["test", "raft", "--on", "docker", "--containers", &names, "--time-limit", "12s", "--seed", "2"];
@@ -163,14 +167,15 @@ fn soak_containers_of_a_user_are_repaired_and_left_running() {
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_containers_of_a_user_survive_a_signal_to_every_process_of_the_run() {
     let program = static_program();
-    let (store, containers) =
-        (TempDir::new().expect("there is a temporary directory"), UserContainers::make(program, |_| &[]));
+    let store = TempDir::new().expect("there is a temporary directory");
+    let containers = UserContainers::make(program, |_| &[]);
     let started = || {
         let names = containers.all();
         let args = ["inspect", "--format", "{{.State.Running}} {{.State.StartedAt}}"];
         docker(&args.into_iter().chain(names.iter().map(String::as_str)).collect::<Vec<_>>())
     };
-    let (before, names) = (started(), containers.all().join(","));
+    let before = started();
+    let names = containers.all().join(",");
     let args = ["test", "raft", "--on", "docker", "--containers", &names, "--nemesis", "none"];
     let mut command = tribunal(&[&args[..], &["--time-limit", "10m"]].concat(), store.path());
     let mut controller = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
@@ -186,8 +191,8 @@ fn soak_containers_of_a_user_survive_a_signal_to_every_process_of_the_run() {
     assert_eq!(started(), before);
 }
 
-/// Returns whether one container reaches another. A connection to a closed port is refused; with a partition it times
-/// out.
+/// Returns whether one container reaches another. A connection to a closed port is refused; with a partition
+/// it times out.
 fn reaches(from: &str, address: &str) -> bool {
     let pid: u32 = docker(&["inspect", "--format", "{{.State.Pid}}", from]).parse().expect("a number");
     let to: SocketAddr = SocketAddr::new(address.parse().expect("an address"), 9);
@@ -208,7 +213,8 @@ fn soak_a_partition_cuts_both_networks_of_a_container() {
 
     let plan = store.path().join("plan.json");
     fs::write(&plan, r#"[["1s", {"partition": {"isolate": {"these": [1]}}}]]"#).expect("it can be written");
-    let (plan, names) = (plan.to_str().expect("temporary paths are text"), containers.all().join(","));
+    let plan = plan.to_str().expect("temporary paths are text");
+    let names = containers.all().join(",");
     let args =
         ["test", "raft", "--on", "docker", "--containers", &names, "--time-limit", "12s", "--plan", plan];
     let mut command = tribunal(&args, store.path());
@@ -231,10 +237,14 @@ struct SecondNetwork<'a> {
 
 impl SecondNetwork<'_> {
     fn connect(containers: &UserContainers) -> SecondNetwork<'_> {
-        let (name, third) = (format!("{}-second", containers.name), std::process::id() % 250);
-        let (four, six) = (format!("10.84.{third}.0/24"), format!("fd84:{third:x}::/64"));
+        let name = format!("{}-second", containers.name);
+        let third = std::process::id() % 250;
+        let four = format!("10.84.{third}.0/24");
+        let six = format!("fd84:{third:x}::/64");
         docker(&["network", "create", "--ipv6", "--subnet", &four, "--subnet", &six, &name]);
-        containers.all().iter().for_each(|container| drop(docker(&["network", "connect", &name, container])));
+        for container in containers.all().iter() {
+            drop(docker(&["network", "connect", &name, container]));
+        }
         SecondNetwork { containers, name }
     }
 
@@ -267,8 +277,8 @@ impl Drop for SecondNetwork<'_> {
 #[ignore = "real: needs root, Docker and .ci/static"]
 fn containers_without_a_node_are_refused_with_instructions() {
     let program = static_program();
-    let (store, containers) =
-        (TempDir::new().expect("there is a temporary directory"), UserContainers::make(program, |_| &[]));
+    let store = TempDir::new().expect("there is a temporary directory");
+    let containers = UserContainers::make(program, |_| &[]);
     // Runs the same program, but with other ports.
     let name = format!("{}-other", containers.name);
     let args = [
@@ -296,8 +306,8 @@ fn containers_without_a_node_are_refused_with_instructions() {
     }
 }
 
-/// n3 and n5 have resource limits of the user, which are higher than those that we inject. The engine restarts n4
-/// after an exit.
+/// n3 and n5 have resource limits of the user, which are higher than those that we inject. The engine
+/// restarts n4 after an exit.
 fn resource_limits(node: u32) -> &'static [&'static str] {
     match node {
         3 => &["--cpu-period", "50000", "--cpu-quota", "40000"],
@@ -317,8 +327,8 @@ const PLAN: &str = r#"[
     [100000005, {"pressure": {"of": {"these": [5]}, "pressure": {"memory": {"spare_kib": 65536}}}}]
 ]"#;
 
-/// Returns the observable state of a container, without its process id: running or stopped, control groups and
-/// clocks.
+/// Returns the observable state of a container, without its process id: running or stopped, control groups
+/// and clocks.
 fn state(name: &str) -> BTreeMap<String, String> {
     let pid: u32 = docker(&["inspect", "--format", "{{.State.Pid}}", name]).parse().expect("a number");
     let restart = docker(&["inspect", "--format", "{{.HostConfig.RestartPolicy.Name}}", name]);
@@ -365,21 +375,21 @@ struct FaultyContainers {
 
 impl FaultyContainers {
     fn make(program: PathBuf) -> FaultyContainers {
-        let (store, containers) = (
-            TempDir::new().expect("there is a temporary directory"),
-            UserContainers::make(program, resource_limits),
-        );
+        let store = TempDir::new().expect("there is a temporary directory");
+        let containers = UserContainers::make(program, resource_limits);
         let before = containers.states();
         let plan = store.path().join("plan.json");
         fs::write(&plan, PLAN).expect("it can be written");
-        let (plan, names) = (plan.to_str().expect("temporary paths are text"), containers.all().join(","));
+        let plan = plan.to_str().expect("temporary paths are text");
+        let names = containers.all().join(",");
         let args =
             ["test", "raft", "--on", "docker", "--containers", &names, "--time-limit", "10m", "--plan", plan];
         let mut command = tribunal(&args, store.path());
         let controller =
             command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the program starts");
         let faulty = FaultyContainers { containers, before, controller, store };
-        // Reading the state traces the containers. A process has only one tracer, so the clock fault would be skipped meanwhile.
+        // Reading the state traces the containers. A process has only one tracer, so the clock fault would be
+        // skipped meanwhile.
         wait_until("the clock fault has a result", || {
             let history = fs::read_to_string(faulty.store.path().join("latest/history.jsonl"));
             history.is_ok_and(|history| history.contains(r#""injected":{"fault":{"skew""#))
@@ -410,7 +420,8 @@ impl FaultyContainers {
 
     fn wait_until_restored(&self) {
         let prefix = format!("tribunal-{}-", self.controller.id());
-        // It is removed after the last repair. Until then, reading the state could keep the warden from tracing a container.
+        // It is removed after the last repair. Until then, reading the state could keep the warden from
+        // tracing a container.
         wait_until("the undo log is removed", || {
             let mut undo_logs = fs::read_dir("/var/lib/tribunal").into_iter().flatten().flatten();
             !undo_logs.any(|undo_log| undo_log.file_name().to_string_lossy().starts_with(&prefix))
@@ -436,7 +447,7 @@ fn processes(texts: &[&str]) -> Vec<u32> {
         let number = entry.file_name().to_str()?.parse().ok()?;
         let line = fs::read(entry.path().join("cmdline")).ok()?;
         let line = String::from_utf8_lossy(&line).replace('\0', " ");
-        texts.iter().all(|text| line.contains(text)).then_some(number)
+        if texts.iter().all(|text| line.contains(text)) { Some(number) } else { None }
     };
     entries.filter_map(number).collect()
 }

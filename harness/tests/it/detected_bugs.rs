@@ -16,8 +16,8 @@ pub struct DetectedBug {
     pub workload: &'static str,
     /// The bug, which is enabled in the first protocol that can have it.
     pub bug: Bug,
-    /// The other workloads that find the bug, and the reason why there is none that only this workload finds; `None` if
-    /// no other workload finds it.
+    /// The other workloads that find the bug, and the reason why there is none that only this workload finds;
+    /// `None` if no other workload finds it.
     pub others: Option<(&'static [&'static str], &'static str)>,
 }
 
@@ -36,7 +36,8 @@ const fn shared(
     DetectedBug { workload, bug, others: Some((others, why)) }
 }
 
-/// For each workload, in the order of `WORKLOADS`, a bug that it finds. `docs/reference/workloads.md` lists them.
+/// For each workload, in the order of `WORKLOADS`, a bug that it finds. `docs/reference/workloads.md` lists
+/// them.
 pub const DETECTED_BUGS: &[DetectedBug] = &[
     only("register", Bug::CasComparesOld),
     shared(
@@ -97,7 +98,8 @@ pub const DETECTED_BUGS: &[DetectedBug] = &[
 const DETECTION_SEEDS: u64 = 5;
 /// The duration of the runs in which other workloads must not find it.
 const OTHERS_DURATION: Duration = Duration::from_secs(30);
-/// The number of seeds in which other workloads must not find it: `TRIBUNAL_SEEDS`, or as many as it takes to find a bug.
+/// The number of seeds in which other workloads must not find it: `TRIBUNAL_SEEDS`, or as many as it takes to
+/// find a bug.
 fn others_seeds() -> u64 {
     std::env::var("TRIBUNAL_SEEDS")
         .map_or(DETECTION_SEEDS, |seeds| seeds.parse().expect("TRIBUNAL_SEEDS is a number"))
@@ -126,13 +128,13 @@ impl DetectedBug {
         workload.expect("it can be had").checkers.iter().map(|checker| checker.name()).collect()
     }
 
-    /// Checks that the workload finds the bug. If no other workload is expected to, only its own checkers may report a
-    /// violation.
+    /// Checks that the workload finds the bug. If no other workload is expected to, only its own checkers may
+    /// report a violation.
     fn is_found_by(&self, workload: &'static str) -> Result<(), String> {
         let what = format!("{} by {workload}", self.bug);
         let found = (1..=DETECTION_SEEDS).find_map(|seed| {
             let violations = violations(&self.trial(workload, seed));
-            (!violations.is_empty()).then_some((seed, violations))
+            if !violations.is_empty() { Some((seed, violations)) } else { None }
         });
         let (seed, violations) = found.ok_or(format!("{what}: not found"))?;
         println!("{what}, seed {seed}: {violations:?}");

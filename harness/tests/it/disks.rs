@@ -43,7 +43,10 @@ impl TestCluster {
         let home = directory.path().canonicalize().expect("it is there");
         let mut cluster = LocalCluster::new(system, 3, home, 7).with_lossy_disks().with_disk_model(model);
         cluster.start().expect("it starts");
-        let (next, acknowledged, count, exits) = (1, 0, 0, Vec::new());
+        let next = 1;
+        let acknowledged = 0;
+        let count = 0;
+        let exits = Vec::new();
         TestCluster { cluster, process: 0, next, acknowledged, count, exits, directory }
     }
 
@@ -84,7 +87,8 @@ impl TestCluster {
     /// Sends a write of the next number without waiting for the reply.
     fn begin_write(&mut self, node: NodeId) {
         let call = Call::Write { key: Key(0), value: Value(self.next) };
-        let (process, timeout) = (ProcessId(self.process), Duration::from_millis(500));
+        let process = ProcessId(self.process);
+        let timeout = Duration::from_millis(500);
         self.cluster.invoke(process, node, call, timeout).expect("it is sent");
     }
 
@@ -106,7 +110,8 @@ impl TestCluster {
 
     /// Writes increasing numbers for this time, and until [`MIN_WRITES`] of them are acknowledged.
     fn write_for(&mut self, long: Duration) {
-        let (until, count) = (self.cluster.now() + long, self.count + MIN_WRITES);
+        let until = self.cluster.now() + long;
+        let count = self.count + MIN_WRITES;
         while self.cluster.now() < until || self.count < count {
             assert!(self.cluster.now() < until + Duration::from_secs(120), "the cluster accepts no writes");
             self.begin_write(self.leader());
@@ -114,7 +119,8 @@ impl TestCluster {
         }
     }
 
-    /// Writes until this many writes were acknowledged, so that the size of the logs does not depend on the machine.
+    /// Writes until this many writes were acknowledged, so that the size of the logs does not depend on the
+    /// machine.
     fn write_until(&mut self, count: u32) {
         while self.count < count {
             self.write_for(Duration::ZERO);
@@ -166,8 +172,8 @@ impl TestCluster {
     }
 }
 
-/// Repeatedly cuts the power of all nodes. Returns the number of acknowledged writes, and the first lost write or
-/// refused log.
+/// Repeatedly cuts the power of all nodes. Returns the number of acknowledged writes, and the first lost
+/// write or refused log.
 fn power_cuts(bug: Option<&str>, cycles: u32) -> (u32, Option<String>) {
     let mut test_cluster = TestCluster::new(bug);
     for cycle in 1..=cycles {
@@ -189,13 +195,14 @@ fn power_cuts(bug: Option<&str>, cycles: u32) -> (u32, Option<String>) {
         let nodes = NodeId::all(3).into_iter().filter(|node| *node != leader).collect();
         let started = test_cluster.inject(Fault::Start { nodes });
         if !matches!(started, Injection::Installed(_)) {
-            // The log has a gap before a complete entry. This cannot happen to a node that syncs, so it refuses the
-            // log.
+            // The log has a gap before a complete entry. This cannot happen to a node that syncs, so it
+            // refuses the log.
             let count = test_cluster.count;
             test_cluster.end();
             return (count, Some(format!("{started}, after {evidence}")));
         }
-        let (found, acknowledged) = (test_cluster.read(), test_cluster.acknowledged);
+        let found = test_cluster.read();
+        let acknowledged = test_cluster.acknowledged;
         println!("cut {cycle}: {evidence}; {acknowledged} was acknowledged and {found} found");
         if found < acknowledged {
             let explanation = format!("{acknowledged} was acknowledged and only {found} found: {evidence}");
@@ -236,7 +243,8 @@ fn nodes_that_do_not_sync_keep_acknowledged_writes_after_a_kill() {
         test_cluster.write_for(Duration::from_millis(300));
         test_cluster.installed(Fault::Kill { nodes: NodeId::all(3) });
         test_cluster.installed(Fault::Repair { kind: FaultKind::Kill });
-        let (found, acknowledged) = (test_cluster.read(), test_cluster.acknowledged);
+        let found = test_cluster.read();
+        let acknowledged = test_cluster.acknowledged;
         assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");
     }
     test_cluster.end();
@@ -262,7 +270,8 @@ fn terminated_nodes_exit_cleanly_and_lose_nothing() {
     let ended = test_cluster.installed(Fault::Terminate { nodes: NodeId::all(3) });
     assert_eq!(ended.matches("status: 0").count(), 3, "{ended}");
     test_cluster.installed(Fault::Repair { kind: FaultKind::Kill });
-    let (found, acknowledged) = (test_cluster.read(), test_cluster.acknowledged);
+    let found = test_cluster.read();
+    let acknowledged = test_cluster.acknowledged;
     assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");
     assert_eq!(test_cluster.exits, Vec::<String>::new(), "a requested exit is not reported as a crash");
     test_cluster.end();
@@ -292,11 +301,12 @@ fn a_node_exits_on_disk_errors_and_restarts_after_the_repair() {
     let mut test_cluster = TestCluster::new(None);
     test_cluster.write_for(Duration::from_millis(300));
     for illness in [DiskFault::SyncErrors, DiskFault::WriteErrors, DiskFault::Full] {
-        let (leader, deadline) =
-            (test_cluster.settled_leader(), test_cluster.cluster.now() + Duration::from_secs(30));
+        let leader = test_cluster.settled_leader();
+        let deadline = test_cluster.cluster.now() + Duration::from_secs(30);
         test_cluster.cluster.inject(Fault::Sicken { nodes: vec![leader], illness }).expect("it is requested");
         // The fault takes effect only at the next write.
-        let (mut effect, mut writing) = (None, false);
+        let mut effect = None;
+        let mut writing = false;
         while effect.is_none() || test_cluster.exits.is_empty() || writing {
             assert!(test_cluster.cluster.now() < deadline, "{illness}: {effect:?}, {:?}", test_cluster.exits);
             if !writing {
@@ -329,7 +339,8 @@ fn a_node_exits_on_disk_errors_and_restarts_after_the_repair() {
 #[test]
 #[ignore = "real: needs root and FUSE"]
 fn a_node_that_exits_after_the_repair_of_its_disk_is_started_by_the_next_repair() {
-    let (mut test_cluster, nodes) = (TestCluster::new(None), vec![NodeId(3)]);
+    let mut test_cluster = TestCluster::new(None);
+    let nodes = vec![NodeId(3)];
     test_cluster.installed(Fault::Kill { nodes: nodes.clone() });
     let started = test_cluster.installed(Fault::Start { nodes: nodes.clone() });
     let pid = started
@@ -376,7 +387,8 @@ fn a_flipped_bit_is_detected_and_lost_data_is_replicated_again() {
     let cut = test_cluster.installed(damage(FileCorruption::Truncate { file: None, permille: 100 }));
     assert!(cut.contains("wal is") && cut.contains("bytes long") && cut.contains("serves"), "{cut}");
     test_cluster.write_for(Duration::from_millis(300));
-    let (found, acknowledged) = (test_cluster.read(), test_cluster.acknowledged);
+    let found = test_cluster.read();
+    let acknowledged = test_cluster.acknowledged;
     assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");
     println!("{flipped}; {back}; {forgot}; {cut}");
     assert_eq!(test_cluster.exits, Vec::<String>::new());
@@ -401,7 +413,8 @@ fn a_node_with_a_damaged_log_stays_down_and_the_others_continue() {
     assert_ne!(test_cluster.settled_leader(), leader);
     test_cluster.write_for(Duration::from_millis(300));
     assert!(!test_cluster.cluster.serving().contains(&leader), "its log is not repaired");
-    let (found, acknowledged) = (test_cluster.read(), test_cluster.acknowledged);
+    let found = test_cluster.read();
+    let acknowledged = test_cluster.acknowledged;
     assert!(found >= acknowledged && acknowledged > 0, "{found}, but {acknowledged} was acknowledged");
     println!("{damaged}; {exit}");
     assert_eq!(test_cluster.exits, Vec::<String>::new());

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// A correct register that reports everything with a status of 2xx. It refuses some writes, and applies others only later.
+/// A correct register that reports everything with a status of 2xx. It refuses some writes, and applies
+/// others only later.
 const REGISTER: &str = r#"
 import itertools, json, ssl, sys, threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -40,13 +41,15 @@ server.serve_forever()
 
 /// Tests one node with this process and this client for a moment. No file or output may contain the password.
 fn test(directory: &Path, process: &str, rest: &str, password: &str) -> ProgramResult {
-    let (path, store) = (directory.join("system.toml"), directory.join("store"));
+    let path = directory.join("system.toml");
+    let store = directory.join("store");
     let definition = format!(
         "name = 'one'\nnodes = 1\nsettings = {{ password = '' }}\ncluster = {{ start_seconds = 120 }}\n\
          [[process]]\nname = 'server'\nports = {{ client = 7000 }}\n{process}\n{rest}"
     );
     fs::write(&path, definition).expect("the directory is ours");
-    let (path, option) = (path.display().to_string(), format!("password={password}"));
+    let path = path.display().to_string();
+    let option = format!("password={password}");
     let options = "--on local --nemesis none --time-limit 2s --timeout 30s --concurrency 2".split(' ');
     let mut args = vec!["test", &path, "--set", "password=open sesame"];
     if !password.is_empty() {
@@ -61,7 +64,8 @@ fn test(directory: &Path, process: &str, rest: &str, password: &str) -> ProgramR
     ended
 }
 
-/// Returns the history of a run that has found no anomaly. On a busy machine it may have too few operations to be valid.
+/// Returns the history of a run that has found no anomaly. On a busy machine it may have too few operations
+/// to be valid.
 fn history(ended: &ProgramResult, directory: &Path) -> String {
     assert!(matches!(ended.code, Some(0 | 2)), "{}", ended.transcript());
     fs::read_to_string(directory.join("store/latest/history.jsonl")).expect("there was a run")
@@ -90,8 +94,8 @@ fn a_correct_http_service_that_reports_everything_with_2xx_is_not_invalid() {
     }
 }
 
-/// Creates an authority, and a certificate for the name `n1` that server and clients use. Both are valid in the simulator's
-/// year, too.
+/// Creates an authority, and a certificate for the name `n1` that server and clients use. Both are valid in
+/// the simulator's year, too.
 pub fn create_certificates(directory: &Path) {
     let script = "
     new='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650'
@@ -134,7 +138,8 @@ fn clients_use_tls_and_verify_what_they_are_asked_to() {
     }
 }
 
-/// Checks that clients of a server with a password work with it, and that another one ends the run with the reason.
+/// Checks that clients of a server with a password work with it, and that another one ends the run with the
+/// reason.
 fn check_password(process: &str, client: &str, refusal: &str) {
     let directory =
         tempfile::Builder::new().permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755)).tempdir();
@@ -158,7 +163,8 @@ fn clients_of_redis_log_in() {
 #[ignore = "soak: needs NATS, etcd and MariaDB"]
 fn soak_clients_of_other_servers_log_in() {
     let nats = "start = ['nats-server', '-a', '{{ ip }}', '-p', '7000', '-js', '-sd', '{{ data }}'";
-    let (user, token) = ("'--user', 'ann', '--pass'", "'--auth'");
+    let user = "'--user', 'ann', '--pass'";
+    let token = "'--auth'";
     for (option, client) in [(user, "driver = 'nats'\nuser = 'ann'"), (token, "driver = 'nats'")] {
         check_password(
             &format!("{nats}, {option}, '{{{{ settings.password }}}}']"),

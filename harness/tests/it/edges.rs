@@ -92,15 +92,16 @@ impl Finder {
     }
 }
 
-/// The edge cases that are left out if the system may not support them. Locks of other clients are released in any case,
-/// after a lease has expired.
+/// The edge cases that are left out if the system may not support them. Locks of other clients are released
+/// in any case, after a lease has expired.
 const OPTIONAL: [Edge; 4] =
     [Edge::EmptyTransaction, Edge::SameAccount, Edge::NegativeAmount, Edge::RepeatedRelease];
 
 fn found(entry: &WorkloadInfo, all_edges: bool) -> BTreeSet<Edge> {
     let time_limit = Duration::from_secs(tiers::scaled(15, 60));
     let settings = Settings { rate: Some(200.0), time_limit, all_edges, ..Settings::default() };
-    let (mut store, mut finder) = (Store::default(), Finder::default());
+    let mut store = Store::default();
+    let mut finder = Finder::default();
     run_on(entry, settings, ServiceProfile::PERFECT, 1, &mut |call_id, call, at| {
         finder.observe(&store, call_id, call);
         let outcome = store.apply(call_id, call, at);

@@ -1,4 +1,5 @@
-//! Compose files without root, and with engines that are rootless or in a container. A helper container injects the faults.
+//! Compose files without root, and with engines that are rootless or in a container. A helper container
+//! injects the faults.
 
 use crate::applications::Project;
 use crate::containers::static_program;
@@ -30,7 +31,8 @@ struct Stack {
 impl Stack {
     /// Uses an engine of `scripts/engine`, or else that of this machine.
     fn new(kind: Option<&str>) -> Stack {
-        let (project, image) = (Project::votes(""), PythonImage::make());
+        let project = Project::votes("");
+        let image = PythonImage::make();
         project.write("compose.yaml", include_str!("engines/compose.yaml"));
         project.write("compose.override.yaml", OVERRIDE);
         project.write("Dockerfile", &format!("FROM {}\nCOPY bank.py /\n", image.0));
@@ -66,7 +68,8 @@ impl Stack {
 
     /// Returns a line for the shell as a command of the user, who belongs to the group of the socket.
     fn command(&self, line: &str) -> Command {
-        let (mut command, home) = (Command::new("sh"), self.project.0.path());
+        let mut command = Command::new("sh");
+        let home = self.project.0.path();
         command.args(["-ec", line]).current_dir(home).env_clear().env("HOME", home);
         command.env("PATH", format!("{}:/usr/local/bin:/usr/bin", home.display()));
         command.env("DOCKER_HOST", format!("unix://{}", self.socket.display()));
@@ -93,7 +96,7 @@ impl Stack {
         let ended = self.shell(&format!(
             "tribunal steps --compose compose.yaml --nemesis {ways} -- pytest -q test_bank.py"
         ));
-        let broken = Vec::from_iter(ended.out.lines().filter(|line| line.contains("BREAKS")));
+        let broken: Vec<_> = ended.out.lines().filter(|line| line.contains("BREAKS")).collect();
         let is_charge =
             |line: &str| line.starts_with("front → ledger: POST /charges/") && line.contains(" lose-reply ");
         assert!(matches!(broken[..], [line] if is_charge(line)), "{}", ended.transcript());
@@ -106,7 +109,8 @@ impl Stack {
         assert_eq!(self.objects(), "");
     }
 
-    /// Injects each of these faults during a payment, which may fail. Its result must show that it took effect.
+    /// Injects each of these faults during a payment, which may fail. Its result must show that it took
+    /// effect.
     fn each_fault_takes_effect(&self, faults: &[&str]) {
         let pay = "curl -s -m 1 -X POST $TRIBUNAL_HOST_FRONT:7000/1 || true";
         let steps = faults.iter().map(|fault| format!("tribunal fault {fault} -- sh -c '{pay}'\n"));

@@ -31,7 +31,8 @@ fn planned_steps(store: &Path) -> (Vec<serde_json::Value>, usize) {
 #[test]
 fn a_fault_that_others_prevented_is_made_up_for() {
     let store = TempDir::new().unwrap();
-    let (store, mut extended) = (store.path(), 0);
+    let store = store.path();
+    let mut extended = 0;
     for seed in 1..=4 {
         let options = format!("--nodes 3 --seed {seed}");
         let ended =
@@ -70,7 +71,8 @@ fn a_requested_fault_that_cannot_take_effect_ends_unknown_with_a_remedy() {
 fn a_fault_that_only_the_seed_chose_need_not_take_effect() {
     let store = TempDir::new().unwrap();
     simulate("raft", "--nodes 3 --seed 1 --swarm --workload register", store.path());
-    let (latest, file) = (store.path().join("latest"), store.path().join("latest/test.json"));
+    let latest = store.path().join("latest");
+    let file = store.path().join("latest/test.json");
     let mut test = json_file(&file);
     assert_eq!(test["nemesis_optional"], true);
     test["nemesis"] = serde_json::to_value(history::FaultKind::ALL).unwrap();
@@ -144,7 +146,8 @@ fn link_faults_that_meet_no_traffic_of_the_system_are_not_installed() {
     let steps = r#"[[0, {"partition": "halves"}], [0.6, {"repair": "partition"}],
         [0.6, {"packets": {"of": "all", "trouble": {"delay_ms": 5}}}]]"#;
     fs::write(&plan, steps).unwrap();
-    let (definition, plan) = (project.join("kv.toml"), plan.to_str().unwrap());
+    let definition = project.join("kv.toml");
+    let plan = plan.to_str().unwrap();
     let options = ["--on", "netns", "--nodes", "2", "--time-limit", "2s", "--rate", "20", "--plan", plan];
     let ended = run(&[&["test", definition.to_str().unwrap()], &options[..]].concat(), store.path());
     assert_eq!(verdict_line(&ended), "UNKNOWN without faults; without effect: partition, packets");

@@ -29,15 +29,17 @@ fn value(parameter: &Parameter) -> &'static str {
 fn section(kind: &FaultType) -> String {
     let mut text = format!("\n## {}\n\nWhat happens: {}.\n", kind.name, kind.help);
 
-    text.extend((!kind.variants.is_empty()).then_some("\n| Variant | What happens |\n|---|---|\n"));
+    if !kind.variants.is_empty() {
+        text.push_str("\n| Variant | What happens |\n|---|---|\n");
+    }
     for variant in kind.variants {
         let main = variant.main.map(|main| format!("={}", value(main))).unwrap_or_default();
         let _ = writeln!(text, "| `{}{main}` | {} |", variant.name, variant.help);
     }
 
-    text.extend(
-        (!kind.parameters.is_empty()).then_some("\n| Parameter | Meaning | Applies to |\n|---|---|---|\n"),
-    );
+    if !kind.parameters.is_empty() {
+        text.push_str("\n| Parameter | Meaning | Applies to |\n|---|---|---|\n");
+    }
     for parameter in kind.parameters {
         let named = |variant: &&str| {
             if variant.is_empty() { "no variant".to_owned() } else { format!("`{variant}`") }

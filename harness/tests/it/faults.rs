@@ -1,4 +1,5 @@
-//! Every variant, trigger and combination of faults: injected as requested, repeatable, and without false alarms.
+//! Every variant, trigger and combination of faults: injected as requested, repeatable, and without false
+//! alarms.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 
@@ -223,14 +224,15 @@ fn follow_plan(target: &str, store: &Path) {
     let faults = verdict["faults"].as_array().unwrap();
     let of = |kind: &str| faults.iter().filter(move |fault| fault["kind"] == kind).collect::<Vec<_>>();
     assert_eq!((of("clock").len(), of("kill").len()), (6, 5), "{target}: {faults:#?}");
-    // A real node may not confirm a state of its clock that lasts only 250 ms. The verdict shows that it confirmed one.
+    // A real node may not confirm a state of its clock that lasts only 250 ms. The verdict shows that it
+    // confirmed one.
     let is_installed = |fault: &Value| fault["result"] == "installed";
     let is_unconfirmed =
         |fault: &Value| target != "sim" && fault["kind"] == "clock" && fault["result"] == "doubtful";
     let missing = faults.iter().find(|fault| !is_installed(fault) && !is_unconfirmed(fault));
     assert_eq!(missing, None, "{target}: {}", ended.transcript());
-    // The node itself reported the offsets of its clock. Faults are listed in the order of their results, and the state that
-    // was installed first may be confirmed last.
+    // The node itself reported the offsets of its clock. Faults are listed in the order of their results, and
+    // the state that was installed first may be confirmed last.
     for fault in of("clock").into_iter().filter(|fault| is_installed(fault)) {
         let text = fault["evidence"].as_str().unwrap();
         let ahead: f64 = if target == "sim" {
@@ -264,7 +266,8 @@ fn a_plan_is_followed_on_real_nodes() {
 #[test]
 fn errors_in_nemesis_files_and_plans_have_a_position() {
     let store = TempDir::new().unwrap();
-    let (file, plan) = (store.path().join("nemesis.toml"), store.path().join("plan.json"));
+    let file = store.path().join("nemesis.toml");
+    let plan = store.path().join("plan.json");
     fs::write(&file, "[[fault]]\nkind = \"kill\"\nhow = \"lop\"\n").unwrap();
     fs::write(&plan, "[\n  [\"1s\", {\"kill\": {\"these\": [8]}}]\n]").unwrap();
     for (flag, path, why) in [
@@ -325,7 +328,8 @@ fn only_messages_of_the_chosen_kind_are_lost() {
         };
         outcome.history.ops().filter(late).count()
     };
-    let (votes, entries) = (done_after("vote"), done_after("append"));
+    let votes = done_after("vote");
+    let entries = done_after("append");
     assert!(votes > 1000 && entries < 10, "without votes {votes} calls succeeded, without entries {entries}");
 }
 
@@ -349,7 +353,8 @@ fn faults_can_name_the_messages_that_a_protocol_sends() {
         cluster.record_messages();
         cluster.start().unwrap();
 
-        let (nodes, pause) = (cluster.nodes(), Duration::from_millis(100));
+        let nodes = cluster.nodes();
+        let pause = Duration::from_millis(100);
         for (process, node) in (0..30).map(ProcessId).zip(nodes.iter().cycle()) {
             let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes };
             if let GeneratorStep::Call { call, .. } = calls.next(&context) {

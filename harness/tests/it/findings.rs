@@ -23,7 +23,8 @@ fn home() -> &'static Path {
     home
 }
 
-/// Installs the systems of a page once, in a directory that is named after one of their programs. Returns the `PATH` with them.
+/// Installs the systems of a page once, in a directory that is named after one of their programs. Returns the
+/// `PATH` with them.
 fn install(page: &'static str, program: &str) -> String {
     let prefix = format!("./for-{program}");
     let programs = home().join(&prefix).join("bin");
@@ -65,7 +66,8 @@ fn run_documented(line: &'static str, path: &str) {
     assert!(ended.out.contains(anomaly), "{line}: {}", ended.transcript());
 }
 
-/// Makes each of some lines a test, so that an interrupted soak tier resumes with the next. The names are in the order of the lines.
+/// Makes each of some lines a test, so that an interrupted soak tier resumes with the next. The names are in
+/// the order of the lines.
 macro_rules! documented {
     ($module:ident, $lines:expr, $path:expr, [$($name:ident)*]) => {
         mod $module {

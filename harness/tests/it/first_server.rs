@@ -1,4 +1,5 @@
-//! What a user meets with the first server: no root, files from Windows, coloured logs, elections, migrations and shards.
+//! What a user meets with the first server: no root, files from Windows, coloured logs, elections, migrations
+//! and shards.
 
 use crate::applications::Project;
 use crate::test_program::{ProgramResult, install, run};
@@ -18,7 +19,8 @@ const CLIENT: &str = r#"
 "#;
 const SHORT: &str = "--seed 1 --nemesis none --time-limit 1s --rate 30 --timeout 30s";
 
-/// Returns a project whose `app.toml` has this head, and a process for each role with these further keys and arguments.
+/// Returns a project whose `app.toml` has this head, and a process for each role with these further keys and
+/// arguments.
 fn project(head: &str, processes: &[(&str, &str)]) -> Project {
     let process = |(keys, habit): &(&str, &str)| {
         let start = format!(

@@ -33,8 +33,8 @@ fn blocks(language: &str, name: &str) -> Vec<&'static str> {
     found
 }
 
-/// Returns the names of an event and its parts. The matches have no catch-all arm, so that a new variant must be
-/// added here and in the documentation.
+/// Returns the names of an event and its parts. The matches have no catch-all arm, so that a new variant must
+/// be added here and in the documentation.
 fn names(event: &Event) -> Vec<&'static str> {
     match event {
         Event::Phase(Phase::Main) => vec!["phase main"],
@@ -222,8 +222,8 @@ fn a_plan_is_as_documented() {
     assert_eq!(awaited.len(), AwaitedEvent::ALL.len() + 1, "{awaited:?}");
 }
 
-/// The operations in the documentation of the compact notation, without abbreviations, followed by their outcome: nothing
-/// for success, `!` for failure, `?` for unknown.
+/// The operations in the documentation of the compact notation, without abbreviations, followed by their
+/// outcome: nothing for success, `!` for failure, `?` for unknown.
 const DOCUMENTED_OPERATIONS: [&str; 36] = [
     "p0:w k1 5",
     "p1:r k1 nil",
@@ -283,7 +283,8 @@ fn the_compact_notation_is_as_documented() {
     assert_eq!(operations, expected);
 }
 
-/// Returns the paths of all fields in a JSON value, such as `reports.anomalies.name`. Elements of a list are merged.
+/// Returns the paths of all fields in a JSON value, such as `reports.anomalies.name`. Elements of a list are
+/// merged.
 fn field_paths(value: &Value) -> BTreeSet<String> {
     let below = |name: &str, value: &Value| {
         let inner = field_paths(value).into_iter().map(|place| format!("{name}.{place}"));

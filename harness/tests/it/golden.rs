@@ -1,7 +1,8 @@
 //! The output of commands, word for word.
 //!
-//! A file in `tests/golden` is a session in a shell. Each line that begins with `$ ` is run in the same empty directory, and is
-//! followed by its output and by its exit code, unless that is 0. `just renew` writes the files anew.
+//! A file in `tests/golden` is a session in a shell. Each line that begins with `$ ` is run in the same empty
+//! directory, and is followed by its output and by its exit code, unless that is 0. `just renew` writes the
+//! files anew.
 
 use crate::stale_read;
 use crate::test_program::ProgramResult;
@@ -15,7 +16,8 @@ use tempfile::TempDir;
 const VARYING: [(&str, &str); 2] =
     [(r"[0-9]{8}T[0-9]{6}\.[0-9]{3}", "DATE"), (r" +[0-9.]+ [kM]B(?-u:\b)", " SIZE")];
 
-/// Compares a file with this text, or replaces it if `UPDATE_GOLDENFILES` is 1. The path is relative to `tests`.
+/// Compares a file with this text, or replaces it if `UPDATE_GOLDENFILES` is 1. The path is relative to
+/// `tests`.
 pub fn compare(file: &str, text: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(file);
     let mut mint = goldenfile::Mint::new(path.parent().expect("it is in a folder"));

@@ -47,9 +47,11 @@ impl Services {
         self.0.shell(line)
     }
 
-    /// Runs a valid test with images of the engine, and again as a user who has only an archive. The histories must be equal.
+    /// Runs a valid test with images of the engine, and again as a user who has only an archive. The
+    /// histories must be equal.
     fn twice(&self, line: &str) {
-        let (project, ordinary) = (&self.0, 1);
+        let project = &self.0;
+        let ordinary = 1;
         project.expect(0, line);
         if !project.path("tribunal").exists() {
             install(Path::new(env!("CARGO_BIN_EXE_tribunal")), &project.path("tribunal"));

@@ -9,8 +9,8 @@ use syn::visit::{self, Visit};
 /// The names of a module, from the root of its crate.
 type Module = Vec<String>;
 
-/// Modules that only certain others may import: the folder of the crate, the module, and those others. The root of a crate may
-/// import everything.
+/// Modules that only certain others may import: the folder of the crate, the module, and those others. The
+/// root of a crate may import everything.
 const IMPORTED_ONLY_BY: &[(&str, &str, &[&str])] = &[
     // The warden removes the containers of a killed run.
     ("targets/live", "platforms", &["warden"]),
@@ -43,7 +43,11 @@ impl Paths {
             UseTree::Name(last) => self.add(&with(&last.ident)),
             UseTree::Rename(last) => self.add(&with(&last.ident)),
             UseTree::Glob(_) => self.add(before),
-            UseTree::Group(group) => group.items.iter().for_each(|item| self.add_tree(before, item)),
+            UseTree::Group(group) => {
+                for item in group.items.iter() {
+                    self.add_tree(before, item);
+                }
+            }
         }
     }
 }
@@ -74,7 +78,8 @@ fn imports_of(module: &Module, text: &str) -> Vec<Module> {
     paths.found
 }
 
-/// Returns the folders that import themselves through other folders beside them. `sources` has the text of each module.
+/// Returns the folders that import themselves through other folders beside them. `sources` has the text of
+/// each module.
 fn in_cycles(sources: &BTreeMap<Module, String>) -> BTreeSet<String> {
     let is_folder =
         |module: &[String]| sources.keys().any(|it| it.len() > module.len() && it.starts_with(module));

@@ -1,5 +1,5 @@
-//! Lists the resources of a run on this machine, to check that none remains. They are recognised by name: the run
-//! directory, the controller's process id, Tribunal's prefix.
+//! Lists the resources of a run on this machine, to check that none remains. They are recognised by name: the
+//! run directory, the controller's process id, Tribunal's prefix.
 
 use linux::net::{BridgeFilter, Namespace};
 use std::collections::BTreeSet;
@@ -31,12 +31,14 @@ impl Inventory {
             add("process", format!("{number} {line}"));
         }
         let mounts = fs::read_to_string("/proc/self/mountinfo").expect("there is /proc");
-        mounts.lines().filter(|line| self.is_named(line)).for_each(|line| add("mount", line.to_owned()));
+        for line in mounts.lines().filter(|line| self.is_named(line)) {
+            add("mount", line.to_owned());
+        }
         let links = fs::read_to_string("/proc/net/dev").expect("there is /proc");
         let links = links.lines().filter_map(|line| Some(line.split_once(':')?.0.trim()));
-        links
-            .filter(|name| name.starts_with(linux::net::BRIDGE_NAME))
-            .for_each(|name| add("link", name.to_owned()));
+        for name in links.filter(|name| name.starts_with(linux::net::BRIDGE_NAME)) {
+            add("link", name.to_owned());
+        }
         for table in BridgeFilter::all().unwrap_or_default() {
             if table.contains("tribunal") {
                 add("table", table);
@@ -51,7 +53,9 @@ impl Inventory {
                 add("mount", format!("{line} in {}", network.display()));
             }
         }
-        self.engine().into_iter().for_each(|thing| add("engine", thing));
+        for thing in self.engine() {
+            add("engine", thing);
+        }
         found
     }
 
@@ -64,7 +68,7 @@ impl Inventory {
             let line = fs::read(entry.path().join("cmdline")).ok()?;
             let line = String::from_utf8_lossy(&line).replace('\0', " ");
             let own = self.is_named(&line) && number != self.controller && number != std::process::id();
-            own.then_some((number, line))
+            if own { Some((number, line)) } else { None }
         };
         processes.filter_map(process).collect()
     }
@@ -78,8 +82,8 @@ impl Inventory {
         if !self.engine {
             return Vec::new();
         }
-        let (label, prefix) =
-            (format!("label={}", live::DOCKER_LABEL), format!("tribunal-{}-", self.controller));
+        let label = format!("label={}", live::DOCKER_LABEL);
+        let prefix = format!("tribunal-{}-", self.controller);
         let lists: [&[&str]; 3] = [
             &["ps", "--all", "--format", "container {{.Names}}"],
             &["network", "ls", "--format", "network {{.Name}}"],
@@ -108,8 +112,8 @@ fn mounts_in(network: &Path) -> String {
     fs::read_to_string(first.join("mountinfo")).unwrap_or_default()
 }
 
-/// Returns all processes in the namespaces of these processes, with their start times, because process ids are
-/// reused.
+/// Returns all processes in the namespaces of these processes, with their start times, because process ids
+/// are reused.
 pub fn processes_in_namespaces(processes: &[(u32, String)]) -> BTreeSet<(PathBuf, String)> {
     let kinds = ["net", "mnt", "pid", "uts"];
     let of = |process: &Path| {

@@ -55,8 +55,8 @@ struct MockCluster {
     unwritten: usize,
     /// Selects the faults that fail.
     fails: fn(&Fault) -> bool,
-    /// The results that are not reported yet, with their times. A rollback delays itself and all later faults, and
-    /// the user's own operations are slow.
+    /// The results that are not reported yet, with their times. A rollback delays itself and all later
+    /// faults, and the user's own operations are slow.
     queue: VecDeque<(Time, ClusterEvent)>,
 }
 
@@ -178,7 +178,9 @@ fn run_workload_on_mock(
     fails: fn(&Fault) -> bool,
 ) -> (MockCluster, RunSummary, Vec<Fault>) {
     let journal = Journal { room, ..Journal::default() };
-    let (made, arrivals, queue) = (Vec::new(), VecDeque::new(), VecDeque::new());
+    let made = Vec::new();
+    let arrivals = VecDeque::new();
+    let queue = VecDeque::new();
     let mut mock =
         MockCluster { journal: journal.clone(), now: Time::ZERO, arrivals, made, unwritten: 0, fails, queue };
     let second = Duration::from_secs(1);
@@ -191,7 +193,8 @@ fn run_workload_on_mock(
         healing: true,
     };
     let plan = serde_json::from_str(plan).expect("it is a plan");
-    let (mut on_progress, stop) = (|_: Time, _: &tribunal::tally::Tally| {}, AtomicBool::new(false));
+    let mut on_progress = |_: Time, _: &tribunal::tally::Tally| {};
+    let stop = AtomicBool::new(false);
     let sink = journal.clone();
     let run = Run::new(&mut mock, &mut workload, plan, config, sink, &mut on_progress, &stop, Rng::new(2));
     let summary = run.expect("there is room for a header").run();
@@ -310,7 +313,7 @@ fn own_final_operations_wait_for_those_of_the_main_phase() {
     assert_eq!(summary.end_reason, EndReason::Complete);
 
     let history = jsonl::read(&mock.journal.bytes.borrow()[..]).unwrap().history;
-    let events = Vec::from_iter(history.entries().iter().map(|entry| &entry.event));
+    let events: Vec<_> = history.entries().iter().map(|entry| &entry.event).collect();
     let calls_and_results_after = |phase| {
         let after = || events.iter().skip_while(move |event| ***event != Event::Phase(phase));
         let calls = after().filter(|event| matches!(event, Event::Invoke { .. })).count();

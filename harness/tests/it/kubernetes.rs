@@ -1,4 +1,5 @@
-//! `sweep --kubernetes`: its manifest, and sweeps on a real API server, scheduler and kubelet (`scripts/kubernetes-node`).
+//! `sweep --kubernetes`: its manifest, and sweeps on a real API server, scheduler and kubelet
+//! (`scripts/kubernetes-node`).
 
 mod cluster;
 mod copies;
@@ -31,9 +32,9 @@ impl Cluster {
 
     /// Returns the result of each seed, without what depends on the machine. Panics if one has several.
     fn results(&self, store: &str) -> BTreeMap<u64, Value> {
-        let (lines, result) = (self.lines(store), |line: &Value| {
-            json!([line["test"], line["verdict"], line["what"], line["reach"], line["signs"]])
-        });
+        let lines = self.lines(store);
+        let result =
+            |line: &Value| json!([line["test"], line["verdict"], line["what"], line["reach"], line["signs"]]);
         let results: BTreeMap<u64, Value> =
             lines.iter().map(|line| (line["seed"].as_u64().expect("it has a seed"), result(line))).collect();
         assert_eq!(results.len(), lines.len(), "a result is doubled");
@@ -50,7 +51,8 @@ impl Cluster {
     }
 }
 
-/// Returns the output of a sweep without its paths and its findings. How far shrinking gets in its time decides how these are split.
+/// Returns the output of a sweep without its paths and its findings. How far shrinking gets in its time
+/// decides how these are split.
 fn summary(ended: &ProgramResult) -> Vec<&str> {
     let is_of_finding = |line: &str| [" × ", "  also:", "  reproduce:"].iter().any(|it| line.contains(it));
     ended
@@ -69,7 +71,8 @@ fn soak_a_sweep_in_pods_equals_a_local_one_also_if_a_pod_and_the_controller_are_
     let sweep = "sweep raft --seeds 400 --bug reads-without-quorum";
     let [here, there] = [String::new(), format!(" --kubernetes {IMAGE} --parts 4")]
         .map(|it| format!("{sweep}{it} -- --time-limit 10s"));
-    let (local, remote) = (cluster.run(&here, "local"), cluster.run(&there, "remote"));
+    let local = cluster.run(&here, "local");
+    let remote = cluster.run(&there, "remote");
     assert_eq!((local.code, remote.code), (Some(1), Some(1)), "{}", remote.transcript());
     assert_eq!((summary(&remote), cluster.results("remote").len()), (summary(&local), 400));
     assert_eq!(cluster.results("remote"), cluster.results("local"));
@@ -112,7 +115,8 @@ fn soak_a_search_in_pods_brings_back_its_corpus() {
         ended.out.split("an action, in ").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap()
     };
 
-    let (first, both) = (strikes("first"), strikes("second"));
+    let first = strikes("first");
+    let both = strikes("second");
     assert!(0 < first && first < both, "{first} {both}");
     assert_eq!(cluster.objects(), "");
 }
@@ -122,7 +126,8 @@ fn soak_a_search_in_pods_brings_back_its_corpus() {
 fn soak_a_definition_runs_in_pods_with_its_files_and_passwords() {
     let cluster = Cluster::start();
     assert_eq!(cluster.run("init kv", "unused").code, Some(0));
-    let (definition, client) = (cluster.path("project/kv/kv.toml"), cluster.path("project/kv/client.py"));
+    let definition = cluster.path("project/kv/kv.toml");
+    let client = cluster.path("project/kv/client.py");
     let text = fs::read_to_string(&definition).unwrap().replace(
         "[\"python3\", \"client.py\", ",
         "[\"python3\", \"login.py\", \"{{ settings.password }}\", ",
@@ -212,7 +217,8 @@ fn soak_a_job_that_cannot_run_is_explained_and_removed() {
 
 #[test]
 fn a_dry_run_prints_the_manifest_without_passwords_and_creates_nothing() {
-    let (store, project) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let store = TempDir::new().unwrap();
+    let project = TempDir::new().unwrap();
     let manifest = |words: &str| {
         let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
         assert!(ended.code == Some(0) && !ended.out.contains("sesame"), "{}", ended.transcript());

@@ -41,7 +41,8 @@ impl Checker for AtMostTwo {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let Some(third) = history.nth_op(2) else { return Report::valid(self.name(), "few operations") };
-        let (name, story) = ("third operation".to_owned(), "There are too many.".to_owned());
+        let name = "third operation".to_owned();
+        let story = "There are too many.".to_owned();
         let anomaly = Anomaly { name, key: None, story, events: vec![third.invoked], circles: Vec::new() };
         Report::invalid(self.name(), "too many operations", vec![anomaly])
     }
@@ -117,8 +118,8 @@ fn a_cluster_can_be_deployed_with_the_items_of_earlier_versions() {
 #[test]
 #[ignore = "soak: builds the library again"]
 fn soak_a_crate_outside_the_checkout_runs_the_examples() {
-    let (root, user) =
-        (Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap(), tempfile::tempdir().unwrap());
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let user = tempfile::tempdir().unwrap();
     let manifest = format!(
         "[package]\nname = \"user\"\nedition = \"2024\"\n[profile.dev]\ndebug = false\n\
          [dev-dependencies]\ntribunal = {{ git = \"file://{}\", default-features = false }}\n",

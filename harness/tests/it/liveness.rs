@@ -6,14 +6,16 @@ use nemesis::{Intent, NemesisSpec, Plan, PlanStep, Selector};
 use std::time::Duration;
 use tribunal::trial::Trial;
 
-/// The protocols that serve every key as long as a majority is up. In the others, a key can be on a single node.
+/// The protocols that serve every key as long as a majority is up. In the others, a key can be on a single
+/// node.
 const QUORUMS: [&str; 8] =
     ["raft", "multipaxos", "paxos", "sharded", "abd", "zab", "zab-sync", "viewstamped"];
 
 /// The time at which all faults are repaired, and the time at which some nodes are killed for good.
 const REPAIRED: Duration = Duration::from_secs(5);
 const KILLED: Duration = Duration::from_secs(7);
-/// The time limit for recovery. After it, no two successful operations may be further apart than `MAX_OUTAGE`.
+/// The time limit for recovery. After it, no two successful operations may be further apart than
+/// `MAX_OUTAGE`.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(5);
 const MAX_OUTAGE: Duration = Duration::from_secs(1);
 const END: Duration = Duration::from_secs(20);
@@ -35,7 +37,8 @@ fn test_with_final_kill(protocol: &'static str, seed: u64, killed: Selector) -> 
 /// Returns the longest time without a successful write after the time limit for recovery.
 fn longest_outage(history: &History) -> Duration {
     let begin = history.began(Phase::Main).expect("it began");
-    let (from, to) = (begin + KILLED + RECOVERY_LIMIT, begin + END);
+    let from = begin + KILLED + RECOVERY_LIMIT;
+    let to = begin + END;
     let time = |index: usize| history.entries()[index].time;
     let changed = |op: Op<'_>| op.completed.filter(|_| op.outcome.is_ok() && !op.call.is_read()).map(time);
     let mut times: Vec<Time> = history.ops().filter_map(changed).collect();

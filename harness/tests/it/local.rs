@@ -86,7 +86,8 @@ fn soak_known_bugs_are_found_on_real_processes() {
         ("log-not-persisted", "kill"),
         ("vote-ignores-log", "partition,kill"),
         ("reads-without-quorum", "partition,pause"),
-        // Only a leader that is cut off gets conflicting entries. Faults at random nodes show the bug with too few seeds.
+        // Only a leader that is cut off gets conflicting entries. Faults at random nodes show the bug with
+        // too few seeds.
         ("no-truncation", "partition:primaries"),
     ];
     for (bug, nemesis) in hunts {
@@ -127,7 +128,8 @@ fn a_run_ends_early_after_a_violation_and_is_checked_as_a_whole() {
 
 /// Runs a cluster with a bug. Returns the report of the checker that finds a violation.
 fn find_violation(bug: &str, nemesis: &str, seed: u32) -> Option<String> {
-    let (store, seed) = (store(), seed.to_string());
+    let store = store();
+    let seed = seed.to_string();
     let always = [
         "test",
         "raft",
@@ -240,8 +242,8 @@ fn soak_real_processes_support_other_workloads_and_detect_retries() {
     }
 }
 
-/// Runs each protocol for some seconds with its own workload and faults. `TRIBUNAL_SECONDS=60` sets another duration,
-/// and `TRIBUNAL_PROTOCOL=abd` selects one protocol.
+/// Runs each protocol for some seconds with its own workload and faults. `TRIBUNAL_SECONDS=60` sets another
+/// duration, and `TRIBUNAL_PROTOCOL=abd` selects one protocol.
 #[test]
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_every_protocol_runs_on_real_processes() {
@@ -251,10 +253,11 @@ fn soak_every_protocol_runs_on_real_processes() {
     let protocols: Vec<_> = PROTOCOLS.iter().filter(|entry| wanted(entry.name)).collect();
     // Several clusters can run at the same time, because they mostly wait.
     each_seed(0..protocols.len() as u64, |number| {
-        let (protocol, store) = (protocols[number as usize].name, store());
+        let protocol = protocols[number as usize].name;
+        let store = store();
         let args = ["test", protocol, "--on", "local", "--seed", "1", "--time-limit", &time];
-        // Three-phase commit treats a missing reply as a crash, so a busy machine has the effect of a partition. Its
-        // crashes are tested in the simulator, where time is exact.
+        // Three-phase commit treats a missing reply as a crash, so a busy machine has the effect of a
+        // partition. Its crashes are tested in the simulator, where time is exact.
         let calm = protocol == "three-phase";
         let faults = if calm { ["--nemesis", "none"] } else { ["--nemesis-interval", "1s"] };
         let ended = run(&[&args[..], &faults].concat(), store.path());

@@ -39,7 +39,8 @@ fn damaged_logs_on_a_minority_stop_only_these_nodes() {
     let seeds = tiers::scaled(1, 30);
     let runs: Vec<(&str, u64)> =
         PROTOCOLS.iter().filter(text).flat_map(|entry| (1..=seeds).map(|seed| (entry.name, seed))).collect();
-    let (one, two) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let one = AtomicUsize::new(0);
+    let two = AtomicUsize::new(0);
     each_seed(0..runs.len() as u64, |number| {
         let (protocol, seed) = runs[number as usize];
         let trial = damaged_logs(protocol, seed);
@@ -65,7 +66,8 @@ fn damaged_logs_on_a_minority_stop_only_these_nodes() {
             Err(format!("{refusing_nodes:?} refused, but: {text}"))
         }
     });
-    let (one, two) = (one.into_inner(), two.into_inner());
+    let one = one.into_inner();
+    let two = two.into_inner();
     println!("of {} runs one node refused its log in {one}, two in {two}", runs.len());
     assert!(runs.len() >= 6 * seeds as usize && two > one);
 }

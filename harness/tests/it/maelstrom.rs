@@ -227,10 +227,8 @@ fn a_lost_broadcast_shrinks_to_the_broadcast_and_its_reads() {
 #[test]
 #[ignore = "real: needs Python and ptrace"]
 fn limits_make_a_correct_run_invalid() {
-    let (project, line) = (
-        Project::of_script(STORE),
-        "maelstrom test -w broadcast --bin node --node-count 1 --time-limit 9 --seed 1",
-    );
+    let project = Project::of_script(STORE);
+    let line = "maelstrom test -w broadcast --bin node --node-count 1 --time-limit 9 --seed 1";
     project.expect(
         0,
         &format!("{line} --max-messages-per-op 4 --max-latency 0 --availability total"),
@@ -306,7 +304,8 @@ fn a_mistake_of_a_learner_is_named_with_the_node_the_line_and_the_rule() {
 #[ignore = "real: needs root and ptrace"]
 fn a_seed_gives_the_same_run_in_another_directory_and_for_another_user() {
     let line = "test ./node --nodes 3 --rate 20 --time-limit 8s --nemesis partition,kill,pause,packets,clock --seed 2 --set env={MENDED='1'}";
-    let (first, second) = (Project::raft(), Project::raft());
+    let first = Project::raft();
+    let second = Project::raft();
     first.expect(0, line, &[]);
     first.expect(0, "replay store/latest", &["the same, event for event"]);
     install(Path::new(env!("CARGO_BIN_EXE_tribunal")), &second.path("tribunal"));
@@ -331,10 +330,8 @@ fn a_seed_gives_the_same_run_in_another_directory_and_for_another_user() {
 #[test]
 #[ignore = "real: needs ptrace"]
 fn faults_can_aim_at_one_type_of_message() {
-    let (project, line) = (
-        Project::raft(),
-        "test ./node --nodes 3 --rate 20 --time-limit 20s --seed 1 --set env={MENDED='1'} --nemesis",
-    );
+    let project = Project::raft();
+    let line = "test ./node --nodes 3 --rate 20 --time-limit 20s --seed 1 --set env={MENDED='1'} --nemesis";
     project.expect(
         0,
         &format!("{line} kill@received:accepted,packets:duplicate=append"),
@@ -377,7 +374,8 @@ fn soak_the_page_has_the_body_of_each_arrow() {
     let vote: serde_json::Value =
         serde_json::from_str(journal.lines().find(|line| line.contains(r#""type":"vote""#)).unwrap())
             .unwrap();
-    let (sender, time) = (vote["src"].as_str().unwrap(), vote["sent"].as_f64().unwrap() / 1e9);
+    let sender = vote["src"].as_str().unwrap();
+    let time = vote["sent"].as_f64().unwrap() / 1e9;
     let script = format!("return report.bodiesAt(report.meta.names.indexOf('{sender}') + 1, {time}, 1e-5)");
     let shown = crate::page::opened(&project.path("store/latest/report.html"), &script);
     let expected = format!("{sender} → {}  {}", vote["dest"].as_str().unwrap(), vote["body"]);

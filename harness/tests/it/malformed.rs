@@ -123,12 +123,13 @@ fn soak_long_lines_and_deep_nesting_stay_within_the_memory_limit() {
     }
 }
 
-/// Returns a gzip file that unpacks to `start` and `count` times `fill`. It uses fixed Huffman codes, in which a
-/// repetition of 258 bytes takes 13 bits (RFC 1951, §3.2.6). The checksum is wrong, but the reader should stop before
-/// it.
+/// Returns a gzip file that unpacks to `start` and `count` times `fill`. It uses fixed Huffman codes, in
+/// which a repetition of 258 bytes takes 13 bits (RFC 1951, §3.2.6). The checksum is wrong, but the reader
+/// should stop before it.
 fn bomb(start: &[u8], fill: u8, count: usize) -> Vec<u8> {
     let mut packed = vec![0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
-    let (mut word, mut bits) = (0u64, 0);
+    let mut word = 0u64;
+    let mut bits = 0;
     let mut put = |code: u32, length: u32| {
         // Huffman codes are stored with the most significant bit first.
         for at in (0..length).rev() {

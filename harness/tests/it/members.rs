@@ -6,7 +6,8 @@ use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
 
-/// Nodes join and leave, and n2 returns after it has left. n1 refuses to be removed. Each change may take 15 s.
+/// Nodes join and leave, and n2 returns after it has left. n1 refuses to be removed. Each change may take 15
+/// s.
 const CHANGES: &str = r#"[
     [1, {"fault": {"members": {"join": [4], "leave": []}}}],
     [17, {"fault": {"members": {"join": [5], "leave": [2]}}}],
@@ -58,7 +59,8 @@ const REFUSED_REMOVAL_OF_N3: &str = r#"[
 fn soak_a_crash_after_a_refused_removal_is_reported_at_once() {
     let directory = TempDir::new().expect("there is a temporary directory");
     write_system(directory.path(), REFUSED_REMOVAL_OF_N3);
-    let (program, serve) = (directory.path().join("kv.py"), "ThreadingHTTPServer((host");
+    let program = directory.path().join("kv.py");
+    let serve = "ThreadingHTTPServer((host";
     let crash = format!("if name == 'n3':\n    threading.Timer(8, os._exit, [3]).start()\n{serve}");
     let text = include_str!("members/kv.py").replace(serve, &crash);
     fs::write(program, text).expect("the directory is ours");

@@ -88,7 +88,8 @@ register = "linearizable"
 faults = ["kill", "crash"]
 "#;
 
-/// Injects this fault into n1 and repairs it, and returns the notes of the nodes when the connection of n2 to it has ended.
+/// Injects this fault into n1 and repairs it, and returns the notes of the nodes when the connection of n2 to
+/// it has ended.
 fn notes_after(intent: &str, kind: &str) -> Vec<String> {
     let home = TempDir::new().expect("there is a temporary directory");
     let plan = format!(r#"[["2s", {intent}], ["3s", "repair:{kind}"]]"#);

@@ -51,11 +51,13 @@ fn soak_every_package_can_be_installed_and_used_without_a_compiler() {
     );
 }
 
-/// A processor that is not this machine's: its name, Debian's name of it, and its number in the header of a program.
+/// A processor that is not this machine's: its name, Debian's name of it, and its number in the header of a
+/// program.
 const FOREIGN: (&str, &str, u8) =
     if cfg!(target_arch = "x86_64") { ("aarch64", "arm64", 183) } else { ("x86_64", "amd64", 62) };
 
-/// A header is all that the packages need of the program: its completions and manual pages come from another build.
+/// A header is all that the packages need of the program: its completions and manual pages come from another
+/// build.
 #[test]
 #[ignore = "real: needs python3 and dpkg"]
 fn a_program_for_another_processor_is_packed_without_running_it() {

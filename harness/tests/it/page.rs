@@ -8,8 +8,8 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// Opens a page in Chromium, executes `script`, the body of an asynchronous function, once the page is ready, and returns
-/// its result.
+/// Opens a page in Chromium, executes `script`, the body of an asynchronous function, once the page is ready,
+/// and returns its result.
 pub fn opened(page: &Path, script: &str) -> Value {
     let chromium = ["chromium", "google-chrome"].into_iter().find(|name| {
         Command::new(name).arg("--version").output().is_ok_and(|output| output.status.success())
@@ -129,7 +129,8 @@ fn soak_the_clocks_of_a_long_run_are_drawn() {
     assert_eq!(run(&args, store.path()).code, Some(0));
     // As many readings as those of five nodes in an hour.
     let reading = |number: u64| {
-        let (time, node) = (number * 10_000, number % 5 + 1);
+        let time = number * 10_000;
+        let node = number % 5 + 1;
         format!("{{\"time\":{time},\"node\":{node},\"ahead_ns\":7,\"within_ns\":3}}\n")
     };
     let latest = store.path().join("latest");
@@ -183,7 +184,7 @@ fn soak_values_of_a_history_are_never_interpreted() {
 fn soak_the_page_of_a_sweep_leads_to_the_faults_of_its_finding() {
     let store = TempDir::new().expect("there is a temporary directory");
     let line = "sweep raft --bug no-sync --workload set --seeds 5 --no-shrink -- --black-box --time-limit 5s --nemesis crash:lost:all --nemesis-interval 1s";
-    let out = run(&Vec::from_iter(line.split(' ')), store.path()).out;
+    let out = run(&line.split(' ').collect::<Vec<_>>(), store.path()).out;
     let page = out.lines().find_map(|line| line.strip_prefix("report:")).expect("it names its page");
 
     let link = opened(Path::new(page.trim()), "return document.querySelector('.finding a').pathname");

@@ -1,4 +1,5 @@
-//! Primary-backup replication: the asynchronous mode loses acknowledged writes, the synchronous mode does not.
+//! Primary-backup replication: the asynchronous mode loses acknowledged writes, the synchronous mode does
+//! not.
 
 use checkers::{Report, Verdict};
 use history::{Call, Event, FaultKind, History, Outcome};
@@ -8,7 +9,8 @@ use tribunal::trial::Trial;
 /// Runs the workload `set-full` under partitions only.
 fn run_with_partitions(protocol: &'static str, seed: u64) -> (History, Verdict, Vec<Report>) {
     let nemesis = vec![FaultKind::Partition.into()];
-    let (time, interval) = (Duration::from_secs(20), Duration::from_secs(2));
+    let time = Duration::from_secs(20);
+    let interval = Duration::from_secs(2);
     let trial = Trial { workload: "set-full", nemesis, time, interval, ..Trial::of(protocol, seed) };
     let outcome = trial.run().expect("the simulator works");
     let analysis = trial.check(&outcome).expect("sets can be checked");
@@ -31,7 +33,8 @@ fn lost<'h>(history: &'h History, reports: &[Report]) -> Vec<(&'h Call, bool)> {
 
 #[test]
 fn asynchronous_replication_loses_acknowledged_writes_and_the_verdict_lists_them() {
-    let (mut runs_with_loss, mut writes) = (0, 0);
+    let mut runs_with_loss = 0;
+    let mut writes = 0;
     for seed in 1..=tiers::scaled(1, 20) {
         let (history, verdict, reports) = run_with_partitions("primary-backup-async", seed);
         let lost = lost(&history, &reports);

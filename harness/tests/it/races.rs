@@ -1,4 +1,5 @@
-//! What makes a swarm harsh: late answers, flapping links, streaks, paced and last faults, and the settings of protocols.
+//! What makes a swarm harsh: late answers, flapping links, streaks, paced and last faults, and the settings
+//! of protocols.
 
 use crate::test_program::{json_file, latest_digest, run};
 use history::{Event, Fault, FaultKind, History, Phase, Time};
@@ -43,14 +44,16 @@ fn a_late_answer_is_recorded_while_its_client_goes_on() {
         })
     };
     let unknown = |history: &History| history.ops().filter(|op| op.outcome.is_unknown()).count();
-    let (without, late) = (with(0), with(5));
+    let without = with(0);
+    let late = with(5);
     assert!(
         unknown(&without) > 100 && unknown(&late) < unknown(&without) / 4,
         "{} {}",
         unknown(&without),
         unknown(&late)
     );
-    let (mut open, mut most) = (0, 0);
+    let mut open = 0;
+    let mut most = 0;
     for entry in late.entries() {
         match entry.event {
             Event::Invoke { .. } => open += 1,
@@ -79,7 +82,8 @@ fn the_final_reads_know_the_late_answers_in_place_of_the_timeouts() {
     }
 
     let observed = Arc::new(Mutex::new(Vec::new()));
-    let (shared, timeout) = (Arc::clone(&observed), Duration::from_millis(100));
+    let shared = Arc::clone(&observed);
+    let timeout = Duration::from_millis(100);
     let test = Test::new("raft").on(Target::sim()).nodes(3).seed(1).nemesis("pause:all").with(|spec| {
         (spec.timeout, spec.late_answers) = (Some(timeout), Some(Duration::from_secs(5)));
         (spec.rate, spec.time_limit) = (30.0, Duration::from_secs(4));
@@ -91,7 +95,9 @@ fn the_final_reads_know_the_late_answers_in_place_of_the_timeouts() {
     });
     let history = test.simulate(&AtomicBool::new(false)).unwrap().history;
 
-    let (entries, mut invoked, mut late) = (history.entries(), BTreeMap::new(), 0);
+    let entries = history.entries();
+    let mut invoked = BTreeMap::new();
+    let mut late = 0;
     for entry in entries {
         match &entry.event {
             Event::Invoke { process, .. } => drop(invoked.insert(process, entry.time)),
@@ -129,8 +135,9 @@ fn links_flap_in_one_direction_and_the_plan_repeats_it() {
         assert_eq!(ended.code, Some(0), "{}", ended.transcript());
         latest_digest(store.path())
     };
-    let (listed, plan, file) =
-        (digest(&["--nemesis", "partition:flap=100ms"]), store.path().join("p"), store.path().join("n"));
+    let listed = digest(&["--nemesis", "partition:flap=100ms"]);
+    let plan = store.path().join("p");
+    let file = store.path().join("n");
     fs::copy(store.path().join("latest/plan.json"), &plan).unwrap();
     let first = json_file(&plan)[0][1].clone();
     assert!(first.as_str().is_some_and(|fault| fault.starts_with("partition:flap=100ms")), "{first}");
@@ -176,7 +183,7 @@ fn in_duels_a_deposed_leader_profits_from_a_forgotten_promise() {
             "test multipaxos --on sim --black-box --nodes 3 --workload append --set election_timeout=40ms --timeout 40ms \
              --late-answers 3s --nemesis-interval 120ms --time-limit 6s --seed 3 --nemesis {faults} {bug}"
         );
-        run(&Vec::from_iter(words.split_whitespace()), TempDir::new().unwrap().path()).code
+        run(&words.split_whitespace().collect::<Vec<_>>(), TempDir::new().unwrap().path()).code
     };
     assert_eq!(["--bug promise-forgotten", ""].map(exit_code), [Some(1), Some(0)]);
 }
@@ -190,7 +197,7 @@ fn in_duels_two_leaders_each_remove_a_member() {
             "test raft --on sim --black-box --nodes 4 --workload list --set election_timeout=20ms --timeout 20ms \
              --nemesis-interval 80ms --time-limit 6s --seed 4 --nemesis {faults} {bug}"
         );
-        run(&Vec::from_iter(words.split_whitespace()), TempDir::new().unwrap().path()).code
+        run(&words.split_whitespace().collect::<Vec<_>>(), TempDir::new().unwrap().path()).code
     };
     assert_eq!(["--bug change-before-own-commit", ""].map(exit_code), [Some(1), Some(0)]);
 }
@@ -201,7 +208,7 @@ fn a_fault_can_wait_for_a_message_that_its_protocol_wraps() {
         let words = format!(
             "test {protocol} --on sim --seed 1 --rate 30 --time-limit 3s --nemesis pause@received:{message}"
         );
-        let ended = run(&Vec::from_iter(words.split(' ')), TempDir::new().unwrap().path());
+        let ended = run(&words.split(' ').collect::<Vec<_>>(), TempDir::new().unwrap().path());
         assert!(ended.out.contains("VALID under pause"), "{}", ended.transcript());
     }
 }
@@ -227,7 +234,8 @@ fn paced_faults_wait_for_a_system_that_is_slow_to_elect() {
             spec.nemesis_interval = Some(Duration::from_millis(200));
             spec.time_limit = Duration::from_secs(30);
         });
-        let (times, ops) = (faults(&history), history.ops().filter(|op| op.outcome.is_ok()));
+        let times = faults(&history);
+        let ops = history.ops().filter(|op| op.outcome.is_ok());
         let periods =
             ops.map(|op| times.partition_point(|(time, _)| *time < history.entries()[op.invoked].time));
         (periods.collect::<BTreeSet<_>>().len(), times.len())
@@ -252,11 +260,13 @@ fn a_last_fault_comes_once_after_all_others() {
 
 #[test]
 fn the_printed_command_of_a_swarm_repeats_its_run() {
-    let (store, mut all) = (TempDir::new().unwrap(), String::new());
+    let store = TempDir::new().unwrap();
+    let mut all = String::new();
     for seed in 1..=12 {
         let words = format!("test raft --on sim --swarm --rate 30 --time-limit 2s --seed {seed}");
         run(&words.split(' ').collect::<Vec<_>>(), store.path());
-        let (digest, test) = (latest_digest(store.path()), json_file(&store.path().join("latest/test.json")));
+        let digest = latest_digest(store.path());
+        let test = json_file(&store.path().join("latest/test.json"));
         let words = test["again"].as_array().unwrap().iter().map(|word| word.as_str().unwrap());
         let words: Vec<&str> = words.take_while(|word| *word != "--store").collect();
         run(&words, store.path());

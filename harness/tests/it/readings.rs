@@ -28,8 +28,8 @@ fn expect(file: impl AsRef<[u8]>, options: &str, code: i32, texts: &[&str]) {
     }
 }
 
-/// Returns EDN for operations such as `1 read nil > 5; 0 write 6`, one after the other. The part after `>` ends the
-/// completion.
+/// Returns EDN for operations such as `1 read nil > 5; 0 write 6`, one after the other. The part after `>`
+/// ends the completion.
 fn edn(operations: &str) -> String {
     let records = |operation: &str| {
         let (call, result) =
@@ -532,7 +532,8 @@ fn a_word_for_nothing_is_nil_unless_it_is_written() {
 #[test]
 fn tables_with_borders_logfmt_and_events_of_porcupine_are_read() {
     let rows = "| put | 1 | 1 | 2 |\n| get | @ | 3 | 4 |\n";
-    let (header, rule) = ("| op | value | start | end |\n", "+-----+---+---+---+\n");
+    let header = "| op | value | start | end |\n";
+    let rule = "+-----+---+---+---+\n";
     let event = |client, is_return, value| {
         format!("{{\"ClientId\":{client},\"Kind\":{is_return},\"Value\":{{{value}}},\"Id\":{client}}}\n")
     };

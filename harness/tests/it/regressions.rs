@@ -81,7 +81,7 @@ fn a_node_that_is_down_receives_no_message() {
         fault["seen"].as_u64() < time.as_u64() && time.as_u64() < fault["until"].as_u64()
     };
     let observed = json_file(&project.path("store/latest/observations.json"));
-    let to_it = Vec::from_iter(observed["messages"].as_array().unwrap().iter().filter(|it| it[3] == 2));
+    let to_it: Vec<_> = observed["messages"].as_array().unwrap().iter().filter(|it| it[3] == 2).collect();
     assert!(to_it.iter().any(|it| is_down(&it[0])) && !to_it.iter().any(|it| is_down(&it[1])));
 }
 
@@ -150,11 +150,11 @@ fn a_stale_read_of_an_isolated_leader_is_not_blamed_on_a_kill_that_could_cause_a
     assert!(diagram.contains("cut "), "{diagram}");
 
     // A busy machine may end the search early. The page then calls its faults nearby ones.
-    let (needed, verdict) =
-        (project.path("store/latest/needed-faults.json"), project.path("store/latest/verdict.json"));
+    let needed = project.path("store/latest/needed-faults.json");
+    let verdict = project.path("store/latest/verdict.json");
     if needed.exists() {
-        let (needed, mut faults) =
-            (json_file(&needed), json_file(&verdict)["faults"].as_array().unwrap().clone());
+        let needed = json_file(&needed);
+        let mut faults = json_file(&verdict)["faults"].as_array().unwrap().clone();
         faults.retain(|it| needed["requested"].as_array().unwrap().contains(&it["at"]));
         assert_eq!(Vec::from_iter(faults.iter().map(|it| &it["kind"])), ["partition"]);
     }

@@ -1,11 +1,13 @@
-//! The files of the releases 5cec74d6, 4db06a49, 969d79cd, 417a6f0d and 0.2.0 are still read with their meaning. The samples are in
-//! `harness/tests/released`, and never change.
+//! The files of the releases 5cec74d6, 4db06a49, 969d79cd, 417a6f0d and 0.2.0 are still read with their
+//! meaning. The samples are in `harness/tests/released`, and never change.
 //!
-//! The program of 4db06a49 has written `bug.tribunal`, `compare.json`, `messages.jsonl`, `etcd-admin.toml` and the directories. The
-//! other definitions are files of these commits. The remaining samples are the examples of their manuals and tests; in `plan.json`
-//! of 4db06a49 and in the last two lines of `events.jsonl`, such examples have been given times. The program of 969d79cd has written
-//! the run `kv`. The corpus, the sweep and the known findings of 417a6f0d come from 0.2.0, without the fields that this version has added.
-//! It has also written its own samples, but `stack.toml` is shortened and has got `services` afterwards.
+//! The program of 4db06a49 has written `bug.tribunal`, `compare.json`, `messages.jsonl`, `etcd-admin.toml`
+//! and the directories. The other definitions are files of these commits. The remaining samples are the
+//! examples of their manuals and tests; in `plan.json` of 4db06a49 and in the last two lines of
+//! `events.jsonl`, such examples have been given times. The program of 969d79cd has written the run `kv`. The
+//! corpus, the sweep and the known findings of 417a6f0d come from 0.2.0, without the fields that this version
+//! has added. It has also written its own samples, but `stack.toml` is shortened and has got `services`
+//! afterwards.
 
 use crate::test_program::{data_of_page, run};
 use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
@@ -82,7 +84,8 @@ fn events_keep_their_own_operations_and_faults() {
     let read = |line: &str| serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}"));
     let entries: Vec<TimedEvent> = text("4db06a49/events.jsonl").lines().map(read).collect();
 
-    let (mut operations, mut faults) = (Vec::new(), Vec::new());
+    let mut operations = Vec::new();
+    let mut faults = Vec::new();
     for entry in &entries {
         match &entry.event {
             Event::Invoke { call, .. } => operations.extend(call.own_text().map(|(name, _)| name)),
@@ -116,7 +119,8 @@ fn a_nemesis_file_keeps_its_flap() {
 #[test]
 fn a_mapping_is_applied() {
     let store = TempDir::new().unwrap();
-    let (calls, mapping) = (sample("4db06a49/calls.csv"), sample("4db06a49/mapping.toml"));
+    let calls = sample("4db06a49/calls.csv");
+    let mapping = sample("4db06a49/mapping.toml");
     let rest = "function=what,start=t0,end=t1,function.LEGE=write";
 
     let args = ["check", calls.to_str().unwrap(), "--map", rest, "--map-file", mapping.to_str().unwrap()];
@@ -298,7 +302,8 @@ fn a_search_keeps_its_triage_its_strikes_its_corpus_and_its_known_findings() {
 
     let last: serde_json::Value =
         serde_json::from_str(text("417a6f0d/sweep/results.jsonl").lines().last().unwrap()).unwrap();
-    let words = |key: &str| Vec::from_iter(last[key].as_array().unwrap().iter().filter_map(|it| it.as_str()));
+    let words =
+        |key: &str| last[key].as_array().unwrap().iter().filter_map(|it| it.as_str()).collect::<Vec<_>>();
     let struck = run(&[words("test"), vec!["--strike", &words("strikes").join(",")]].concat(), store.path());
     assert_eq!(struck.code, Some(1), "{}", struck.transcript());
 

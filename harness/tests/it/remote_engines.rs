@@ -1,5 +1,5 @@
-//! Container engines that run containers on another machine. The process ids that they report belong to unrelated
-//! processes here, which must not be touched.
+//! Container engines that run containers on another machine. The process ids that they report belong to
+//! unrelated processes here, which must not be touched.
 
 use crate::test_program::{install_script, run};
 use linux::cgroup::{AppliedLimit, Limit};
@@ -53,7 +53,8 @@ impl MockEngine {
         let mock = MockEngine { place: TempDir::new().expect("there is a temporary directory") };
         let kernel = |file| fs::read_to_string(format!("/proc/sys/kernel/{file}")).expect("there is /proc");
         let machine = format!("{} {}", kernel("hostname").trim(), kernel("osrelease").trim());
-        let (log, pid) = (mock.log(), bystander.0.id());
+        let log = mock.log();
+        let pid = bystander.0.id();
         let script = format!(
             r#"#!/bin/sh
 echo "$*" >> {log}
@@ -105,7 +106,8 @@ esac
 fn containers_on_another_machine_are_refused_without_touching_local_processes() {
     let store = TempDir::new().expect("there is a temporary directory");
     let bystander = Bystander::start();
-    let (mock, before) = (MockEngine::new(&bystander, ""), bystander.trace());
+    let mock = MockEngine::new(&bystander, "");
+    let before = bystander.trace();
     let kinds = "partition,kill,pause,packets,clock,pressure";
     let args = ["test", "raft", "--on", "docker", "--containers", "a,b,c", "--time-limit", "5s"];
     let refused = mock.run(&[&args[..], &["--nemesis", kinds]].concat(), store.path());
@@ -146,7 +148,8 @@ fn created_containers_on_another_machine_are_removed_without_touching_local_proc
     let bystander = Bystander::start();
     let mock = MockEngine::new(&bystander, "import*) cat > /dev/null ;;\nrun*) exec sleep 30 ;;");
     // A minimal ELF header for an image that is never used.
-    let (program, mut elf) = (mock.place.path().join("static"), vec![0; 64]);
+    let program = mock.place.path().join("static");
+    let mut elf = vec![0; 64];
     elf[..7].copy_from_slice(b"\x7fELF\x02\x01\x01");
     fs::write(&program, elf).expect("it can be written");
     let before = bystander.trace();

@@ -1,4 +1,5 @@
-//! Faults of single requests and of connections, `tribunal steps`, checks of progress, and faults from inside a test.
+//! Faults of single requests and of connections, `tribunal steps`, checks of progress, and faults from inside
+//! a test.
 
 mod effects;
 
@@ -24,7 +25,8 @@ impl Bank {
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = tribunal(&Vec::from_iter(line.split_whitespace()), &self.0.path().join("store"));
+        let mut command =
+            tribunal(&line.split_whitespace().collect::<Vec<_>>(), &self.0.path().join("store"));
         command.current_dir(&self.0);
         command
     }
@@ -64,8 +66,9 @@ fn each_fault_does_what_it_says(bank: &Bank, target: &str) {
     );
     bank.expect(0, &mut bank.command(&line), "VALID under request");
 
-    let (history, front, ledger) =
-        (bank.latest("history.jsonl"), bank.latest("nodes/n2/node.log"), bank.latest("nodes/n1/node.log"));
+    let history = bank.latest("history.jsonl");
+    let front = bank.latest("nodes/n2/node.log");
+    let ledger = bank.latest("nodes/n1/node.log");
     for (variant, outcome, deliveries) in cases {
         let name = format!("\"variant\":\"{}\"", variant.split('=').next().unwrap_or_default());
         let result = history.lines().find(|line| line.contains(&name) && line.contains("\"installed\""));
@@ -79,7 +82,8 @@ fn each_fault_does_what_it_says(bank: &Bank, target: &str) {
             .expect("the evidence names the request");
 
         let mut attempts = front.lines().filter_map(|line| line.strip_prefix(&format!("front POST {path} ")));
-        let (first, retry) = (attempts.next(), attempts.next());
+        let first = attempts.next();
+        let retry = attempts.next();
         let charged = ledger.lines().filter(|line| *line == format!("charged {path}")).count();
         // A busy machine can make any reply late.
         assert!(
@@ -123,7 +127,8 @@ fn faults_of_connections_reach_only_their_links() {
         );
         bank.expect(0, &mut bank.command(&line), "VALID");
 
-        let (front, worker) = (bank.latest("nodes/n2/node.log"), bank.latest("nodes/n3/node.log"));
+        let front = bank.latest("nodes/n2/node.log");
+        let worker = bank.latest("nodes/n3/node.log");
         assert!(
             front.contains("ConnectionRefusedError") && front.contains("TimeoutError"),
             "{target}: {front}"
@@ -151,7 +156,8 @@ fn names_fail_to_resolve_or_resolve_late_only_during_their_fault() {
         );
         bank.expect(0, &mut bank.command(&line), "VALID under dns");
 
-        let (history, front) = (bank.latest("history.jsonl"), bank.latest("nodes/n2/node.log"));
+        let history = bank.latest("history.jsonl");
+        let front = bank.latest("nodes/n2/node.log");
         assert!(
             history.contains("front: the lookup of ledger has failed")
                 && history.contains("ledger was delayed"),
@@ -168,8 +174,8 @@ fn names_fail_to_resolve_or_resolve_late_only_during_their_fault() {
 #[test]
 #[ignore = "real: needs Python, curl and namespaces"]
 fn the_default_faults_find_a_retry_that_is_not_idempotent_and_a_worker_that_gives_up() {
-    let (bank, line) =
-        (Bank::new(), "test bank.toml --on sim --seed 1 --time-limit 20s --rate 10 --concurrency 2");
+    let bank = Bank::new();
+    let line = "test bank.toml --on sim --seed 1 --time-limit 20s --rate 10 --concurrency 2";
     bank.expect(0, &mut bank.command(line), "each node worked within");
     bank.expect(
         1,
@@ -215,7 +221,7 @@ fn steps_names_the_one_request_whose_retry_is_not_idempotent() {
     let log = ProgramResult::of(log.unwrap()).out;
     assert!(log.contains("given --api-token=") && !(log + &ended.out).contains("sesame"), "{}", ended.out);
 
-    let broken = Vec::from_iter(ended.out.lines().filter(|line| line.contains("BREAKS")));
+    let broken: Vec<_> = ended.out.lines().filter(|line| line.contains("BREAKS")).collect();
     let is_charge = |line: &&str| {
         line.starts_with("front → ledger: POST /charges/")
             && line.ends_with("lose-reply  BREAKS: nothing is charged twice")

@@ -118,7 +118,8 @@ fn a_run_branches_just_before_an_anomaly_a_new_leader_or_a_fault() {
 fn an_error_in_a_branch_does_not_prevent_the_others() {
     let store = store();
     assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
-    let (latest, file) = (store.path().join("latest"), store.path().join("file"));
+    let latest = store.path().join("latest");
+    let file = store.path().join("file");
     fs::write(&file, "in the way").expect("the store is ours");
     let replay = ["replay", latest.to_str().expect("it is text"), "--until", "9s", "--branches", "2"];
     let ended = run(&[&replay[..], &["--store", file.to_str().expect("it is text")]].concat(), store.path());
@@ -136,7 +137,8 @@ fn interrupted_repetitions_are_not_valid() {
     let replay = ["replay", latest.to_str().expect("it is text"), "--until", "9s", "--branches", "10000"];
     let mut child = tribunal(&replay, store.path()).stdout(Stdio::piped()).spawn().expect("it starts");
     let mut output = BufReader::new(child.stdout.take().expect("it is piped"));
-    let (mut first, mut others) = (String::new(), String::new());
+    let mut first = String::new();
+    let mut others = String::new();
     output.skip_until(b'\n').expect("it names the code first");
     output.read_line(&mut first).expect("it is text");
     terminate(&child);
@@ -307,7 +309,8 @@ fn ci_systems_get_annotations_a_summary_and_junit() {
 #[test]
 fn a_link_of_the_user_stays_and_a_named_pipe_does_not_hold_up_the_list() {
     let store = tempfile::tempdir().unwrap();
-    let (latest, stranger) = (store.path().join("latest"), store.path().join("other/run"));
+    let latest = store.path().join("latest");
+    let stranger = store.path().join("other/run");
     symlink("/mnt/releases/v2", &latest).unwrap();
     fs::create_dir_all(&stranger).unwrap();
     nix::unistd::mkfifo(&stranger.join("test.json"), nix::sys::stat::Mode::S_IRWXU).unwrap();

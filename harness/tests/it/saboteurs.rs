@@ -1,7 +1,7 @@
 //! The table of saboteurs: each way to get a verdict, against each general way in which a service can break.
 //!
-//! No broken cell may exit with 0, and each sound one must. The real tier runs two broken cells of each row, and the soak
-//! tier all of them.
+//! No broken cell may exit with 0, and each sound one must. The real tier runs two broken cells of each row,
+//! and the soak tier all of them.
 
 mod excuses;
 
@@ -28,8 +28,8 @@ const SABOTAGES: [&str; 12] = [
 const WITH_ROW: [&str; 9] =
     ["test", "check", "replay", "search", "sweep", "merge", "compare", "doctor", "steps"];
 
-/// The commands whose exit code 0 says nothing about a system. `shrink` needs an anomaly, `up` and `fault` pass on the
-/// result of the user's command, and `maelstrom` is another command line for `test`.
+/// The commands whose exit code 0 says nothing about a system. `shrink` needs an anomaly, `up` and `fault`
+/// pass on the result of the user's command, and `maelstrom` is another command line for `test`.
 const WITHOUT_ROW: [&str; 11] =
     ["shrink", "init", "show", "up", "fault", "maelstrom", "runs", "serve", "clean", "list", "bench"];
 
@@ -186,7 +186,8 @@ fn steps() {
     check_columns(&project, &[&line], tiers::scaled(&[][..], &["read-only"][..]));
 }
 
-/// Returns a project whose known finding is that the suite fails while the service is down, and the sweep for it.
+/// Returns a project whose known finding is that the suite fails while the service is down, and the sweep for
+/// it.
 fn with_known_finding() -> (Project, String) {
     let project = project();
     let sweep =
@@ -261,7 +262,8 @@ fn baseline() {
 #[test]
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn doctor() {
-    // It makes no restart, so the service is broken from its start. There is nothing to forget or to miscount then.
+    // It makes no restart, so the service is broken from its start. There is nothing to forget or to miscount
+    // then.
     let all = SABOTAGES.into_iter().filter(|sabotage| !["forgets", "miscounts"].contains(sabotage));
     let sabotages = tiers::scaled(vec!["404", "freezes"], all.collect());
     let at_once: Vec<String> = sabotages.iter().map(|sabotage| format!("{sabotage} at-once")).collect();

@@ -84,7 +84,8 @@ fn a_run_is_extended_if_its_faults_have_left_hardly_an_answer() {
 #[test]
 #[ignore = "real: needs etcd and namespaces"]
 fn a_run_is_extended_until_an_operation_of_the_definition_has_enough_successes() {
-    // Thirty of about 780 operations succeed within the time limit, which would be enough only for a built-in workload.
+    // Thirty of about 780 operations succeed within the time limit, which would be enough only for a built-in
+    // workload.
     let line = "test etcd-admin --on sim --nodes 1 --workload backup --rate 50 --time-limit 15s --seed 1 \
                 --nemesis kill:lasting=30s --nemesis-interval 1200ms";
     assert!(Project::votes("").expect(0, line).out.contains("VALID under kill"));

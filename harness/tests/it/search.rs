@@ -55,9 +55,11 @@ fn shards_of_a_search_of_a_protocol_are_merged_into_a_corpus_that_outlasts_damag
         [1, 2].map(|part| strikes(&search(&format!("--seeds 12 --shard {part}/2 --corpus {part}")).out));
     assert!(parts.iter().all(|count| *count > 0), "{parts:?}");
 
-    let [first, second] = &Vec::from_iter(
-        listed(project.path("store"), "sweep-").iter().map(|it| it.display().to_string()),
-    )[..] else {
+    let [first, second] = &listed(project.path("store"), "sweep-")
+        .iter()
+        .map(|it| it.display().to_string())
+        .collect::<Vec<_>>()[..]
+    else {
         panic!()
     };
     assert!(

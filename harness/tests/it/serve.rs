@@ -211,7 +211,8 @@ fn links_do_not_lead_out_of_the_store() {
     let [store, outside] = [(); 2].map(|()| TempDir::new().expect("there is a temporary directory"));
     assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
     let place = fs::read_link(store.path().join("latest")).expect("there is a run");
-    let (directory, secret) = (store.path().join(&place), outside.path().join("node.log"));
+    let directory = store.path().join(&place);
+    let secret = outside.path().join("node.log");
     fs::write(&secret, "sesame").expect("it can be written");
     let link = |to: &std::path::Path, name: &str| {
         let _missing = fs::remove_file(directory.join(name));
@@ -265,7 +266,8 @@ fn another_user_needs_the_printed_address_or_the_right_to_read_the_store() {
         String::from_utf8(output.expect("there is curl").stdout).expect("it is a number")
     };
     let statuses = |base: &str| {
-        let (page, form) = (format!("{base}run/{place}"), format!("delete={place}"));
+        let page = format!("{base}run/{place}");
+        let form = format!("delete={place}");
         [status(base, &[]), status(&page, &[]), status(&format!("{base}delete"), &["-d", &form])]
     };
     let change_mode = |mode: &[&str]| {

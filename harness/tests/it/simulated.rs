@@ -11,7 +11,8 @@ use tribunal::trial::Trial;
 
 /// Calls `work` for every seed, on all processors, and panics with all errors.
 pub fn each_seed(seeds: impl Iterator<Item = u64> + Send, work: impl Fn(u64) -> Result<(), String> + Sync) {
-    let (seeds, errors) = (Mutex::new(seeds), Mutex::new(Vec::new()));
+    let seeds = Mutex::new(seeds);
+    let errors = Mutex::new(Vec::new());
     let worker = || {
         while let Some(seed) = { seeds.lock().expect("no worker panics").next() } {
             if let Err(error) = work(seed) {
@@ -35,7 +36,8 @@ fn the_same_seed_repeats_a_run_exactly() {
     each_seed(1..=seeds, |seed| {
         let trial = Trial { time: Duration::from_secs(tiers::scaled(8, 20)), ..Trial::new(seed) };
         let digest = || trial.run().map(|outcome| outcome.history.digest().to_string());
-        let (first, second) = (digest().map_err(|e| e.to_string())?, digest().map_err(|e| e.to_string())?);
+        let first = digest().map_err(|e| e.to_string())?;
+        let second = digest().map_err(|e| e.to_string())?;
         if first != second {
             return Err(format!("digest {first}, then {second}"));
         }
@@ -72,14 +74,15 @@ fn correct_protocols_are_valid_in_clusters_of_every_size() {
     let count = PROTOCOLS.len() as u64 * SIZES * seeds;
     each_seed(0..count, |number| {
         let protocol = PROTOCOLS[(number / (SIZES * seeds)) as usize].name;
-        let (nodes, seed) = ((number / seeds % SIZES + 1) as u16, number % seeds + 1);
+        let nodes = (number / seeds % SIZES + 1) as u16;
+        let seed = number % seeds + 1;
         let interval = Duration::from_millis(if seed % 2 == 0 { 500 } else { 2_000 });
         let (time, rate) = tiers::scaled((Duration::from_secs(4), 30.0), (Duration::from_secs(15), 200.0));
         let trial = Trial { nodes, interval, time, rate, ..Trial::of(protocol, seed) };
         let outcome = trial.run().map_err(|error| error.to_string())?;
         let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
-        // In a small cluster the faults can delete the state of a majority, which stops Viewstamped Replication for
-        // good.
+        // In a small cluster the faults can delete the state of a majority, which stops Viewstamped
+        // Replication for good.
         let can_stop = protocol == "viewstamped";
         // Some faults are impossible in small clusters, so their coverage is incomplete.
         let not_valid = analysis.reports.iter().filter(|report| match report.verdict {
@@ -114,7 +117,8 @@ fn run_and_search(seed: u64, nemesis: &[FaultKind], text: &str) -> (Vec<String>,
 #[test]
 #[ignore = "soak: searches 40 seeds for a violation"]
 fn soak_damaged_data_violates_raft_guarantees_and_detected_damage_is_no_crash() {
-    let (mut violations, mut refused) = (0, 0);
+    let mut violations = 0;
+    let mut refused = 0;
     for seed in 1..=40 {
         let kinds = [FaultKind::Damage, FaultKind::Partition, FaultKind::Kill];
         let (violated, detected) = run_and_search(seed, &kinds, "its log is damaged at record");
@@ -125,8 +129,8 @@ fn soak_damaged_data_violates_raft_guarantees_and_detected_damage_is_no_crash() 
         violations += usize::from(!violated.is_empty());
         refused += usize::from(detected);
     }
-    // One lost vote is enough for two leaders in one term. Raft does not guarantee to survive this: section 3.8
-    // requires that every server keeps its term, vote and log.
+    // One lost vote is enough for two leaders in one term. Raft does not guarantee to survive this: section
+    // 3.8 requires that every server keeps its term, vote and log.
     println!(
         "of 40 runs with damaged data, {violations} violated a guarantee of Raft; in {refused} a node refused its log"
     );
@@ -135,7 +139,8 @@ fn soak_damaged_data_violates_raft_guarantees_and_detected_damage_is_no_crash() 
 
 #[test]
 fn terminated_leaders_hand_over_and_nodes_recover_from_every_power_cut() {
-    let (mut orderly, mut torn) = (0, 0);
+    let mut orderly = 0;
+    let mut torn = 0;
     let seeds = tiers::scaled(1, 30);
     for seed in 1..=seeds as u64 {
         let specs = [

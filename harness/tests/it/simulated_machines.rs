@@ -42,7 +42,8 @@ impl Site {
         fs::read_to_string(self.path(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
     }
 
-    /// Defines a system whose nodes run `script` at each start. `more` continues the section of their process.
+    /// Defines a system whose nodes run `script` at each start. `more` continues the section of their
+    /// process.
     fn define(&self, script: &str, more: &str) {
         let start = format!("start = ['sh', '-c', '''{script}\nexec sleep 999''']");
         let check = "[[check]]\nname = 'time passes'\nsuite = ['sleep', '1']";
@@ -185,7 +186,8 @@ fn setup(script: &str) -> String {
 /// Prints some random bytes.
 const RANDOM: &str = "od -An -N8 -tx8 /dev/urandom";
 
-/// Runs a command, and counts how often the file `long` is opened. Each time gives two events of 16 bytes, with its closing.
+/// Runs a command, and counts how often the file `long` is opened. Each time gives two events of 16 bytes,
+/// with its closing.
 const COUNT_OPENS: &str = "import ctypes, os, subprocess, sys
 libc = ctypes.CDLL(None)
 events = libc.inotify_init1(os.O_NONBLOCK)
@@ -270,7 +272,11 @@ fn the_end_of_a_plan_does_not_change_what_comes_before() {
         site.run(
             "../tribunal test redis --on sim --nodes 2 --seed 1 --rate 30 --time-limit 2s --plan plan.json",
         );
-        Vec::from_iter(site.read("project/store/latest/history.jsonl").lines().take(50).map(str::to_owned))
+        site.read("project/store/latest/history.jsonl")
+            .lines()
+            .take(50)
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
     };
 
     let expected = beginning("pause:n1");

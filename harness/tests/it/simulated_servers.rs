@@ -29,8 +29,8 @@ fn example(name: &str) -> TempDir {
     directory
 }
 
-/// Runs a test as root, and at the same time as another user, from another directory and with another environment. Both must
-/// give the same history. Returns the output of the first.
+/// Runs a test as root, and at the same time as another user, from another directory and with another
+/// environment. Both must give the same history. Returns the output of the first.
 fn twice(options: &str) -> ProgramResult {
     let [own, other] = [(); 2].map(|()| TempDir::new().expect("there is a temporary directory"));
     let program = other.path().join("another-name");
@@ -136,10 +136,8 @@ fn what_the_simulator_cannot_follow_is_named_and_is_no_verdict() {
     let directory = TempDir::new().expect("there is a temporary directory");
     let definition = "name = 'odd'\nnodes = 1\n[[process]]\nname = 'a'\nstart = ['./a.out']\nports.client = 1\n\
                       [client]\ndriver = 'redis'\n[guarantees]\nregister = 'linearizable'\nfaults = []";
-    let (file, code) = (
-        directory.path().join("odd.toml"),
-        "#include <unistd.h>\nint main(void) { return syscall(425, 0, 0); }",
-    );
+    let file = directory.path().join("odd.toml");
+    let code = "#include <unistd.h>\nint main(void) { return syscall(425, 0, 0); }";
     fs::write(&file, definition).expect("the directory is ours");
     fs::write(directory.path().join("a.c"), code).expect("the directory is ours");
 
@@ -231,8 +229,8 @@ fn soak_real_systems_keep_their_guarantees_and_repeat_exactly() {
 #[test]
 #[ignore = "soak: installs etcd 3.4.16 with micromamba, and sweeps its crash points"]
 fn soak_a_sweep_over_crash_points_finds_the_lost_write_of_a_single_etcd_member() {
-    let (old, store) =
-        (Path::new(env!("CARGO_TARGET_TMPDIR")).join("etcd-3.4.16"), TempDir::new().expect("there is one"));
+    let old = Path::new(env!("CARGO_TARGET_TMPDIR")).join("etcd-3.4.16");
+    let store = TempDir::new().expect("there is one");
     if !old.join("bin/etcd").exists() {
         let mut install = Command::new("micromamba");
         install.args(["create", "-q", "-y", "-c", "conda-forge", "etcd=3.4.16", "-p"]).arg(&old);

@@ -21,7 +21,8 @@ const SYSTEMS: [(&str, &str, &str); 6] = [
     ("registers.toml", "language=java", FAULTS),
     ("etcd", "election_ms=500", FAULTS),
     ("postgres", "buffers_mib=16", FAULTS),
-    // A failover loses writes, so there is none. The log has no checksums by which Redis could remove a torn end.
+    // A failover loses writes, so there is none. The log has no checksums by which Redis could remove a torn
+    // end.
     ("redis", "down_after_ms=86400000", "partition,packets,kill,pause,clock,crash:lost"),
 ];
 
@@ -40,7 +41,8 @@ fn build() -> TempDir {
 
 /// Makes the run with this number, and returns its output unless it is valid.
 fn failure(number: usize, programs: &Path) -> Option<String> {
-    let ((system, setting, faults), seed) = (SYSTEMS[number % SYSTEMS.len()], 1 + number / SYSTEMS.len());
+    let (system, setting, faults) = SYSTEMS[number % SYSTEMS.len()];
+    let seed = 1 + number / SYSTEMS.len();
     let file = programs.join(system);
     let definition = if file.exists() { file.to_str().expect("temporary paths are text") } else { system };
 
@@ -50,14 +52,18 @@ fn failure(number: usize, programs: &Path) -> Option<String> {
     );
     let args: Vec<&str> = ["test", definition].into_iter().chain(options.split(' ')).collect();
     let ended = run(&args, &programs.join(format!("store-{number}")));
-    (ended.code != Some(0)).then(|| format!("{system} {options}: {}", ended.transcript()))
+    if ended.code == Some(0) {
+        return None;
+    }
+    Some(format!("{system} {options}: {}", ended.transcript()))
 }
 
 #[test]
 #[ignore = "soak: needs root, Python, Go, a JDK, etcd, PostgreSQL and Redis, and makes 60 runs"]
 fn soak_sound_programs_are_valid_under_all_faults_on_a_busy_machine() {
     let programs = build();
-    let (next, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let next = AtomicUsize::new(0);
+    let is_over = AtomicBool::new(false);
     let keep_busy = || {
         while !is_over.load(Ordering::Relaxed) {
             std::hint::spin_loop();

@@ -25,12 +25,14 @@ pub fn check_both_power_cuts(store: &Path) {
             .map(|line| line.contains("torn: "))
             .collect::<Vec<_>>()
     };
-    let (lost, torn) = (so("lost"), so("torn"));
+    let lost = so("lost");
+    let torn = so("torn");
     assert!(!lost.is_empty() && !lost.contains(&true), "{cuts:?}");
     assert!(!torn.is_empty() && !torn.contains(&false), "{cuts:?}");
 }
 
-/// Returns the lines of the latest history in `store` that report faults of this kind, such as `cut`, as installed.
+/// Returns the lines of the latest history in `store` that report faults of this kind, such as `cut`, as
+/// installed.
 pub fn installed(store: &Path, kind: &str) -> Vec<String> {
     let history = fs::read_to_string(store.join("latest/history.jsonl")).expect("it was recorded");
     let of_kind = format!(r#""fault":{{"{kind}""#);
@@ -59,7 +61,8 @@ pub fn run_membership_changes(ssh_args: &[&str], store: &Path) {
     assert!(made.iter().zip(changes).all(|(line, change)| line.contains(change)), "{made:?}");
 }
 
-/// Five SSH hosts in network namespaces of this machine, with their files in this directory. They are removed on drop.
+/// Five SSH hosts in network namespaces of this machine, with their files in this directory. They are removed
+/// on drop.
 pub struct SshHosts(pub PathBuf);
 
 impl Drop for SshHosts {
@@ -194,7 +197,8 @@ fn a_malformed_hosts_file_is_refused_before_anything_happens() {
         fs::write(&file, text).expect("the store is ours");
         file.to_str().expect("temporary paths are text").to_owned()
     };
-    let (names, twice) = (file("names", "n1\nn2\nn3\n"), file("twice", "n1\nn1\n"));
+    let names = file("names", "n1\nn2\nn3\n");
+    let twice = file("twice", "n1\nn1\n");
     let proxy = file("config", "Host n2\n ProxyJump bastion\n");
     let nowhere = "/nowhere/hosts".to_owned();
     let on_ssh = ["test", "raft", "--on", "ssh"];

@@ -36,7 +36,8 @@ fn register(rng: &mut Rng, _: i64) -> Call {
 }
 
 fn set(rng: &mut Rng, _: i64) -> Call {
-    let (key, value) = (key(rng), few(rng));
+    let key = key(rng);
+    let value = few(rng);
     match rng.below(4) {
         0 => Call::Add { key, value },
         1 => Call::Remove { key, value },
@@ -140,10 +141,12 @@ fn kinds() -> Vec<Kind> {
     ]
 }
 
-/// Executes random operations of several clients one after the other. The change in turn `forgotten` is acknowledged
-/// but not stored.
+/// Executes random operations of several clients one after the other. The change in turn `forgotten` is
+/// acknowledged but not stored.
 fn program(kind: &Kind, seed: u64, forgotten: Option<i64>) -> History {
-    let (mut rng, mut store, mut history) = (Rng::new(seed), Store::default(), History::new());
+    let mut rng = Rng::new(seed);
+    let mut store = Store::default();
+    let mut history = History::new();
     for turn in 1..=40 {
         let call = (kind.draw)(&mut rng, turn);
         let process = ProcessId(rng.below(3) as u32);

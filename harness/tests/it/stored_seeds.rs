@@ -1,4 +1,5 @@
-//! For each known bug one short run that shows it. `tests/seeds/bugs.tsv` lists these runs, and `just renew` searches for them.
+//! For each known bug one short run that shows it. `tests/seeds/bugs.tsv` lists these runs, and `just renew`
+//! searches for them.
 
 use crate::bugs::{VISIBLE_TO_CLIENTS, first_violation, test_for_bug_in};
 use crate::detected_bugs::DETECTED_BUGS;
@@ -13,7 +14,8 @@ use tribunal::trial::Trial;
 const STORED: &str = include_str!("../seeds/bugs.tsv");
 const HEADER: &str = "bug\tprotocol\tworkload\tseed\tseconds\tviolation\n";
 
-/// The durations that are tried, in seconds, each with its number of seeds. Short runs keep the default tier quick.
+/// The durations that are tried, in seconds, each with its number of seeds. Short runs keep the default tier
+/// quick.
 const ATTEMPTS: [(u64, u64); 6] = [(1, 10), (2, 60), (4, 150), (8, 150), (20, 100), (60, 100)];
 
 /// A bug, and where it is to be found.
@@ -53,7 +55,8 @@ impl Hunt {
 
     /// Returns the line of the file for this run; `None` if the run has no violation.
     fn line(self, seed: u64, seconds: u64) -> Option<String> {
-        let (workload, time) = (self.workload, Duration::from_secs(seconds));
+        let workload = self.workload;
+        let time = Duration::from_secs(seconds);
         let trial = Trial { workload, time, ..test_for_bug_in(self.bug, self.protocol, seed) };
         first_violation(&trial).map(|violation| format!("{self}\t{seed}\t{seconds}\t{violation}"))
     }
@@ -90,7 +93,8 @@ fn every_bug_is_found_with_its_stored_seed() {
 #[test]
 #[ignore = "soak: searches for a seed for each bug"]
 fn soak_the_stored_seeds_are_the_first_ones_that_a_search_finds() {
-    let (hunts, lines) = (Hunt::all(), Mutex::new(BTreeMap::new()));
+    let hunts = Hunt::all();
+    let lines = Mutex::new(BTreeMap::new());
     each_seed(0..hunts.len() as u64, |number| {
         let hunt = hunts[number as usize];
         let line = hunt.search().ok_or(format!("{hunt} was not found"))?;

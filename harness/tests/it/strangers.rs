@@ -11,7 +11,8 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// A system whose node leaves the file `started` in the project, prints commands to terminals and to GitHub, and exits.
+/// A system whose node leaves the file `started` in the project, prints commands to terminals and to GitHub,
+/// and exits.
 const DEFINITION: &str = r#"name = "broken"
 [[process]]
 name = "broken"
@@ -107,7 +108,8 @@ fn a_run_without_a_seal_is_own_if_its_directory_is_as_old() {
     project.starts_node(TEST);
     project.run("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
     project.shell("mv store/broken-register/2* old; cp simulated/latest/history.jsonl old");
-    let (directory, file) = (project.path().join("old"), project.path().join("old/test.json"));
+    let directory = project.path().join("old");
+    let file = project.path().join("old/test.json");
     let born = fs::metadata(directory).and_then(|found| found.created()).expect("the time of birth is known");
     let born = jiff::Zoned::try_from(born).expect("it is a usual time");
     let mut test = json_file(&file);

@@ -138,7 +138,9 @@ fn soak_no_new_bug_in_an_accepted_test_is_excused() {
     sweep(1, 0);
     project.shell("sed -e '/^run =/d' -e 's/^reason.*/reason = \"known\"/' store/sweep-*/new-findings.toml >known-findings.toml");
     sweep(0, 0);
-    (1..=10).for_each(|bug| sweep(1, bug));
+    for bug in 1..=10 {
+        sweep(1, bug);
+    }
 }
 
 #[test]

@@ -243,7 +243,8 @@ fn the_runs_of_a_sweep_are_listed_on_request_and_deleted_without_its_results() {
     let (_, sweep) = verdicts(store.path());
     let name = sweep.to_str().expect("it is text");
     // They look like a run, but are none.
-    let (notes, empty) = (sweep.join("runs/notes/today"), sweep.join("runs/1/raft-register/mine"));
+    let notes = sweep.join("runs/notes/today");
+    let empty = sweep.join("runs/1/raft-register/mine");
     for directory in [&notes, &empty] {
         fs::create_dir_all(directory).expect("the store is ours");
         fs::write(directory.join("test.json"), "{}").expect("the store is ours");

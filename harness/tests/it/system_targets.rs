@@ -43,7 +43,8 @@ fn test(example: &Example, args: &[&str]) -> ProgramResult {
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_the_example_runs_in_containers_of_its_image() {
     static_program();
-    let (image, example) = (PythonImage::make(), Example::new());
+    let image = PythonImage::make();
+    let example = Example::new();
     let refused = test(&example, &["--on", "docker"]);
     assert_eq!(refused.code, Some(254), "{}", refused.transcript());
     assert!(refused.err.contains("names no image"), "{}", refused.transcript());
@@ -61,7 +62,8 @@ fn soak_the_example_runs_in_containers_of_its_image() {
 fn soak_the_example_runs_in_a_virtual_machine_with_the_files_of_its_image() {
     static_program();
     let kernel = kernel();
-    let (image, example) = (PythonImage::make(), Example::new());
+    let image = PythonImage::make();
+    let example = Example::new();
     let definition = example.path("kv/kv.toml").display().to_string();
     let args = ["test", &definition, "--on", "vm", "--kernel", &kernel, "--image", &image.0, "--seed", "4"];
     // Python is slow in an emulated processor.
@@ -79,7 +81,8 @@ struct ComposeContainers {
 
 impl ComposeContainers {
     fn start(image: &str, example: &Example) -> ComposeContainers {
-        let (project, file) = (format!("their-kv-{}", std::process::id()), example.path("compose.yaml"));
+        let project = format!("their-kv-{}", std::process::id());
+        let file = example.path("compose.yaml");
         let third = std::process::id() % 250;
         let service = |node: u32| {
             let ip = format!("10.84.{third}.{}", 10 + node);
@@ -112,7 +115,8 @@ impl ComposeContainers {
     fn names(&self) -> Vec<String> {
         let name = |node| {
             let label = |key: &str, value: &str| format!("label=com.docker.compose.{key}={value}");
-            let (project, service) = (label("project", &self.project), label("service", &format!("n{node}")));
+            let project = label("project", &self.project);
+            let service = label("service", &format!("n{node}"));
             let filters = ["--filter", &project, "--filter", &service];
             docker(&[&["ps", "--all", "--format", "{{.Names}}"], &filters[..]].concat())
         };
@@ -132,7 +136,8 @@ impl Drop for ComposeContainers {
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_running_containers_of_docker_compose_are_tested_with_a_definition() {
     static_program();
-    let (image, example) = (PythonImage::make(), Example::new());
+    let image = PythonImage::make();
+    let example = Example::new();
     let containers = ComposeContainers::start(&image.0, &example);
     let names = containers.names();
     let refused = test(&example, &["--on", "docker", "--containers", &names.join(","), "--nemesis", "clock"]);
@@ -194,7 +199,8 @@ faults = ["partition", "kill", "pause", "clock"]
 
 /// Writes the units, and the script that starts the service on each host.
 fn write_units(example: &Example) -> PathBuf {
-    let (units, kv) = (example.path("units"), example.path("kv").display().to_string());
+    let units = example.path("units");
+    let kv = example.path("kv").display().to_string();
     fs::create_dir_all(units.join("basic.target.wants")).expect("it can be created");
     let write = |path: PathBuf, text: &str| fs::write(path, text).expect("it can be written");
     write(

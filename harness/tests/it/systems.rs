@@ -1,4 +1,5 @@
-//! Systems with a definition: the example that `tribunal init` writes, those that are part of the program, and mistakes.
+//! Systems with a definition: the example that `tribunal init` writes, those that are part of the program,
+//! and mistakes.
 
 use crate::fault_plan::one_at_a_time;
 use crate::test_program::{ProgramResult, processes_with, run, tribunal};
@@ -44,7 +45,8 @@ impl Example {
         self.edit("kv.toml", old, new);
     }
 
-    /// Plants a bug in the service: it compares and writes without holding its lock, so that an update can be lost.
+    /// Plants a bug in the service: it compares and writes without holding its lock, so that an update can be
+    /// lost.
     pub fn lose_updates(&self) {
         self.edit(
             "kv.py",
@@ -81,8 +83,8 @@ impl Example {
     }
 }
 
-/// Checks that a run shows a lost update. Clients notice it as a second update of the same value, or as a read of a value
-/// that had been replaced, whichever comes first.
+/// Checks that a run shows a lost update. Clients notice it as a second update of the same value, or as a
+/// read of a value that had been replaced, whichever comes first.
 pub fn assert_update_lost(ended: &ProgramResult) {
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
     let is_named = ["lost update", "stale read"].iter().any(|name| ended.out.contains(name));
@@ -344,8 +346,8 @@ fn postgresql_is_serializable() {
 fn postgresql_starts_after_a_kill_that_left_its_lock_file_unfinished() {
     // A kill leaves the file empty, as on the first node. A power cut may leave zeros, as on the second.
     let unfinished = "head -c {{ 40 * (id - 1) }} /dev/zero > {{ data }}/pg/postmaster.pid";
-    let (shipped, start) =
-        (include_str!("../../../targets/systems/src/definitions/postgres.toml"), "\"start.sh\" = \"\"\"\n");
+    let shipped = include_str!("../../../targets/systems/src/definitions/postgres.toml");
+    let start = "\"start.sh\" = \"\"\"\n";
     assert!(shipped.contains(start));
 
     // The user postgres runs its commands in the directory of the definition, so that must be open to all.

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 /// Installs a copy of a program or script.
 ///
-/// Linux starts no program that is open for writing. If this process wrote it, processes that other tests start meanwhile
-/// would hold it open, so `install` writes it.
+/// Linux starts no program that is open for writing. If this process wrote it, processes that other tests
+/// start meanwhile would hold it open, so `install` writes it.
 pub fn install(original: &Path, program: &Path) {
     let done = Command::new("install").args([original, program]).status();
     assert!(done.expect("there is install").success());
@@ -32,7 +32,8 @@ pub fn tribunal(args: &[&str], store: &Path) -> Command {
     command.env_remove("TRIBUNAL_STATIC");
     // Looking for the needed faults repeats each invalid run many times.
     command.env("TRIBUNAL_NEARBY_FAULTS", "1");
-    // Saved virtual machines belong to this build, not into the user's cache. `clean` would remove those of other tests.
+    // Saved virtual machines belong to this build, not into the user's cache. `clean` would remove those of
+    // other tests.
     let cache = if args.first() == Some(&"clean") { store } else { Path::new(env!("CARGO_TARGET_TMPDIR")) };
     command.env("XDG_CACHE_HOME", cache);
     command
@@ -82,7 +83,8 @@ pub struct ProgramResult {
 }
 
 impl ProgramResult {
-    /// Converts the output of a process, without the progress of a sweep, which depends on the speed of the machine.
+    /// Converts the output of a process, without the progress of a sweep, which depends on the speed of the
+    /// machine.
     pub fn of(output: Output) -> ProgramResult {
         let text = |bytes: Vec<u8>| {
             String::from_utf8_lossy(&bytes)
@@ -114,12 +116,13 @@ pub fn processes_with(path: &Path, words: &str) -> Vec<String> {
         // A zombie has an empty command line.
         let line =
             String::from_utf8_lossy(&std::fs::read(process.path().join("cmdline")).ok()?).replace('\0', " ");
-        (line.contains(path) && line.contains(words)).then_some(line)
+        if line.contains(path) && line.contains(words) { Some(line) } else { None }
     };
     processes.filter_map(line).collect()
 }
 
-/// Waits until `done` returns true. Panics with `what` after a time that only a defect reaches, also on a busy machine.
+/// Waits until `done` returns true. Panics with `what` after a time that only a defect reaches, also on a
+/// busy machine.
 pub fn wait_until(what: &str, done: impl FnMut() -> bool) {
     wait_at_most(120, what, done);
 }

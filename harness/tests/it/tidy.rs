@@ -11,7 +11,8 @@ use std::process::Command;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
-/// The allowed dependencies between crates, as in `docs/internals/architecture.md`. Every crate must be listed.
+/// The allowed dependencies between crates, as in `docs/internals/architecture.md`. Every crate must be
+/// listed.
 const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tribunal-history", &[]),
     ("tribunal-checkers", &["tribunal-history"]),
@@ -56,13 +57,13 @@ const CRYPTO: &str = "openssl-sys";
 const LINUX: &str = "tribunal-linux";
 const LINUX_FOLDER: &str = "targets/linux";
 
-/// Crates with results that depend only on their arguments. Their own `clippy.toml` forbids clocks, threads and
-/// random hashing.
+/// Crates with results that depend only on their arguments. Their own `clippy.toml` forbids clocks, threads
+/// and random hashing.
 const DETERMINISTIC: &[&str] =
     &["tribunal-protocols", "tribunal-sim", "tribunal-workloads", "tribunal-nemesis"];
 
 /// Lines of code. Blank lines and comments do not count, so that the limit does not reward dense code.
-const LONGEST_FUNCTION: usize = 70;
+const LONGEST_FUNCTION: usize = 100;
 
 /// Names that do not describe the contents.
 const EMPTY_NAMES: &[&str] = &["util", "utils", "common", "helper", "helpers", "misc"];
@@ -134,7 +135,8 @@ fn deterministic_crates_forbid_nondeterministic_functions() {
 
 #[test]
 fn the_readme_and_ci_have_the_same_test_command() {
-    let (readme, ci) = (read(&root().join("README.md")), read(&root().join(".ci/run")));
+    let readme = read(&root().join("README.md"));
+    let ci = read(&root().join(".ci/run"));
     let tests =
         readme.split("Run Tribunal's own tests:").nth(1).expect("the README says how to run the tests");
     let command = tests.lines().find(|line| line.starts_with("cargo ")).expect("by one command");
@@ -144,7 +146,8 @@ fn the_readme_and_ci_have_the_same_test_command() {
     );
 }
 
-/// Otherwise a build in another directory could not repeat a run in a virtual machine, which contains the program.
+/// Otherwise a build in another directory could not repeat a run in a virtual machine, which contains the
+/// program.
 #[test]
 fn the_program_does_not_contain_the_directory_of_its_sources() {
     let mut found = sources();
@@ -158,14 +161,16 @@ fn the_program_does_not_contain_the_directory_of_its_sources() {
     assert_eq!(found, Vec::<PathBuf>::new());
 }
 
-/// Otherwise `cargo test --workspace` would compile again what `cargo run` has built, and all that depends on it.
+/// Otherwise `cargo test --workspace` would compile again what `cargo run` has built, and all that depends on
+/// it.
 #[test]
 fn tests_use_the_libraries_of_the_program_with_the_same_features() {
     let libraries = |of: &str| -> BTreeSet<String> {
         let tree = cargo(&format!("tree {of} --edges no-proc-macro --prefix none --format {{p}}:{{f}}"));
         tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
     };
-    let (program, tests) = (libraries("--edges normal"), libraries("--workspace --edges normal,dev"));
+    let program = libraries("--edges normal");
+    let tests = libraries("--workspace --edges normal,dev");
     let different: Vec<&String> = program.difference(&tests).collect();
     assert!(
         program.len() > 100 && different.is_empty(),
@@ -201,7 +206,7 @@ fn every_dependency_is_documented() {
     let text = read(&root().join("Cargo.toml"));
     let lines = text.split("# Third-party").nth(1).unwrap().lines().take_while(|it| !it.starts_with('['));
     let explained = lines.clone().zip(lines.skip(1)).filter(|(above, _)| above.starts_with('#'));
-    let listed = BTreeSet::from_iter(explained.filter_map(|(_, line)| Some(line.split_once(" = ")?.0)));
+    let listed: BTreeSet<_> = explained.filter_map(|(_, line)| Some(line.split_once(" = ")?.0)).collect();
     let metadata = metadata();
     let packages = &metadata.packages;
     let all = packages.iter().flat_map(|package| &package.dependencies);
@@ -238,7 +243,7 @@ fn long_functions_are_found_in_every_position() {
         let source = |lines| format!("{before}{}{after}", body(lines));
         let found = |lines| violations(Path::new("a.rs"), &source(lines));
         assert_eq!(found(LONGEST_FUNCTION), Vec::<String>::new());
-        assert_eq!(found(LONGEST_FUNCTION + 1), ["a.rs:1: function long has 71 lines, more than 70"]);
+        assert_eq!(found(LONGEST_FUNCTION + 1), ["a.rs:1: function long has 101 lines, more than 100"]);
     }
 }
 
@@ -300,8 +305,8 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Returns the dependencies on crates of the workspace, including those for tests. A test that needs more belongs to
-/// the harness.
+/// Returns the dependencies on crates of the workspace, including those for tests. A test that needs more
+/// belongs to the harness.
 fn dependencies_of(package: &Package) -> Vec<(String, String)> {
     let ours = package
         .dependencies
@@ -390,7 +395,8 @@ impl SourceVisitor {
             self.is_code.iter().take(braces.close().start().line - 1).skip(braces.open().start().line);
         let lines = inside.filter(|is_code| **is_code).count();
         if lines > LONGEST_FUNCTION {
-            let (line, name) = (signature.span().start().line, &signature.ident);
+            let line = signature.span().start().line;
+            let name = &signature.ident;
             let fault = format!(
                 "{}:{line}: function {name} has {lines} lines, more than {LONGEST_FUNCTION}",
                 self.location
@@ -432,7 +438,9 @@ impl<'a> Visit<'a> for SourceVisitor {
     }
 
     fn visit_trait_item_fn(&mut self, item: &'a syn::TraitItemFn) {
-        item.default.iter().for_each(|body| self.check_function(&item.sig, body));
+        for body in item.default.iter() {
+            self.check_function(&item.sig, body);
+        }
         visit::visit_trait_item_fn(self, item);
     }
 

@@ -1,7 +1,8 @@
 //! The commands of the README and of the manual print what these pages show.
 //!
-//! In a block `console`, each line that begins with `$ ` is run, and the lines after it must be in its output, with any text in place of
-//! `…`. A command without such lines must succeed. A block that has a path after its language is written to that file.
+//! In a block `console`, each line that begins with `$ ` is run, and the lines after it must be in its
+//! output, with any text in place of `…`. A command without such lines must succeed. A block that has a path
+//! after its language is written to that file.
 
 use crate::test_program::ProgramResult;
 use regex::Regex;
@@ -74,7 +75,8 @@ fn output_must_have_the_shown_lines_in_their_order() {
     }
 }
 
-/// The operations of a seed change with the generators. Then the pages need the new output, and `just pictures`.
+/// The operations of a seed change with the generators. Then the pages need the new output, and
+/// `just pictures`.
 #[test]
 fn the_readme_shows_what_the_program_prints() {
     let directory = follow(&["README.md"]);

@@ -34,7 +34,8 @@ fn a_cluster_refuses_service_after_a_majority_lost_its_state() {
             );
             let killed = killed.ok_or("no node was killed")?;
             let back = entries.iter().position(|entry| matches!(entry.event, Event::Phase(Phase::Heal)));
-            let (mut served, mut named) = (0, 0);
+            let mut served = 0;
+            let mut named = 0;
             for entry in &entries[back.ok_or("it did not heal")?..] {
                 match &entry.event {
                     Event::Complete { outcome: Outcome::Ok(_), .. } => served += 1,

@@ -50,7 +50,8 @@ fn history(run: &Path) -> String {
 #[test]
 #[ignore = "soak: needs QEMU and a kernel"]
 fn soak_a_short_run_in_a_machine_is_replayed_exactly() {
-    let (kernel, store) = (kernel(), TempDir::new().unwrap());
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
     let args = ["test", "raft", "--on", "vm", "--kernel", &kernel, "--seed", "1", "--nodes", "1"];
     let short = ["--nemesis", "none", "--time-limit", "1s", "--rate", "30"];
     let (_, first) = finish(&mut tribunal(&[&args[..], &short].concat(), store.path()), store.path());
@@ -202,7 +203,8 @@ fn soak_a_lost_write_of_redis_is_repeated_exactly() {
     assert_replay_is_exact(&store.path().join("latest").canonicalize().unwrap(), store.path(), &kernel);
 }
 
-/// Repeats an invalid run, from its directory or from one file, and compares the histories. The file does not name the kernel.
+/// Repeats an invalid run, from its directory or from one file, and compares the histories. The file does not
+/// name the kernel.
 fn assert_replay_is_exact(recorded: &Path, store: &Path, kernel: &str) {
     let mut replay = tribunal(&["replay", recorded.to_str().expect("it is text")], store);
     let replayed = replay.env("TRIBUNAL_KERNEL", kernel).output().expect("it starts");
@@ -240,7 +242,8 @@ fn soak_delayed_threads_show_a_race_that_repeats_exactly() {
     let kernel = kernel();
     let store = TempDir::new().unwrap();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/unlocked_counter");
-    let (definition, program) = (store.path().join("counter.toml"), store.path().join("counter"));
+    let definition = store.path().join("counter.toml");
+    let program = store.path().join("counter");
     fs::copy(source.join("counter.toml"), &definition).unwrap();
     let compiled =
         Command::new("rustc").arg("-O").arg(source.join("counter.rs")).arg("-o").arg(program).output();

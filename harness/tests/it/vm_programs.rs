@@ -39,8 +39,8 @@ fn soak_a_virtual_environment_of_python_works_in_a_machine() {
     let folder = TempDir::new().unwrap();
     let environment = folder.path().join("venv");
     let modules = create_environment(&environment).expect("python3 can create a virtual environment");
-    // Only this environment has the service and its client as modules. One script names its interpreter, as those that pip
-    // installs, and the other finds it as after `activate`.
+    // Only this environment has the service and its client as modules. One script names its interpreter, as
+    // those that pip installs, and the other finds it as after `activate`.
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../targets/systems/examples/kv");
     let interpreter = environment.join("bin/python3").display().to_string();
     for (script, interpreter, module, original) in [

@@ -75,8 +75,11 @@ fn ops_of(history: &History, phase: Phase) -> Vec<Op<'_>> {
 
 /// Returns the percentage of each operation in the main phase.
 fn shares(history: &History) -> BTreeMap<CallKind, usize> {
-    let (mut counts, ops): (BTreeMap<CallKind, usize>, _) = (BTreeMap::new(), ops_of(history, Phase::Main));
-    ops.iter().for_each(|op| *counts.entry(op.call.kind()).or_default() += 1);
+    let mut counts: BTreeMap<CallKind, usize> = BTreeMap::new();
+    let ops = ops_of(history, Phase::Main);
+    for op in ops.iter() {
+        *counts.entry(op.call.kind()).or_default() += 1;
+    }
     counts.values_mut().for_each(|count: &mut usize| *count = (*count * 200 / ops.len()).div_ceil(2));
     counts
 }
@@ -101,8 +104,8 @@ fn each_workload_has_the_documented_mix_of_operations() {
             "counter" => &[(Increment, 50), (Count, 50)],
             "queue" => &[(Enqueue, 56), (Dequeue, 44)],
             "unique-ids" => &[(NextId, 100)],
-            // Ten clients compete for four locks, and some hold theirs while they are stopped, so most attempts fail.
-            // A client with a lock writes twice for each read or release.
+            // Ten clients compete for four locks, and some hold theirs while they are stopped, so most
+            // attempts fail. A client with a lock writes twice for each read or release.
             "lock" => &[(Acquire, 66), (Guarded, 16), (Read, 7), (Release, 10)],
             "watch" => &[(Write, 50), (Watch, 50)],
             "monotonic" => &[(Add, 100)],
@@ -154,10 +157,13 @@ fn each_workload_is_valid_on_the_store_and_reads_every_key_at_the_end() {
     }
 }
 
-/// Returns how often a lock of a stopped client was acquired again, and how often an expired holder was rejected.
+/// Returns how often a lock of a stopped client was acquired again, and how often an expired holder was
+/// rejected.
 fn count_expired_locks(history: &History) -> (usize, usize) {
-    let (mut holders, mut stopped) = (BTreeMap::new(), BTreeSet::new());
-    let (mut inherited, mut fenced) = (0, 0);
+    let mut holders = BTreeMap::new();
+    let mut stopped = BTreeSet::new();
+    let mut inherited = 0;
+    let mut fenced = 0;
     for op in history.ops() {
         match (op.call, op.outcome) {
             (Call::Acquire { key, .. }, Outcome::Ok(_)) => {
@@ -211,9 +217,9 @@ const SEEDS: u64 = 4;
 /// The same for Raft, which shares its store with other protocols.
 const SEEDS_OF_RAFT: u64 = 8;
 
-/// Short runs of every protocol with every workload that it supports, under all faults that it tolerates, with and
-/// without retries. Set `TRIBUNAL_SEEDS=200`, `TRIBUNAL_PROTOCOL=abd` and `TRIBUNAL_WORKLOAD=atomic` for a longer run
-/// of one combination.
+/// Short runs of every protocol with every workload that it supports, under all faults that it tolerates,
+/// with and without retries. Set `TRIBUNAL_SEEDS=200`, `TRIBUNAL_PROTOCOL=abd` and `TRIBUNAL_WORKLOAD=atomic`
+/// for a longer run of one combination.
 #[test]
 fn every_protocol_is_valid_with_every_supported_workload() {
     let variable = |name: &str| std::env::var(name).ok();
@@ -259,7 +265,8 @@ fn every_protocol_is_valid_with_every_supported_workload() {
 pub fn checkable_workloads(
     protocol: &protocols::catalog::ProtocolInfo,
 ) -> impl Iterator<Item = &'static WorkloadInfo> {
-    let (serves, claims) = (protocol.serves, protocol.guarantees);
+    let serves = protocol.serves;
+    let claims = protocol.guarantees;
     let served = move |entry: &&WorkloadInfo| entry.calls.iter().all(|call| serves.contains(call));
     WORKLOADS.iter().filter(served).filter(move |entry| entry.strongest_level(claims).is_some())
 }

@@ -1,9 +1,10 @@
 //! # The tiers of Tribunal's own tests
 //!
 //! * A test of the **default** tier needs neither root nor packages.
-//! * A test of the **real** tier has `#[ignore = "real: needs …"]`. It fails if something that it needs is missing.
-//! * A test of the **soak** tier has `#[ignore = "soak: …"]`, and its name begins with `soak_`. The soak tier also runs all other
-//!   tests, with the larger of the numbers that they pass to [`scaled`].
+//! * A test of the **real** tier has `#[ignore = "real: needs …"]`. It fails if something that it needs is
+//!   missing.
+//! * A test of the **soak** tier has `#[ignore = "soak: …"]`, and its name begins with `soak_`. The soak tier
+//!   also runs all other tests, with the larger of the numbers that they pass to [`scaled`].
 //!
 //! CONTRIBUTING.md has the commands.
 
@@ -23,8 +24,9 @@ pub fn scaled<T>(default: T, soak: T) -> T {
 /// The name of a test, and a function that panics if it fails.
 pub type NamedTest = (String, Box<dyn FnOnce() + Send>);
 
-/// Runs tests of the real and the soak tier one after the other in the main thread, which the usual runner cannot do. The command line and
-/// the output are those of the usual runner. `reason` is the text that `#[ignore]` would have after the tier.
+/// Runs tests of the real and the soak tier one after the other in the main thread, which the usual runner
+/// cannot do. The command line and the output are those of the usual runner. `reason` is the text that
+/// `#[ignore]` would have after the tier.
 pub fn run_in_main_thread(reason: &'static str, tests: Vec<NamedTest>) -> ExitCode {
     let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
     let is_selected = arguments.ignored || arguments.include_ignored;

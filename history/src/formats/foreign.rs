@@ -66,12 +66,17 @@ pub(super) fn describe(head: &[u8]) -> Option<&'static str> {
         return Some("the results of a checker (results.edn): check the history.edn beside it");
     }
     let ours = has("verdict") && has("reports") || has("seed") && has("workload");
-    ours.then_some("another file of a Tribunal run: check its folder, or the history.jsonl in it")
+    if !ours {
+        return None;
+    }
+    Some("another file of a Tribunal run: check its folder, or the history.jsonl in it")
 }
 
 /// Returns the keys of the first map of a text, as far as the text goes.
 fn first_keys(text: &[u8]) -> Vec<&[u8]> {
-    let (mut keys, mut depth, mut at) = (Vec::new(), 0usize, 0);
+    let mut keys = Vec::new();
+    let mut depth = 0usize;
+    let mut at = 0;
     while let Some(byte) = text.get(at) {
         let rest = &text[at + 1..];
         match byte {

@@ -1,7 +1,7 @@
 //! Canonical names for EDN and JSON forms: equal forms have equal names.
 //!
-//! In Jepsen a key or a value may be any Clojure value. Values that are not integers are named by their form, with
-//! maps and sets in sorted order and numbers in one notation.
+//! In Jepsen a key or a value may be any Clojure value. Values that are not integers are named by their form,
+//! with maps and sets in sorted order and numbers in one notation.
 
 use super::names::NameKind;
 use super::syntax::lexer::{Node, Syntax, Tape};
@@ -41,8 +41,8 @@ pub(super) fn form(tape: &Tape, at: usize, syntax: Syntax) -> Result<Form, Strin
     })
 }
 
-/// Returns the number at position `at` of the tape as an integer, also if it is written as `5.0`. Returns `None` if it
-/// is no 64-bit integer.
+/// Returns the number at position `at` of the tape as an integer, also if it is written as `5.0`. Returns
+/// `None` if it is no 64-bit integer.
 pub(super) fn integer(tape: &Tape, at: usize) -> Option<i64> {
     match tape.node(at) {
         Node::Int(integer) => Some(integer),
@@ -82,7 +82,7 @@ fn fraction(word: &str) -> Option<f64> {
 const EXACT: f64 = (1u64 << 53) as f64;
 
 fn whole(number: f64) -> Option<i64> {
-    (number.fract() == 0.0 && number.abs() < EXACT).then_some(number as i64)
+    if number.fract() == 0.0 && number.abs() < EXACT { Some(number as i64) } else { None }
 }
 
 /// Returns the canonical name of a word; for a large integer without optional characters.

@@ -1,8 +1,9 @@
 //! Reads Jepsen operations: records of type, process, function and value.
 //!
-//! Operations have the meaning that they have in Jepsen, Knossos and Elle: `:invoke`, then `:ok`, `:fail` or `:info`.
-//! Operations of the nemesis are left out. The order of the records is the order of events. Their times are
-//! displayed, and are adjusted so that they never run backwards. What contradicts this reading is noted in [`Doubts`].
+//! Operations have the meaning that they have in Jepsen, Knossos and Elle: `:invoke`, then `:ok`, `:fail` or
+//! `:info`. Operations of the nemesis are left out. The order of the records is the order of events. Their
+//! times are displayed, and are adjusted so that they never run backwards. What contradicts this reading is
+//! noted in [`Doubts`].
 
 pub(crate) mod calls;
 pub(crate) mod completions;
@@ -64,9 +65,11 @@ pub(super) struct RecordConverter<'v> {
     /// Converts the values of records into calls and replies.
     pub(super) calls: CallParser,
     survey: Survey,
-    /// Whether the records come from a mapping, which has ordered them and has shown all of them to the survey.
+    /// Whether the records come from a mapping, which has ordered them and has shown all of them to the
+    /// survey.
     is_mapped: bool,
-    /// Whether Tribunal wrote the file, which then has its phases and faults as operations `:event` of the nemesis.
+    /// Whether Tribunal wrote the file, which then has its phases and faults as operations `:event` of the
+    /// nemesis.
     is_exported: bool,
     /// Whether the survey has enough evidence.
     is_settled: bool,
@@ -102,7 +105,8 @@ pub(super) struct RecordConverter<'v> {
     pub(super) late: Vec<DeferredEvent>,
     /// The number of reads in such a file whose nil may not be a result.
     pub(super) placeholders: usize,
-    /// The number of failed or unknown transactions on logs whose results cannot be read, and the reason for the first.
+    /// The number of failed or unknown transactions on logs whose results cannot be read, and the reason for
+    /// the first.
     unread_results: Option<(usize, String)>,
     /// The messages that clients published to a stream and fetched from it.
     pub(super) stream: Stream,
@@ -119,7 +123,8 @@ impl<'v> RecordConverter<'v> {
         reader: &Reader,
         visit: &'v mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
     ) -> RecordConverter<'v> {
-        let (syntax, options) = (reader.syntax(), reader.options);
+        let syntax = reader.syntax();
+        let options = reader.options;
         RecordConverter {
             syntax,
             options,
@@ -163,14 +168,15 @@ impl<'v> RecordConverter<'v> {
         }
     }
 
-    /// Prepares for the records of a mapping, all of which were passed to [`RecordConverter::survey`]. The `:index` of each
-    /// is its label, which counts `unit`.
+    /// Prepares for the records of a mapping, all of which were passed to [`RecordConverter::survey`]. The
+    /// `:index` of each is its label, which counts `unit`.
     pub fn begin_mapped(&mut self, unit: LabelUnit) -> Result<(), ReadError> {
         (self.is_mapped, self.numbering) = (true, Numbering::given(unit));
         self.infer_dialect()
     }
 
-    /// Reads the next record, which begins at this line. The first records are buffered until the dialect is known.
+    /// Reads the next record, which begins at this line. The first records are buffered until the dialect is
+    /// known.
     pub fn read(&mut self, line: usize, tape: &Tape) -> Result<(), ReadError> {
         if self.buffered.is_some() {
             self.survey(tape);
@@ -183,8 +189,8 @@ impl<'v> RecordConverter<'v> {
         if enough { self.infer_dialect() } else { Ok(()) }
     }
 
-    /// Passes the events that are still buffered to `visit`, and returns the names, labels and warnings of the file.
-    /// `torn` is the incomplete last record, if there is one.
+    /// Passes the events that are still buffered to `visit`, and returns the names, labels and warnings of
+    /// the file. `torn` is the incomplete last record, if there is one.
     pub fn finish(mut self, torn: Option<Torn>) -> Result<Interpreted, ReadError> {
         self.infer_dialect()?;
         self.end_releases()?;
@@ -195,7 +201,8 @@ impl<'v> RecordConverter<'v> {
         let doubts = self.doubts.finish(&self.survey, self.dialect() != self.calls.dialect);
         let needs_mapping = !doubts.is_empty() || self.doubts.has_leases;
         warnings.extend(doubts.into_iter().chain(self.doubts.unread_warning()));
-        let (names, labels) = (self.calls.names, self.numbering.finish());
+        let names = self.calls.names;
+        let labels = self.numbering.finish();
         let scanned = Scanned { torn, names, skipped: self.skipped, labels, warnings };
         Ok(Interpreted {
             scanned,
@@ -333,7 +340,8 @@ impl<'v> RecordConverter<'v> {
         time.checked_sub(*self.first_logged.get_or_insert(time))
     }
 
-    /// Notes what contradicts the reading that the first records suggested. Most records cost only a few comparisons.
+    /// Notes what contradicts the reading that the first records suggested. Most records cost only a few
+    /// comparisons.
     fn look_for_doubts(&mut self, line: usize, kind: RecordType, tape: &Tape, record: &Record) {
         if !self.is_settled {
             self.survey.add(tape, record, kind);

@@ -1,10 +1,10 @@
 //! Reads the log of a Jepsen test: `jepsen.log`, a copy of the console, or `history.txt`.
 //!
-//! An operation is a line of process, type, function, value and an optional error, separated by tabs. The prefix of
-//! the line depends on the year's logger: `INFO  jepsen.util - `, `INFO [2017-03-30 22:38:51,892] jepsen worker 0 -
-//! jepsen.util `, `2021-02-26 23:39:01,300{GMT} INFO [jepsen worker 0] jepsen.util: `; since 2026 the logger is
-//! `jepsen.print`. With `--logging-json` each line is an object with the operation as its `message`. The lines of
-//! `history.txt` have no prefix. All other lines are left out.
+//! An operation is a line of process, type, function, value and an optional error, separated by tabs. The
+//! prefix of the line depends on the year's logger: `INFO  jepsen.util - `, `INFO [2017-03-30 22:38:51,892]
+//! jepsen worker 0 - jepsen.util `, `2021-02-26 23:39:01,300{GMT} INFO [jepsen worker 0] jepsen.util:
+//! `; since 2026 the logger is `jepsen.print`. With `--logging-json` each line is an object with the operation as its `message`. The lines of `history.txt`
+//! have no prefix. All other lines are left out.
 
 mod copies;
 mod line;
@@ -24,7 +24,8 @@ pub(super) use line::{find, is_of_jepsen};
 /// The maximum number of lines of a value. Some tests define print methods that use several.
 const MAX_LINES: usize = 100;
 
-/// Passes each operation of a log to `receive` as a record, with its line. Returns the incomplete last one, if there is one.
+/// Passes each operation of a log to `receive` as a record, with its line. Returns the incomplete last one,
+/// if there is one.
 pub(super) fn each(
     source: impl PieceSource,
     options: &Options,
@@ -126,7 +127,8 @@ impl Entry {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum EntryResult {
     Whole,
-    /// It was left out: its line is the last one and lacks its newline, so it may be the beginning of a longer one.
+    /// It was left out: its line is the last one and lacks its newline, so it may be the beginning of a
+    /// longer one.
     Torn,
 }
 

@@ -1,8 +1,8 @@
 //! Gives meaning to records of any shape, by a [`Mapping`] that is completed from the whole file.
 //!
-//! The records are kept in a [`Sheet`]. [`fields`] decides which field has which role, [`meaning`] what each record says,
-//! and [`timeline`] pairs and orders the records. The result are [`records`] of Jepsen, which are converted like any others.
-//! [`unread`] accounts for the fields that remain.
+//! The records are kept in a [`Sheet`]. [`fields`] decides which field has which role, [`meaning`] what each
+//! record says, and [`timeline`] pairs and orders the records. The result are [`records`] of Jepsen, which
+//! are converted like any others. [`unread`] accounts for the fields that remain.
 
 mod dates;
 mod envelopes;
@@ -56,7 +56,8 @@ struct Notes {
 }
 
 impl Notes {
-    /// Notes that the file may need these entries besides those of `mapping`. `denials` are the entries that rule it out.
+    /// Notes that the file may need these entries besides those of `mapping`. `denials` are the entries that
+    /// rule it out.
     fn suspect(&mut self, mapping: &Mapping, entries: &[String], denials: &[String], is_likely: bool) {
         let mut mapping = mapping.clone();
         if mapping.add(&entries.join(",")).is_ok() {
@@ -77,7 +78,8 @@ impl Notes {
 /// The number of rows without an operation that a warning names.
 const SHOWN_REMARKS: usize = 5;
 
-/// Brings the cells of a sheet into the notation of Jepsen, as far as that depends on the roles of their columns.
+/// Brings the cells of a sheet into the notation of Jepsen, as far as that depends on the roles of their
+/// columns.
 fn prepare(
     sheet: &mut Sheet,
     layout: &Layout,
@@ -87,7 +89,8 @@ fn prepare(
     if !layout.remarks.is_empty() {
         let shown =
             layout.remarks.iter().take(SHOWN_REMARKS).map(|(line, text)| format!("line {line} ({text:?})"));
-        let (shown, count) = (shown.collect::<Vec<_>>().join(", "), layout.remarks.len());
+        let shown = shown.collect::<Vec<_>>().join(", ");
+        let count = layout.remarks.len();
         let more = if count > SHOWN_REMARKS { format!(", {count} in all") } else { String::new() };
         notes.warnings.push(format!("left out: rows that are no operations: {shown}{more}"));
     }
@@ -146,8 +149,11 @@ pub(super) fn convert(
     Records::new(&entries, &timeline, &values, &leases, mapping).pass_to(&mut converter, mapping)?;
 
     let mut read = converter.finish(torn)?;
-    let guessed =
-        (!notes.entries.is_empty()).then(|| format!("guessed: {}", mapping::option(&notes.entries)));
+    let guessed = if !notes.entries.is_empty() {
+        Some(format!("guessed: {}", mapping::option(&notes.entries)))
+    } else {
+        None
+    };
     read.scanned
         .warnings
         .splice(0..0, guessed.into_iter().chain(notes.warnings).chain(notes.guesses.clone()));

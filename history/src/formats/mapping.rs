@@ -3,7 +3,8 @@
 use super::vocabulary::{self, Kind, Role};
 use std::collections::BTreeMap;
 
-/// The meaning of the fields, types and functions in a file of records. What it leaves open is guessed from the whole file.
+/// The meaning of the fields, types and functions in a file of records. What it leaves open is guessed from
+/// the whole file.
 ///
 /// It consists of entries such as `process=ClientId`, `function.Fetch=read` and `order=time`, which
 /// `docs/reference/mapping.md` lists.
@@ -23,7 +24,8 @@ pub struct Mapping {
     pub(super) absent: Vec<String>,
     /// The parts of results that show that a read failed, in lower case; `None` if the user did not say.
     pub(super) error_texts: Option<Vec<String>>,
-    /// Whether a result such as `Some(1)` stands for the written value inside it; `None` if the user did not say.
+    /// Whether a result such as `Some(1)` stands for the written value inside it; `None` if the user did not
+    /// say.
     pub(super) unwraps: Option<bool>,
     /// Whether a string of digits equals the integer.
     pub(super) digits_are_numbers: Option<bool>,
@@ -62,8 +64,8 @@ impl Mapping {
         fields.chain(self.kinds.keys()).chain(self.functions.keys()).cloned().collect()
     }
 
-    /// Adds entries that are separated by commas or line ends. `#` begins a comment, names may be quoted, and a line
-    /// `[function]` or `[type]` stands before the names of all following entries, as in TOML.
+    /// Adds entries that are separated by commas or line ends. `#` begins a comment, names may be quoted, and
+    /// a line `[function]` or `[type]` stands before the names of all following entries, as in TOML.
     ///
     /// # Errors
     /// If an entry is invalid, with the entry and what is allowed.
@@ -91,7 +93,8 @@ impl Mapping {
     fn add_entry(&mut self, name: &str, value: &str) -> Result<(), String> {
         let (name, word) =
             name.split_once('.').map_or((name, None), |(name, word)| (name, Some(unquoted(word))));
-        let (name, choice) = (vocabulary::plain(name), vocabulary::plain(value));
+        let name = vocabulary::plain(name);
+        let choice = vocabulary::plain(value);
         match (name.as_str(), word, choice.as_str()) {
             ("function" | "f", Some(word), "ignore") => drop(self.functions.insert(word.to_owned(), None)),
             ("function" | "f", Some(word), _) => {

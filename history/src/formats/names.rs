@@ -5,7 +5,8 @@ use crate::{IdInfo, Key, ProcessId, Value};
 use rustc_hash::FxHashMap;
 use std::ops::Range;
 
-/// The names that a history file uses for keys, values and processes. The history itself identifies them by numbers.
+/// The names that a history file uses for keys, values and processes. The history itself identifies them by
+/// numbers.
 #[derive(Debug, Default)]
 pub struct Names {
     keys: Table,
@@ -25,8 +26,8 @@ pub(super) enum NameKind {
     Other,
 }
 
-/// Integers keep their own number. Names are numbered from 0 until the first integer appears, and from this number on
-/// afterwards.
+/// Integers keep their own number. Names are numbered from 0 until the first integer appears, and from this
+/// number on afterwards.
 const NAMES_FROM: u64 = 1 << 63;
 
 /// The range of numbers from [`NAMES_FROM`] on that is reserved for names.
@@ -71,9 +72,9 @@ impl Names {
         self.processes.name(process)
     }
 
-    /// Returns what the file shows about the processes and values of the history besides its events: which processes belong to
-    /// one client, by their numbers or by names of the clients, and which values have a name. Pass it to
-    /// [`History::set_id_info`](crate::History::set_id_info) before the history is checked.
+    /// Returns what the file shows about the processes and values of the history besides its events: which
+    /// processes belong to one client, by their numbers or by names of the clients, and which values have a
+    /// name. Pass it to [`History::set_id_info`](crate::History::set_id_info) before the history is checked.
     pub fn id_info(&self) -> IdInfo {
         let values = |named: Range<u64>| Value(named.start as i64)..Value(named.end as i64);
         IdInfo {
@@ -124,7 +125,8 @@ impl Names {
         self.values.intern(kind, name, "value").map(|number| Value(number as i64))
     }
 
-    /// Sets whether the following values are results of the system, among which `"1"` beside `1` is no error of the file.
+    /// Sets whether the following values are results of the system, among which `"1"` beside `1` is no error
+    /// of the file.
     pub(super) fn expect_any_type(&mut self, is_result: bool) {
         self.values.is_result = is_result;
     }
@@ -183,8 +185,8 @@ impl Table {
         self.intern(NameKind::Other, &integer.to_string(), what)
     }
 
-    /// Records the first integer. If a history contains both `1` and `"1"`, a driver may have lost types, and it is
-    /// unknown whether they are the same.
+    /// Records the first integer. If a history contains both `1` and `"1"`, a driver may have lost types, and
+    /// it is unknown whether they are the same.
     fn admit(&mut self, integer: i64, what: &str) -> Result<u64, String> {
         self.lost_types |= self.digits.is_some() && (self.is_result || self.digits_are_result);
         if let Some((kind, digits)) = self.digits.as_ref().filter(|_| !self.lost_types) {

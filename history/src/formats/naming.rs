@@ -5,8 +5,8 @@ use crate::naming::{DisplayNames, within};
 use crate::{Key, ProcessId, Value};
 use std::sync::Arc;
 
-/// The names of keys, values and processes in an input file, and the numbers of its events. Explanations show them instead of
-/// the numbers in the history.
+/// The names of keys, values and processes in an input file, and the numbers of its events. Explanations show
+/// them instead of the numbers in the history.
 #[derive(Debug, Default)]
 pub struct Naming {
     /// The names of keys, values and processes in the file.
@@ -16,8 +16,8 @@ pub struct Naming {
 }
 
 impl Naming {
-    /// Runs `work` and returns its result. Meanwhile keys, values, processes and events are displayed on this thread by
-    /// these names.
+    /// Runs `work` and returns its result. Meanwhile keys, values, processes and events are displayed on this
+    /// thread by these names.
     pub fn scope<R>(self: &Arc<Naming>, work: impl FnOnce() -> R) -> R {
         within(Some(Arc::<Naming>::clone(self)), work)
     }

@@ -1,13 +1,15 @@
 //! Maps events back to their numbers in the file that they were read from.
 //!
-//! The index of an event in the history differs from its position in the file: records of the nemesis are left out,
-//! and one record may yield two events. So each event has a label: the `:index` of its record, or the record's line,
-//! or its number. Which of the three applies is known only at the end of the file, so all are recorded, as runs.
+//! The index of an event in the history differs from its position in the file: records of the nemesis are
+//! left out, and one record may yield two events. So each event has a label: the `:index` of its record, or
+//! the record's line, or its number. Which of the three applies is known only at the end of the file, so all
+//! are recorded, as runs.
 
 use crate::Malformed;
 use crate::jsonl::ReadError;
 
-/// What the label of an event counts, such as lines. By its label, a user finds the event in the file that was read.
+/// What the label of an event counts, such as lines. By its label, a user finds the event in the file that
+/// was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LabelUnit {
     /// Events of the history, from 0, because the file has no numbers of its own.
@@ -21,8 +23,8 @@ pub enum LabelUnit {
     Record,
 }
 
-/// The label of every event of a history: the number by which a user finds the event in the file that was read. Labels
-/// that ascend by one are stored together, so that long histories need little memory.
+/// The label of every event of a history: the number by which a user finds the event in the file that was
+/// read. Labels that ascend by one are stored together, so that long histories need little memory.
 #[derive(Debug, Clone, Default)]
 pub struct Labels {
     unit: LabelUnit,
@@ -35,8 +37,8 @@ impl Labels {
         self.unit
     }
 
-    /// Returns the number in the file of the event at `position` in the history. An event that the reader added, such as
-    /// the write of an initial value, has the number of the event after it.
+    /// Returns the number in the file of the event at `position` in the history. An event that the reader
+    /// added, such as the write of an initial value, has the number of the event after it.
     pub fn of_event(&self, position: usize) -> u64 {
         match self.unit {
             LabelUnit::Event => position as u64,
@@ -44,10 +46,13 @@ impl Labels {
         }
     }
 
-    /// Returns the number in the file of the event at `position` in the history; `None` if the reader added the event, so
-    /// that the file has no record of it.
+    /// Returns the number in the file of the event at `position` in the history; `None` if the reader added
+    /// the event, so that the file has no record of it.
     pub fn of_recorded_event(&self, position: usize) -> Option<u64> {
-        (!self.runs.is_added(position)).then(|| self.of_event(position))
+        if self.runs.is_added(position) {
+            return None;
+        }
+        Some(self.of_event(position))
     }
 }
 
@@ -132,8 +137,8 @@ impl Numbering {
         Some(SourceRecord { place, record: self.given.and(place.index).unwrap_or(self.records - 1) })
     }
 
-    /// Adds an event that gets the label of `source_record`; does nothing if that is `None`. `added` is whether the
-    /// reader added the event, so that the file has no record of it.
+    /// Adds an event that gets the label of `source_record`; does nothing if that is `None`. `added` is
+    /// whether the reader added the event, so that the file has no record of it.
     pub fn event(&mut self, source_record: Option<SourceRecord>, added: bool) {
         let Some(SourceRecord { place, record }) = source_record else { return };
         if let (Some(runs), Some(index)) = (&mut self.by_index, place.index) {
@@ -179,8 +184,8 @@ impl Run {
         self.label + if self.each == 0 { 0 } else { after / u64::from(self.each) }
     }
 
-    /// Whether the event at `position` continues the run. The second label of a run fixes the number of events per
-    /// label.
+    /// Whether the event at `position` continues the run. The second label of a run fixes the number of
+    /// events per label.
     fn takes(&mut self, position: usize, label: u64, added: bool) -> bool {
         if self.each == 0 && self.label.checked_add(1) == Some(label) {
             self.each = u32::try_from(position - self.from).unwrap_or(0);
@@ -221,7 +226,9 @@ mod tests {
         let mut numbering = Numbering::new();
         for (index, line, events) in records {
             numbering.record(RecordLabels { index: *index, line: *line });
-            (0..*events).for_each(|_| numbering.event(numbering.source_record(), false));
+            for _ in 0..*events {
+                numbering.event(numbering.source_record(), false);
+            }
         }
         let labels = numbering.finish();
         let events = records.iter().map(|(_, _, events)| events).sum();
@@ -276,7 +283,9 @@ mod tests {
         let mut numbering = Numbering::new();
         for (line, added) in [(1, 0), (2, 2), (3, 0)] {
             numbering.record(RecordLabels { index: None, line });
-            (0..added).for_each(|_| numbering.event(numbering.source_record(), true));
+            for _ in 0..added {
+                numbering.event(numbering.source_record(), true);
+            }
             numbering.event(numbering.source_record(), false);
         }
         let labels = numbering.finish();

@@ -3,8 +3,8 @@
 use crate::{ClientProcesses, ProcessId};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-/// The processes of a file. If the name of a process is a small integer, it is also its number, unless another process
-/// has this number already.
+/// The processes of a file. If the name of a process is a small integer, it is also its number, unless
+/// another process has this number already.
 #[derive(Debug, Default)]
 pub(super) struct Processes {
     named: FxHashMap<Box<str>, u32>,
@@ -36,8 +36,8 @@ pub(super) const UNSKIPPED: ProcessId = ProcessId(u32::MAX - 4);
 pub(super) const ADDER: ProcessId = ProcessId(u32::MAX - 3);
 
 impl Processes {
-    /// Returns the name of a process in the file; `None` if the file uses the same number. The processes that the
-    /// reader added have a description instead.
+    /// Returns the name of a process in the file; `None` if the file uses the same number. The processes that
+    /// the reader added have a description instead.
     pub fn name(&self, process: ProcessId) -> Option<&str> {
         match process {
             INITIATOR => Some("initial value"),
@@ -86,14 +86,14 @@ impl Processes {
         Ok(number)
     }
 
-    /// Records that the last call of a process stays open, because its outcome is unknown. If the client continues, its
-    /// next call gets a new process number.
+    /// Records that the last call of a process stays open, because its outcome is unknown. If the client
+    /// continues, its next call gets a new process number.
     pub fn crash(&mut self, process: u32) {
         self.crashed.insert(process);
     }
 
-    /// Returns the process number for the next call of a client: `process`, or a new one if its last call is still
-    /// open.
+    /// Returns the process number for the next call of a client: `process`, or a new one if its last call is
+    /// still open.
     ///
     /// # Errors
     /// If the file has too many processes.
@@ -130,8 +130,8 @@ impl Processes {
     /// Returns which processes belong to one client, as far as the file shows it.
     pub fn clients(&self) -> ClientProcesses {
         let first = self.clients.iter().map(|(process, first)| (ProcessId(*process), ProcessId(*first)));
-        // Jepsen never uses the number of a process again after a call of unknown outcome. Where it is used again, it
-        // identifies the client.
+        // Jepsen never uses the number of a process again after a call of unknown outcome. Where it is used
+        // again, it identifies the client.
         ClientProcesses::new(first, !self.continued.is_empty())
     }
 
@@ -211,7 +211,8 @@ mod tests {
         let clients = [0, 1, 5, 9, 2].map(|process| client(&processes, process));
         assert_eq!(clients, [Some(0), Some(1), Some(0), Some(0), None]);
         let mut processes = Processes::default();
-        let (first, other) = (processes.integer(0).unwrap(), processes.integer(1).unwrap());
+        let first = processes.integer(0).unwrap();
+        let other = processes.integer(1).unwrap();
         assert_eq!(client(&processes, first), None, "it may continue under another number");
         processes.crash(first);
         let next = processes.next_number(first).unwrap();

@@ -1,4 +1,5 @@
-//! Reads files of records in two steps: a reader of syntax finds the records, and a mapping gives them meaning.
+//! Reads files of records in two steps: a reader of syntax finds the records, and a mapping gives them
+//! meaning.
 
 use super::jepsen::RecordConverter;
 use super::syntax::lexer::{Syntax, Tape};
@@ -10,7 +11,8 @@ use crate::jsonl::Torn;
 use crate::pieces::{Parallel, PieceSource, Sequential};
 use std::io::BufRead;
 
-/// How to read a history. Unlike [`scan`](super::scan), it can read records that do not have the shape of Jepsen's.
+/// How to read a history. Unlike [`scan`](super::scan), it can read records that do not have the shape of
+/// Jepsen's.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Reader {
@@ -20,14 +22,15 @@ pub struct Reader {
     pub is_table: bool,
     /// The facts that the file does not record.
     pub options: Options,
-    /// The meaning of the records. With a mapping, even an empty one, the whole file is kept in memory, and what the mapping
-    /// leaves open is guessed from it. Without, records are streamed and have the meaning that they have in Jepsen.
+    /// The meaning of the records. With a mapping, even an empty one, the whole file is kept in memory, and
+    /// what the mapping leaves open is guessed from it. Without, records are streamed and have the meaning
+    /// that they have in Jepsen.
     pub mapping: Option<Mapping>,
-    /// The model that the history will be checked against, such as `counter`. It decides where the records allow several
-    /// kinds of object.
+    /// The model that the history will be checked against, such as `counter`. It decides where the records
+    /// allow several kinds of object.
     pub model: Option<String>,
-    /// The memory for a file that is kept as a whole, in bytes. A larger one gives [`ReadError::Io`] of the kind
-    /// `OutOfMemory`.
+    /// The memory for a file that is kept as a whole, in bytes. A larger one gives [`ReadError::Io`] of the
+    /// kind `OutOfMemory`.
     pub max_bytes: usize,
 }
 
@@ -39,8 +42,8 @@ pub struct Interpreted {
     pub scanned: Scanned,
     /// Whether the file was streamed, but should be read again with a mapping. The warnings say why.
     pub needs_mapping: bool,
-    /// Whether the file was streamed, and its operations have fields that were not read. Before an anomaly is reported, a
-    /// mapping should show that none of them names the object.
+    /// Whether the file was streamed, and its operations have fields that were not read. Before an anomaly is
+    /// reported, a mapping should show that none of them names the object.
     pub has_unread_fields: bool,
     /// Guesses that may have caused an anomaly, each with the option that settles it.
     pub guesses: Vec<String>,
@@ -100,7 +103,8 @@ pub struct Suspicion {
     /// Whether it is so likely that a history is not valid unless it is also valid with this mapping.
     #[doc(hidden)]
     pub is_likely: bool,
-    /// Whether it only leaves out what is in doubt, so that the anomalies that remain with it are the ones to show.
+    /// Whether it only leaves out what is in doubt, so that the anomalies that remain with it are the ones to
+    /// show.
     #[doc(hidden)]
     pub is_cautious: bool,
 }
@@ -121,7 +125,8 @@ impl Reader {
     /// Reads a history. `visit` receives each event with its line number.
     ///
     /// # Errors
-    /// Those of [`scan`](super::scan); also if the meaning of the records is unclear, with the entries that a mapping needs.
+    /// Those of [`scan`](super::scan); also if the meaning of the records is unclear, with the entries that a
+    /// mapping needs.
     pub fn scan(
         &self,
         mut source: impl BufRead,
@@ -142,7 +147,8 @@ impl Reader {
         self.read_on_all_cores(&mut source, &mut visit)
     }
 
-    // These two are not generic, so that the parsers are compiled and optimised once, and not for each source of each caller.
+    // These two are not generic, so that the parsers are compiled and optimised once, and not for each source
+    // of each caller.
     fn read_on_one_core(&self, source: &mut dyn BufRead, visit: Visit<'_>) -> Result<Interpreted, ReadError> {
         self.read(Sequential(source), visit)
     }

@@ -52,9 +52,9 @@ struct Buffered {
 
 /// Converts transactions into events.
 ///
-/// In some formats 0 is the value of an unwritten register. But some tools write these zeros into the file as a
-/// transaction of their own, before the others or after them. So the first transactions are buffered until it is
-/// known for each key whether its 0 was written.
+/// In some formats 0 is the value of an unwritten register. But some tools write these zeros into the file as
+/// a transaction of their own, before the others or after them. So the first transactions are buffered until
+/// it is known for each key whether its 0 was written.
 pub(super) struct Sessions<'v> {
     /// Whether 0 is the value of an unwritten register.
     zero_is_initial: bool,
@@ -68,8 +68,8 @@ pub(super) struct Sessions<'v> {
 }
 
 impl<'v> Sessions<'v> {
-    /// Starts a history. `zero_is_initial` says whether an unwritten register holds 0. `visit` receives each event with
-    /// the line of its transaction.
+    /// Starts a history. `zero_is_initial` says whether an unwritten register holds 0. `visit` receives each
+    /// event with the line of its transaction.
     pub fn new(
         zero_is_initial: bool,
         visit: &'v mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
@@ -157,8 +157,8 @@ impl<'v> Sessions<'v> {
         self.event(line, Event::Complete { process, outcome })
     }
 
-    /// Returns the result of a micro-operation of a committed transaction. That of a read is `None` for the initial
-    /// value.
+    /// Returns the result of a micro-operation of a committed transaction. That of a read is `None` for the
+    /// initial value.
     fn result(&mut self, mop: &RegisterMop) -> MopResult {
         if mop.write {
             return MopResult::Done;

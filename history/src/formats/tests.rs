@@ -196,14 +196,22 @@ fn dbcop_sample() -> Vec<u8> {
         bytes.extend_from_slice(&value.to_le_bytes());
         bytes.push(success);
     };
-    [0, 2, 5, 1, 3].into_iter().for_each(|n| number(&mut bytes, n));
-    ["Dgraph", "2022", "2023"].into_iter().for_each(|text| string(&mut bytes, text));
-    [2, 1, 3].into_iter().for_each(|n| number(&mut bytes, n));
+    for n in [0, 2, 5, 1, 3] {
+        number(&mut bytes, n);
+    }
+    for text in ["Dgraph", "2022", "2023"] {
+        string(&mut bytes, text);
+    }
+    for n in [2, 1, 3] {
+        number(&mut bytes, n);
+    }
     event(&mut bytes, 0, 3, 0, 1);
     event(&mut bytes, 1, 4, 9, 1);
     event(&mut bytes, 0, 4, 0, 0);
     bytes.push(1);
-    [1, 1].into_iter().for_each(|n| number(&mut bytes, n));
+    for n in [1, 1] {
+        number(&mut bytes, n);
+    }
     event(&mut bytes, 1, 3, 8, 1);
     bytes.push(0);
     bytes
@@ -428,7 +436,9 @@ fn written_edn_is_read_back() {
     ] {
         let history = text::parse(parsed).unwrap();
         let mut edn = Edn::new(Vec::new());
-        history.entries().iter().for_each(|entry| edn.add(entry).unwrap());
+        for entry in history.entries().iter() {
+            edn.add(entry).unwrap();
+        }
         let bytes = edn.finish().unwrap();
         let (again, _) = read_as(Format::detect(&bytes).unwrap(), &bytes, &Options::default())
             .unwrap_or_else(|error| panic!("{error}: {}", String::from_utf8_lossy(&bytes)));
@@ -439,7 +449,9 @@ fn written_edn_is_read_back() {
 #[test]
 fn texts_with_any_characters_are_written_and_read_back() {
     use crate::{Call, FailReason, Key, NodeId, Outcome, ProcessId, Time, TimedEvent, UnknownReason, Value};
-    let (node, process, text) = (NodeId(1), ProcessId(0), "\u{1b}[31mé 😀\u{200b}\u{7f}\0 \"a\\b\"\r\n\tend");
+    let node = NodeId(1);
+    let process = ProcessId(0);
+    let text = "\u{1b}[31mé 😀\u{200b}\u{7f}\0 \"a\\b\"\r\n\tend";
     let outcomes = [
         Outcome::Fail(FailReason::Other(text.to_owned())),
         Outcome::Unknown(UnknownReason::Other(text.to_owned())),
@@ -525,7 +537,9 @@ fn timestamps_of_transactions_are_read_and_written() {
     let parsed = [(2, "p0 ← timestamps 5 to 9".to_owned()), (4, "p1 ← timestamp 10".to_owned())];
     assert_eq!(stamps(&history), parsed);
     let mut edn = Edn::new(Vec::new());
-    history.entries().iter().for_each(|entry| edn.add(entry).unwrap());
+    for entry in history.entries().iter() {
+        edn.add(entry).unwrap();
+    }
     let (again, _) = read_as(Format::Edn, &edn.finish().unwrap()[..], &Options::default()).unwrap();
     assert_eq!((stamps(&again), shown(&again)), (parsed.to_vec(), shown(&history)));
     for other in ["-1", "1.5", ":soon"] {

@@ -178,12 +178,13 @@ pub(super) fn rank(path: &str, role: Role) -> Option<usize> {
     let parts: Vec<String> = path.split('.').map(plain).collect();
     let in_result = parts.len() > 1 && position(Role::Result.usual_names(), &parts[0]).is_some();
     let find = |role: Role| {
-        let (last, two) = (parts.last()?, parts[parts.len().saturating_sub(2)..].concat());
+        let last = parts.last()?;
+        let two = parts[parts.len().saturating_sub(2)..].concat();
         let is_time = matches!(role, Role::Start | Role::End | Role::Duration | Role::Time | Role::Lease);
         // `start_ms` and `t_start`.
         let bare = split_unit(last).map_or(last.as_str(), |(bare, _)| bare);
         let others = [Some(bare), bare.strip_prefix('t'), bare.strip_prefix("ts"), bare.strip_prefix("time")];
-        let flag = (role == Role::Applied).then(|| bare_flag(last));
+        let flag = if role == Role::Applied { Some(bare_flag(last)) } else { None };
         let mut names = [two.as_str(), last]
             .into_iter()
             .chain(others.into_iter().flatten().filter(|_| is_time))
@@ -217,7 +218,9 @@ fn has_word(words: &str, path: &str) -> bool {
     let mut spaced = String::new();
     let mut is_after_lower = false;
     for c in path.chars() {
-        spaced.extend((is_after_lower && c.is_uppercase()).then_some(' '));
+        if is_after_lower && c.is_uppercase() {
+            spaced.push(' ');
+        }
         spaced.extend(c.to_lowercase());
         is_after_lower = c.is_lowercase();
     }
@@ -250,7 +253,8 @@ pub(super) fn is_negative_flag(path: &str) -> bool {
     is_named("conflict rejected refused denied aborted failed mismatch", path)
 }
 
-/// Whether a flag of this name speaks of the effect. Others may speak of the answer, or tell an update from an insert.
+/// Whether a flag of this name speaks of the effect. Others may speak of the answer, or tell an update from
+/// an insert.
 pub(super) fn is_flag_of_effect(path: &str) -> bool {
     is_named("applied swapped written stored committed accepted rejected aborted", path)
 }
@@ -330,7 +334,8 @@ pub(super) enum Kind {
     Info,
     /// The call ended; its error and its result say how.
     Return,
-    /// The call did not succeed. That is a failure if it is conditional, and otherwise leaves its effect unknown.
+    /// The call did not succeed. That is a failure if it is conditional, and otherwise leaves its effect
+    /// unknown.
     Refused,
     /// The record is no part of an operation.
     Ignore,
@@ -364,7 +369,8 @@ const FUNCTIONS: &str = "read r load,write w set store,cas compareandset compare
     lock,unlock,transfer,generate,broadcast,insert,send,poll,assign,subscribe,publish,fetch,next-message,read-init,echo,watch,\
     guarded,leader,ledger,crash,debug-topic-partitions,topology";
 
-/// Returns the function of Jepsen that a name stands for: `READ`, `final-read` and `kv.Store/Read` are `read`.
+/// Returns the function of Jepsen that a name stands for: `READ`, `final-read` and `kv.Store/Read` are
+/// `read`.
 pub(super) fn function(name: &str) -> Option<&'static str> {
     let name = plain(name.rsplit(['.', '/']).next()?);
     let name = name.strip_prefix("final").unwrap_or(&name);

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 use std::io::{self, Write};
 
-/// A writer that converts a history to the EDN of Jepsen, one operation a line. Values are `[key value]`, as in
-/// `jepsen.independent`.
+/// A writer that converts a history to the EDN of Jepsen, one operation a line. Values are `[key value]`, as
+/// in `jepsen.independent`.
 pub struct Edn<W: Write> {
     sink: W,
     open: BTreeMap<ProcessId, Call>,
@@ -56,7 +56,8 @@ impl<W: Write> Edn<W> {
             }
             other => (":nemesis".to_owned(), "info", ":event".to_owned(), quoted(other)),
         };
-        let (index, time) = (self.index, entry.time.0);
+        let index = self.index;
+        let time = entry.time.0;
         self.line.clear();
         let _ = writeln!(
             self.line,
@@ -129,7 +130,8 @@ fn argument(call: &Call) -> String {
     }
 }
 
-/// Returns the value of a completion that is no success: the arguments, with the results that the client had received.
+/// Returns the value of a completion that is no success: the arguments, with the results that the client had
+/// received.
 fn unfinished_value(call: &Call, outcome: &Outcome) -> String {
     let (Call::Txn { mops }, Some(Unfinished { results, rebalanced, .. })) = (call, Unfinished::of(outcome))
     else {
@@ -258,7 +260,8 @@ mod tests {
 
     #[test]
     fn an_operation_of_the_user_has_its_name_arguments_and_result() {
-        let (process, node) = (ProcessId(0), NodeId(1));
+        let process = ProcessId(0);
+        let node = NodeId(1);
         let buy = Call::own("buy", &json!({"row 2": [null, 1.5], "seat": "A\"7"}));
         let events = [
             Event::Invoke { process, node, call: buy },
@@ -268,7 +271,9 @@ mod tests {
         ];
 
         let mut edn = Edn::new(Vec::new());
-        events.into_iter().for_each(|event| edn.add(&TimedEvent { time: Time(1), event }).unwrap());
+        for event in events {
+            edn.add(&TimedEvent { time: Time(1), event }).unwrap();
+        }
         let written = String::from_utf8(edn.finish().unwrap()).unwrap();
 
         let ends: Vec<&str> = written.lines().map(|line| line.split_once(":time 1, ").unwrap().1).collect();

@@ -7,7 +7,8 @@ use crate::{Call, Event, FailReason, Outcome, Reply, TimedEvent};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// Parses a line without the keys that stand beside the names of variants. Returns `None` if it is no event even so.
+/// Parses a line without the keys that stand beside the names of variants. Returns `None` if it is no event
+/// even so.
 pub(super) fn parse(line: &[u8]) -> Option<TimedEvent> {
     let mut entry: Value = serde_json::from_slice(line).ok()?;
     keep_variant::<Reply>(&mut entry, "/event/complete/outcome/ok");
@@ -17,8 +18,8 @@ pub(super) fn parse(line: &[u8]) -> Option<TimedEvent> {
     serde_json::from_value(entry).ok()
 }
 
-/// Refuses a line in which an optional field is left out and an undefined key stands in its place, such as `expect` for
-/// `expected`. Skipping that key would change what the operation means.
+/// Refuses a line in which an optional field is left out and an undefined key stands in its place, such as
+/// `expect` for `expected`. Skipping that key would change what the operation means.
 pub(super) fn check_optional_field(line: &[u8], event: &Event) -> Result<(), String> {
     let (pointer, field, others): (_, _, &[&str]) = match event {
         Event::Invoke { call: Call::Cas { expected: None, .. }, .. } => {

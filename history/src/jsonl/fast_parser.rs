@@ -1,8 +1,8 @@
 //! A fast path for the lines that make up most of a history.
 //!
-//! [`Writer`](super::Writer) always writes events without white space and with their fields in the same order. This
-//! parser accepts the common calls and completions in exactly that form. Every other line, even a valid one, is
-//! parsed as JSON. Tests compare the results of both.
+//! [`Writer`](super::Writer) always writes events without white space and with their fields in the same
+//! order. This parser accepts the common calls and completions in exactly that form. Every other line, even a
+//! valid one, is parsed as JSON. Tests compare the results of both.
 
 use crate::{
     Call, Event, FailReason, Key, Mop, MopResult, NodeId, Outcome, ProcessId, Reply, Time, TimedEvent,
@@ -12,8 +12,8 @@ use crate::{
 /// The number of decimal digits that always fit into 64 bits.
 const DIGITS: usize = 18;
 
-/// Parses lines. Values are collected in buffers that are reused, so that the vectors in the events have no spare
-/// capacity.
+/// Parses lines. Values are collected in buffers that are reused, so that the vectors in the events have no
+/// spare capacity.
 #[derive(Debug, Default)]
 pub(super) struct FastParser {
     values: Vec<Value>,
@@ -22,8 +22,8 @@ pub(super) struct FastParser {
 }
 
 impl FastParser {
-    /// Parses the first line of a text with its line end. Returns its event and the rest of the text; `None` if the line
-    /// does not have exactly the expected form.
+    /// Parses the first line of a text with its line end. Returns its event and the rest of the text; `None`
+    /// if the line does not have exactly the expected form.
     pub fn entry<'t>(&mut self, text: &'t [u8]) -> Option<(TimedEvent, &'t [u8])> {
         let mut rest = Rest(text);
         rest.token(b"{\"time\":")?;
@@ -141,7 +141,7 @@ impl<'l> Rest<'l> {
     /// Skips exactly this text.
     fn token<const LENGTH: usize>(&mut self, token: &[u8; LENGTH]) -> Option<()> {
         let (first, rest) = self.0.split_first_chunk::<LENGTH>()?;
-        (first == token).then(|| self.0 = rest)
+        if first == token { Some(self.0 = rest) } else { None }
     }
 
     /// Parses the rest of a field name after its opening quote, and the colon after it.
@@ -168,7 +168,8 @@ impl<'l> Rest<'l> {
     }
 
     fn natural(&mut self) -> Option<u64> {
-        let (mut number, mut digits) = (0, 0);
+        let mut number = 0;
+        let mut digits = 0;
         while let Some(digit) =
             self.0.get(digits).map(|byte| byte.wrapping_sub(b'0')).filter(|digit| *digit < 10)
         {
@@ -180,10 +181,11 @@ impl<'l> Rest<'l> {
         }
         // JSON numbers have no leading zeros.
         let is_number = digits == 1 || (digits > 1 && self.0[0] != b'0');
-        is_number.then(|| {
-            self.0 = &self.0[digits..];
-            number
-        })
+        if !is_number {
+            return None;
+        }
+        self.0 = &self.0[digits..];
+        Some(number)
     }
 
     /// Parses a string without escape sequences.
@@ -242,7 +244,8 @@ impl<'l> Rest<'l> {
 
     fn mop(&mut self) -> Option<Mop> {
         self.token(b"{\"")?;
-        let (name, key) = (self.name()?, self.key()?);
+        let name = self.name()?;
+        let key = self.key()?;
         if name == b"read" {
             return self.token(b"}}").map(|()| Mop::Read { key });
         }
@@ -299,8 +302,8 @@ mod tests {
         r#"{"release":{"key":3}}"#,
     ];
 
-    /// Lines with calls and replies of every kind. Those that the fast path accepts start with `+`, the others, some
-    /// of them nearly right, with `-`.
+    /// Lines with calls and replies of every kind. Those that the fast path accepts start with `+`, the
+    /// others, some of them nearly right, with `-`.
     fn lines() -> Vec<String> {
         let others = [
             r#""balances""#,
@@ -356,8 +359,8 @@ mod tests {
         plain.map(marked("+")).chain(other.map(marked("-"))).collect()
     }
 
-    /// Parses the first line of a text and checks that JSON gives the same event. Returns whether the fast path accepted
-    /// it.
+    /// Parses the first line of a text and checks that JSON gives the same event. Returns whether the fast
+    /// path accepted it.
     fn agrees_with_json(text: &[u8]) -> bool {
         let Some((entry, rest)) = FastParser::default().entry(text) else { return false };
         let line = text.split_inclusive(|byte| *byte == b'\n').next().unwrap();

@@ -5,8 +5,9 @@ use crate::TimedEvent;
 use crate::pieces::{Parallel, PieceSource, scan_lines};
 use std::io::BufRead;
 
-/// Reads a `history.jsonl` event by event like [`scan`](super::scan), but parses it on several cores. It reads a few
-/// megabytes ahead of the event that `visit` receives, so it is not suitable for following a file that is being written.
+/// Reads a `history.jsonl` event by event like [`scan`](super::scan), but parses it on several cores. It
+/// reads a few megabytes ahead of the event that `visit` receives, so it is not suitable for following a file
+/// that is being written.
 ///
 /// # Errors
 /// If the file cannot be read, has another format, or has an invalid line; or if `visit` returns an error.
@@ -81,7 +82,8 @@ mod tests {
 
     type Visit<'v> = &'v mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>;
 
-    /// Returns the events that a reader passes on, each with its line, and how reading ended. `visit` fails after `most`.
+    /// Returns the events that a reader passes on, each with its line, and how reading ended. `visit` fails
+    /// after `most`.
     fn events(
         most: usize,
         read: impl FnOnce(Visit<'_>) -> Result<Option<Torn>, ReadError>,
@@ -104,7 +106,8 @@ mod tests {
         for _ in 0..2_000 {
             let bytes = file(&mut rng);
             let most = if rng.coin(0.1) { 1 + rng.below(20) as usize } else { usize::MAX };
-            let (parsers, size) = (1 + rng.below(3) as usize, 1 + rng.below(400) as usize);
+            let parsers = 1 + rng.below(3) as usize;
+            let size = 1 + rng.below(400) as usize;
             let fails = rng.coin(0.2);
             let source = || -> Box<dyn BufRead + Send + '_> {
                 match fails {

@@ -24,7 +24,8 @@ impl AwaitedEvent {
     /// Every event that a fault can wait for on any target, in display order.
     pub const ALL: [AwaitedEvent; 2] = [AwaitedEvent::NewLeader, AwaitedEvent::Started];
 
-    /// Returns the event's name on the command line, as in `--nemesis kill@new-leader`, without the kind of message.
+    /// Returns the event's name on the command line, as in `--nemesis kill@new-leader`, without the kind of
+    /// message.
     pub fn name(self) -> &'static str {
         match self {
             AwaitedEvent::NewLeader => "new-leader",

@@ -4,9 +4,9 @@ use crate::{Key, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One request of a client to the system under test, such as a read of a register. Workloads, systems and checkers all
-/// use this list, so that those that support the same calls can be combined. Each key belongs to one object, such as a
-/// register, a set or a queue, and the object is of the same kind in the whole history.
+/// One request of a client to the system under test, such as a read of a register. Workloads, systems and
+/// checkers all use this list, so that those that support the same calls can be combined. Each key belongs to
+/// one object, such as a register, a set or a queue, and the object is of the same kind in the whole history.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Call {
@@ -22,8 +22,8 @@ pub enum Call {
         /// The new value.
         value: Value,
     },
-    /// Compares and sets: writes `new` if the register holds `expected`. Otherwise it changes nothing and returns
-    /// what the register holds.
+    /// Compares and sets: writes `new` if the register holds `expected`. Otherwise it changes nothing and
+    /// returns what the register holds.
     Cas {
         /// The key of the register.
         key: Key,
@@ -82,8 +82,8 @@ pub enum Call {
         /// The key of the counter.
         key: Key,
     },
-    /// Puts an element into a queue. The checker's model defines the order in which elements come out: that of a
-    /// queue, a stack or a priority queue.
+    /// Puts an element into a queue. The checker's model defines the order in which elements come out: that
+    /// of a queue, a stack or a priority queue.
     Enqueue {
         /// The key of the queue.
         key: Key,
@@ -100,12 +100,14 @@ pub enum Call {
         /// The key of the queue.
         key: Key,
     },
-    /// Acquires a lock that no other client holds. The reply contains a fencing token if the system issues them.
+    /// Acquires a lock that no other client holds. The reply contains a fencing token if the system issues
+    /// them.
     Acquire {
         /// The key of the lock.
         key: Key,
-        /// The length of the lease in milliseconds, after which another client may acquire the lock. With `None`
-        /// the client holds the lock until it releases it. Histories from before leases existed lack this field.
+        /// The length of the lease in milliseconds, after which another client may acquire the lock. With
+        /// `None` the client holds the lock until it releases it. Histories from before leases existed lack
+        /// this field.
         #[serde(default)]
         lease_ms: Option<u64>,
     },
@@ -114,8 +116,8 @@ pub enum Call {
         /// The key of the lock.
         key: Key,
     },
-    /// Writes a register as the holder of a lock. The system must refuse the write if the register was already written
-    /// with a larger fencing token.
+    /// Writes a register as the holder of a lock. The system must refuse the write if the register was
+    /// already written with a larger fencing token.
     Guarded {
         /// The key of the register.
         key: Key,
@@ -142,27 +144,30 @@ pub enum Call {
     Balances,
     /// Returns the leader and its term, as the node that receives the call reports them.
     Leader,
-    /// Returns every change of a register after a revision. Revisions are numbers that the system gives to changes.
+    /// Returns every change of a register after a revision. Revisions are numbers that the system gives to
+    /// changes.
     Watch {
         /// The key of the register.
         key: Key,
         /// The revision of the last change that the client has received; 0 for none.
         after: u64,
     },
-    /// Reads the transaction log of the node that receives the call: its votes and decisions in atomic commitment.
+    /// Reads the transaction log of the node that receives the call: its votes and decisions in atomic
+    /// commitment.
     Ledger {
         /// The number of records to skip at the beginning of the log.
         after: u64,
     },
-    /// Selects the logs (partitions in Kafka) from which the client's later polls read. They read from the offset that
-    /// the client's consumer group committed last.
+    /// Selects the logs (partitions in Kafka) from which the client's later polls read. They read from the
+    /// offset that the client's consumer group committed last.
     ///
     /// This variant also carries the operations that a user defines ([`Call::own`]).
     #[serde(alias = "own", deserialize_with = "super::compat::own::read_call")]
     Assign {
         /// The keys of the logs.
         keys: Vec<Key>,
-        /// Whether the system may reassign the logs to other members of the consumer group, as in a subscription.
+        /// Whether the system may reassign the logs to other members of the consumer group, as in a
+        /// subscription.
         shared: bool,
     },
 }
@@ -201,8 +206,8 @@ pub enum Mop {
     Poll,
 }
 
-/// The kind of a [`Call`], without its arguments. Systems declare which kinds they support, and workloads which they
-/// need.
+/// The kind of a [`Call`], without its arguments. Systems declare which kinds they support, and workloads
+/// which they need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CallKind {
@@ -287,8 +292,8 @@ impl Call {
         }
     }
 
-    /// Returns the key of the object that this call concerns. It is `None` for transactions, and for calls on several
-    /// objects or none.
+    /// Returns the key of the object that this call concerns. It is `None` for transactions, and for calls on
+    /// several objects or none.
     pub fn key(&self) -> Option<Key> {
         match self {
             Call::Read { key }
@@ -318,8 +323,8 @@ impl Call {
         }
     }
 
-    /// Returns the key of a call on one object, or the key of each micro-operation of a transaction, with repetitions.
-    /// Calls on accounts or logs, and those without an object, return no key.
+    /// Returns the key of a call on one object, or the key of each micro-operation of a transaction, with
+    /// repetitions. Calls on accounts or logs, and those without an object, return no key.
     pub fn keys(&self) -> impl Iterator<Item = Key> + '_ {
         let mops = if let Call::Txn { mops } = self { mops.as_slice() } else { &[] };
         let of_mop = |mop: &Mop| match mop {

@@ -42,7 +42,8 @@ pub enum Event {
         /// The node where it happened.
         node: NodeId,
     },
-    /// A fault is about to be injected or repaired; the [`Fault`] says which. Recorded before anything is changed.
+    /// A fault is about to be injected or repaired; the [`Fault`] says which. Recorded before anything is
+    /// changed.
     Inject(#[serde(serialize_with = "super::compat::own_fault::write_fault")] Box<Fault>),
     /// An attempt to inject or repair a fault has ended.
     Injected {

@@ -20,8 +20,8 @@ pub struct Link {
 pub struct LinkFault {
     /// Extra delay of every message, in milliseconds.
     pub delay_ms: u32,
-    /// Random additional delay of each message, up to this many milliseconds. Messages stay in order unless `reorder`
-    /// is set.
+    /// Random additional delay of each message, up to this many milliseconds. Messages stay in order unless
+    /// `reorder` is set.
     pub jitter_ms: u32,
     /// The rate of lost messages, out of a thousand.
     pub loss: u16,
@@ -29,8 +29,8 @@ pub struct LinkFault {
     pub duplicate: u16,
     /// The rate of messages that later ones overtake, out of a thousand.
     pub reorder: u16,
-    /// The rate of messages in which one bit is flipped, out of a thousand. Checksums detect the change, so that the
-    /// receiver drops the message.
+    /// The rate of messages in which one bit is flipped, out of a thousand. Checksums detect the change, so
+    /// that the receiver drops the message.
     #[serde(skip_serializing_if = "is_zero")]
     pub corrupt: u16,
     /// The bandwidth limit in bytes per second; zero is no limit.
@@ -80,8 +80,8 @@ pub enum Pressure {
         /// How much memory the node may use in addition to its current use, in KiB.
         spare_kib: u32,
     },
-    /// All processes of the node are stopped by its control group. Unlike a signal, they can neither detect nor prevent
-    /// that.
+    /// All processes of the node are stopped by its control group. Unlike a signal, they can neither detect
+    /// nor prevent that.
     Freeze,
 }
 
@@ -91,7 +91,8 @@ pub enum Pressure {
 pub enum Unsynced {
     /// All unsynced data is lost: the system had written none of it to disk before the power failed.
     Lost,
-    /// An arbitrary part of the unsynced data survives: the power failed while the system was writing it to disk.
+    /// An arbitrary part of the unsynced data survives: the power failed while the system was writing it to
+    /// disk.
     Torn,
 }
 
@@ -101,13 +102,13 @@ pub enum Unsynced {
 pub enum FileCorruption {
     /// One random bit of a data file is flipped.
     FlipBit {
-        /// The file, relative to the data directory. If not set, a random one, with a probability proportional to its
-        /// size.
+        /// The file, relative to the data directory. If not set, a random one, with a probability
+        /// proportional to its size.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         file: Option<String>,
     },
-    /// One bit is flipped before the end of a file, where a node cannot mistake the damage for a last write that a
-    /// crash interrupted. The bit is never flipped back.
+    /// One bit is flipped before the end of a file, where a node cannot mistake the damage for a last write
+    /// that a crash interrupted. The bit is never flipped back.
     Rot {
         /// The file, relative to the data directory; if not set, a random one that is large enough.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -121,8 +122,8 @@ pub enum FileCorruption {
         /// The part to cut off, in thousandths of the file; at least one byte.
         permille: u16,
     },
-    /// The data of the node is copied now; later the node is killed and gets the copy, so that it loses what it wrote
-    /// in between.
+    /// The data of the node is copied now; later the node is killed and gets the copy, so that it loses what
+    /// it wrote in between.
     Rollback {
         /// The time between the copy and the kill, in milliseconds.
         after_ms: u32,
@@ -212,7 +213,8 @@ pub enum Fault {
     },
     /// Corrupts the data of these nodes: each is killed, its files are changed, and it is started again.
     ///
-    /// This variant also carries the faults that a user defines, and newer faults of Tribunal ([`Fault::as_own`]).
+    /// This variant also carries the faults that a user defines, and newer faults of Tribunal
+    /// ([`Fault::as_own`]).
     #[serde(alias = "own", alias = "named", deserialize_with = "super::compat::own_fault::read")]
     Damage {
         /// The affected nodes.
@@ -278,7 +280,8 @@ impl Fault {
         }
     }
 
-    /// Returns the nodes that this fault names, directly or as ends of links, ascending and without duplicates.
+    /// Returns the nodes that this fault names, directly or as ends of links, ascending and without
+    /// duplicates.
     pub fn victims(&self) -> Vec<NodeId> {
         let mut victims = match self {
             Fault::Cut { links, .. } | Fault::Impair { links, .. } => {
@@ -361,7 +364,8 @@ impl DiskFault {
         matches!(self, DiskFault::WriteErrors | DiskFault::SyncErrors | DiskFault::Full)
     }
 
-    /// Whether this fault makes disk operations fail, so that a node may exit. A slow disk is no reason to exit.
+    /// Whether this fault makes disk operations fail, so that a node may exit. A slow disk is no reason to
+    /// exit.
     pub fn is_failure(self) -> bool {
         !matches!(self, DiskFault::SlowSyncs { .. })
     }
@@ -439,7 +443,7 @@ impl fmt::Display for Fault {
             },
             Fault::Members { join, leave } => {
                 let changes = |nodes: &[NodeId], verb: &str| {
-                    (!nodes.is_empty()).then(|| format!("{verb} {}", names(nodes)))
+                    if !nodes.is_empty() { Some(format!("{verb} {}", names(nodes))) } else { None }
                 };
                 let changes: Vec<String> =
                     [changes(join, "join"), changes(leave, "leave")].into_iter().flatten().collect();

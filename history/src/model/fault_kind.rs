@@ -23,8 +23,8 @@ pub enum FaultKind {
     Disk,
     /// A node has little CPU time or memory, or is frozen by its control group.
     Pressure,
-    /// Files in the data directory of a node are corrupted while it is down. No protocol survives all of these
-    /// faults.
+    /// Files in the data directory of a node are corrupted while it is down. No protocol survives all of
+    /// these faults.
     Damage,
     /// Nodes join and leave the cluster while it runs.
     Members,
@@ -103,8 +103,8 @@ impl FaultKind {
         &TABLE[self as usize]
     }
 
-    /// Whether a correct system survives faults of this kind, so that a violation is a bug of the system. Other kinds
-    /// are injected only if the user names them.
+    /// Whether a correct system survives faults of this kind, so that a violation is a bug of the system.
+    /// Other kinds are injected only if the user names them.
     pub fn is_survivable(self) -> bool {
         self.row().survivable
     }
@@ -114,8 +114,8 @@ impl FaultKind {
         FaultKind::ALL.into_iter().filter(|kind| kind.is_survivable())
     }
 
-    /// Whether faults of both kinds must not be active at the same time: a killed process cannot be paused, and restarting
-    /// killed nodes also restarts crashed ones.
+    /// Whether faults of both kinds must not be active at the same time: a killed process cannot be paused,
+    /// and restarting killed nodes also restarts crashed ones.
     pub fn conflicts_with(self, other: FaultKind) -> bool {
         self == other || self.row().disables_processes && other.row().disables_processes
     }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use xxhash_rust::xxh3::Xxh3;
 
-/// The events of a run, in the order in which they were observed. [`History::push`] rejects impossible events, so that
-/// checkers need not handle them.
+/// The events of a run, in the order in which they were observed. [`History::push`] rejects impossible
+/// events, so that checkers need not handle them.
 #[derive(Debug, Clone, Default)]
 pub struct History {
     entries: Vec<TimedEvent>,
@@ -36,13 +36,13 @@ pub struct Op<'h> {
     pub node: NodeId,
     /// What the client requested, with all arguments.
     pub call: &'h Call,
-    /// Whether the call took effect, failed or may have taken effect, with its result. It is unknown if the history ends
-    /// before the call completes.
+    /// Whether the call took effect, failed or may have taken effect, with its result. It is unknown if the
+    /// history ends before the call completes.
     pub outcome: &'h Outcome,
     /// The index of the event that invoked the operation.
     pub invoked: usize,
-    /// The index of the event that completed the operation; `None` if there is none. An operation of unknown outcome
-    /// may still take effect after its completion.
+    /// The index of the event that completed the operation; `None` if there is none. An operation of unknown
+    /// outcome may still take effect after its completion.
     pub completed: Option<usize>,
 }
 
@@ -73,8 +73,8 @@ impl History {
         History::default()
     }
 
-    /// Reserves room for this many more events, so that appending them copies nothing. Does nothing if there is not
-    /// enough memory for all of them.
+    /// Reserves room for this many more events, so that appending them copies nothing. Does nothing if there
+    /// is not enough memory for all of them.
     pub fn reserve(&mut self, events: usize) {
         let _ = self.entries.try_reserve(events);
         let _ = self.ops.try_reserve(events / 2);
@@ -83,9 +83,9 @@ impl History {
     /// Appends an event.
     ///
     /// # Errors
-    /// If an invocation comes from a process with an open call or an earlier call of unknown outcome, if a completion
-    /// or a timestamp comes without an open call, if `time` is earlier than that of the previous event, or if the
-    /// history is full (2³² - 1 events).
+    /// If an invocation comes from a process with an open call or an earlier call of unknown outcome, if a
+    /// completion or a timestamp comes without an open call, if `time` is earlier than that of the previous
+    /// event, or if the history is full (2³² - 1 events).
     pub fn push(&mut self, time: Time, event: Event) -> Result<(), Malformed> {
         let index = self.entries.len();
         let Some(index) = u32::try_from(index).ok().filter(|index| *index != OPEN) else {
@@ -102,8 +102,8 @@ impl History {
         Ok(())
     }
 
-    /// Sets what is known about the processes and values of the history besides its events. For a file of another tool,
-    /// `formats::Names::id_info` returns that after the last event.
+    /// Sets what is known about the processes and values of the history besides its events. For a file of
+    /// another tool, `formats::Names::id_info` returns that after the last event.
     pub fn set_id_info(&mut self, id_info: IdInfo) {
         self.id_info = id_info;
     }
@@ -133,7 +133,8 @@ impl History {
         self.ops.iter().map(|indexes| self.op(*indexes))
     }
 
-    /// Returns the operation at this position in the order of the invocations, from 0; `None` after the last one.
+    /// Returns the operation at this position in the order of the invocations, from 0; `None` after the last
+    /// one.
     pub fn nth_op(&self, place: usize) -> Option<Op<'_>> {
         self.ops.get(place).map(|indexes| self.op(*indexes))
     }
@@ -144,8 +145,8 @@ impl History {
         self.nth_op(place)
     }
 
-    /// Returns the operations of each object, in the order of the invocations. Operations that do not concern exactly
-    /// one object, such as transactions, are left out.
+    /// Returns the operations of each object, in the order of the invocations. Operations that do not concern
+    /// exactly one object, such as transactions, are left out.
     pub fn by_key(&self) -> BTreeMap<Key, Vec<Op<'_>>> {
         let mut keys: BTreeMap<Key, Vec<Op<'_>>> = BTreeMap::new();
         for op in self.ops() {
@@ -187,7 +188,7 @@ impl History {
         let Event::Invoke { process, node, call } = &self.entries[indexes.invoked as usize].event else {
             unreachable!("an operation begins with a call");
         };
-        let completed = (indexes.completed != OPEN).then_some(indexes.completed as usize);
+        let completed = if indexes.completed != OPEN { Some(indexes.completed as usize) } else { None };
         let outcome = match completed.map(|index| &self.entries[index].event) {
             Some(Event::Complete { outcome, .. }) => outcome,
             _ => &UNFINISHED,

@@ -11,20 +11,22 @@ use std::str::FromStr;
 #[serde(transparent)]
 pub struct NodeId(pub u16);
 
-/// Identifies a client, which runs one operation at a time (not a process of the operating system). After an operation
-/// of unknown outcome the client continues under a new ID, because that operation may still take effect.
+/// Identifies a client, which runs one operation at a time (not a process of the operating system). After an
+/// operation of unknown outcome the client continues under a new ID, because that operation may still take
+/// effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ProcessId(pub u32);
 
 impl ProcessId {
-    /// The process that writes the initial values of registers, if a history file does not contain them but the user knows
-    /// them. It is no client: its writes precede all other operations on these registers in every order.
+    /// The process that writes the initial values of registers, if a history file does not contain them but
+    /// the user knows them. It is no client: its writes precede all other operations on these registers in
+    /// every order.
     pub const INITIAL_VALUES: ProcessId = ProcessId(u32::MAX);
 }
 
-/// Identifies a call of a client. It stays the same when the client repeats the call, also at another node, so that the
-/// system can recognise a call that it has already executed.
+/// Identifies a call of a client. It stays the same when the client repeats the call, also at another node,
+/// so that the system can recognise a call that it has already executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CallId {
     /// The client that makes the call.
@@ -33,7 +35,8 @@ pub struct CallId {
     pub number: u64,
 }
 
-/// The key of an object, such as a register or a queue. Objects with different keys are independent of one another.
+/// The key of an object, such as a register or a queue. Objects with different keys are independent of one
+/// another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Key(pub u64);
@@ -49,8 +52,8 @@ impl NodeId {
         (1..=count).map(NodeId).collect()
     }
 
-    /// Returns the words ` on n1`, which explanations append to an operation. Returns an empty string for node 0, which
-    /// stands for an unknown node.
+    /// Returns the words ` on n1`, which explanations append to an operation. Returns an empty string for
+    /// node 0, which stands for an unknown node.
     pub fn location_suffix(self) -> String {
         if self.0 == 0 { String::new() } else { format!(" on {self}") }
     }

@@ -4,9 +4,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::fmt::{self, Debug, Write};
 use std::str::FromStr;
 
-/// The kind of a message between nodes, as its protocol names it, such as `append` or `request-vote`. Link faults can
-/// be limited to one kind ([`LinkFault::only`](crate::LinkFault::only)), but only in the simulator: elsewhere a message
-/// is only bytes.
+/// The kind of a message between nodes, as its protocol names it, such as `append` or `request-vote`. Link
+/// faults can be limited to one kind ([`LinkFault::only`](crate::LinkFault::only)), but only in the
+/// simulator: elsewhere a message is only bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageKind([u8; MessageKind::LONGEST]);
 
@@ -82,10 +82,10 @@ impl FromStr for MessageKind {
 
 impl fmt::Display for MessageKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0
-            .iter()
-            .take_while(|letter| **letter != 0)
-            .try_for_each(|letter| f.write_char(char::from(*letter)))
+        for letter in self.0.iter().take_while(|letter| **letter != 0) {
+            f.write_char(char::from(*letter))?;
+        }
+        Ok(())
     }
 }
 

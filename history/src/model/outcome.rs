@@ -9,9 +9,9 @@ use std::fmt;
 
 /// The outcome of a call, as far as its client can determine it.
 ///
-/// It does not repeat the call, which is recorded when it begins: what a write has written is known even after a
-/// timeout. Report every unexpected response as `Unknown`. A wrong `Fail` makes checkers find a violation in a correct
-/// system; a wrong `Unknown` only weakens the check.
+/// It does not repeat the call, which is recorded when it begins: what a write has written is known even
+/// after a timeout. Report every unexpected response as `Unknown`. A wrong `Fail` makes checkers find a
+/// violation in a correct system; a wrong `Unknown` only weakens the check.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
@@ -29,10 +29,11 @@ pub enum Outcome {
 pub enum Reply {
     /// The call was acknowledged and has no result, such as a write.
     Done,
-    /// The value of a register, the element from a queue, or a unique number. `None` if the register was never written
-    /// or the queue was empty.
+    /// The value of a register, the element from a queue, or a unique number. `None` if the register was
+    /// never written or the queue was empty.
     Read(Option<Value>),
-    /// The elements of a list in order, of a set in any order, or of a queue in the order in which they came out.
+    /// The elements of a list in order, of a set in any order, or of a queue in the order in which they came
+    /// out.
     List(Vec<Value>),
     /// The value of a counter.
     Count(i64),
@@ -71,15 +72,16 @@ pub enum MopResult {
     Messages(Vec<(Key, u64, Value)>),
 }
 
-/// The text of [`FailReason::Other`] for a call that was not sent, because no client program was ready for it in time.
+/// The text of [`FailReason::Other`] for a call that was not sent, because no client program was ready for it
+/// in time.
 pub const PROGRAM_IS_STARTING: &str = "the client program is still starting";
 
 /// The reason why a call certainly had no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailReason {
-    /// A compare-and-set found another value. The register held `found` at some instant during the call, so this is
-    /// also a read.
+    /// A compare-and-set found another value. The register held `found` at some instant during the call, so
+    /// this is also a read.
     Mismatch {
         /// The value that the register held; `None` if it was never written.
         found: Option<Value>,
@@ -148,8 +150,9 @@ impl Outcome {
 const ACQUIRED_AS: &str = "the lock was acquired before another call of unknown outcome, as process ";
 
 impl UnknownReason {
-    /// Returns the reason for the release of a lock by a client that acquired it as `process`. The client has a new process
-    /// number since another call of unknown outcome, and a history cannot express that it still holds the lock.
+    /// Returns the reason for the release of a lock by a client that acquired it as `process`. The client has
+    /// a new process number since another call of unknown outcome, and a history cannot express that it still
+    /// holds the lock.
     pub fn acquired_as(process: ProcessId) -> UnknownReason {
         UnknownReason::Other(format!("{ACQUIRED_AS}{}", process.0))
     }

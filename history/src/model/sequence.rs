@@ -3,8 +3,8 @@
 use crate::{Event, Malformed, ProcessId, Time};
 use rustc_hash::FxHashMap;
 
-/// Checks that a sequence of events is possible: every process has at most one open call, and time does not run
-/// backwards. It stores the open calls only, not the history.
+/// Checks that a sequence of events is possible: every process has at most one open call, and time does not
+/// run backwards. It stores the open calls only, not the history.
 #[derive(Debug, Clone, Default)]
 pub struct Sequence {
     processes: Processes,
@@ -57,13 +57,13 @@ impl Processes {
 }
 
 impl Sequence {
-    /// Checks the next event and adds it to the sequence. For a completion, returns the index of the completed call
-    /// among all calls, from 0; for other events, `None`.
+    /// Checks the next event and adds it to the sequence. For a completion, returns the index of the
+    /// completed call among all calls, from 0; for other events, `None`.
     ///
     /// # Errors
-    /// If an invocation comes from a process with an open call or an earlier call of unknown outcome, if a completion
-    /// or a timestamp ([`Event::Stamped`]) comes without an open call, or if `time` is earlier than that of the
-    /// previous event.
+    /// If an invocation comes from a process with an open call or an earlier call of unknown outcome, if a
+    /// completion or a timestamp ([`Event::Stamped`]) comes without an open call, or if `time` is earlier
+    /// than that of the previous event.
     #[inline]
     pub fn admit(&mut self, time: Time, event: &Event) -> Result<Option<usize>, Malformed> {
         let index = self.events;

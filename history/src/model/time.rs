@@ -5,8 +5,8 @@ use std::fmt;
 use std::ops::{Add, Sub};
 use std::time::Duration;
 
-/// A time in nanoseconds since the run began, on the clock of the harness. The order of events is that of their
-/// indexes: in histories that Tribunal did not record, several events may have the same time.
+/// A time in nanoseconds since the run began, on the clock of the harness. The order of events is that of
+/// their indexes: in histories that Tribunal did not record, several events may have the same time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Time(pub u64);

@@ -9,11 +9,11 @@ pub(super) struct Parsed {
     /// The result in the text. It has a meaning only if the operation succeeded.
     pub reply: Reply,
     pub end: End,
-    /// The indexes of the invocation and the completion; the second is `None` if the outcome is unknown (`[4,?]`).
-    /// `None` if the text has no indexes: the operation follows all those before it.
+    /// The indexes of the invocation and the completion; the second is `None` if the outcome is unknown
+    /// (`[4,?]`). `None` if the text has no indexes: the operation follows all those before it.
     pub interval: Option<(u64, Option<u64>)>,
-    /// The positions in a transaction of reads with one value, such as `rx1`. Whether each returned a register's value
-    /// or a list with one element depends on the other operations (see `resolve`).
+    /// The positions in a transaction of reads with one value, such as `rx1`. Whether each returned a
+    /// register's value or a list with one element depends on the other operations (see `resolve`).
     pub single: Vec<usize>,
 }
 
@@ -231,7 +231,8 @@ impl Parser<'_> {
             }
             "rel" => (Call::Release { key: self.key()? }, Reply::Done),
             "move" => {
-                let (from, to) = (self.key()?, self.key()?);
+                let from = self.key()?;
+                let to = self.key()?;
                 (Call::Transfer { from, to, amount: self.number()? }, Reply::Done)
             }
             "balances" => {
@@ -265,7 +266,8 @@ impl Parser<'_> {
     }
 
     fn txn(&mut self) -> Parse<(Call, Reply)> {
-        let (mut mops, mut results) = (Vec::new(), Vec::new());
+        let mut mops = Vec::new();
+        let mut results = Vec::new();
         loop {
             while self.take(" ") {}
             if self.rest.is_empty() || self.rest.starts_with(['[', ']', '!']) {
@@ -280,7 +282,8 @@ impl Parser<'_> {
     fn mop(&mut self, place: usize) -> Parse<(Mop, MopResult)> {
         if self.take("poll") {
             let message = |p: &mut Self| {
-                let (key, offset) = (p.key()?, p.after("@")?.natural()?);
+                let key = p.key()?;
+                let offset = p.after("@")?.natural()?;
                 Ok((key, offset, Value(p.after(":")?.number()?)))
             };
             return Ok((Mop::Poll, MopResult::Messages(self.list_or_unknown("{", message, "}")?)));

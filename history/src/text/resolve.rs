@@ -20,7 +20,9 @@ struct Uses {
 /// Replaces ambiguous calls and results by those of the inferred kind.
 pub(super) fn resolve(ops: &mut [Parsed]) {
     let mut uses = Uses::default();
-    ops.iter().for_each(|op| uses.note(op));
+    for op in ops.iter() {
+        uses.note(op);
+    }
     for op in ops {
         uses.decide(op);
     }

@@ -3,8 +3,8 @@
 use crate::{Call, EventNumber, FailReason, Key, Mop, MopResult, Op, Outcome, Reply, Value};
 use std::fmt::Display;
 
-/// Formats one operation in the compact notation, such as `p0:w k1 5[3,7]`, so that `parse` reads it back. The text
-/// does not contain the reason for a failed or unknown outcome.
+/// Formats one operation in the compact notation, such as `p0:w k1 5[3,7]`, so that `parse` reads it back.
+/// The text does not contain the reason for a failed or unknown outcome.
 pub fn show(op: &Op<'_>) -> String {
     let reply = match op.outcome {
         Outcome::Ok(reply) => Some(reply),

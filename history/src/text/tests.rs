@@ -90,7 +90,7 @@ fn any_call(rng: &mut Rng) -> (Call, Reply) {
     let key = Key(kind + 32 * rng.below(3));
     let value = Value(rng.below(9) as i64 - 4);
     let token = rng.below(9);
-    let optional = (token > 2).then_some(value);
+    let optional = if token > 2 { Some(value) } else { None };
     let few = |rng: &mut Rng| (0..rng.below(4)).map(|n| Value(n as i64 * 7 - 7)).collect::<Vec<_>>();
     match kind {
         0 => (Call::Write { key, value }, Reply::Done),
@@ -106,7 +106,7 @@ fn any_call(rng: &mut Rng) -> (Call, Reply) {
         10 => (Call::Dequeue { key }, Reply::Read(optional)),
         11 => (Call::Drain { key }, Reply::List(few(rng))),
         12 => {
-            let lease_ms = (rng.below(2) == 0).then(|| rng.below(900));
+            let lease_ms = if rng.below(2) == 0 { Some(rng.below(900)) } else { None };
             (Call::Acquire { key, lease_ms }, Reply::Held(optional.map(|_| token)))
         }
         13 => (Call::Release { key }, Reply::Done),
@@ -129,7 +129,8 @@ fn any_call(rng: &mut Rng) -> (Call, Reply) {
 }
 
 fn any_mop(rng: &mut Rng) -> (Mop, MopResult) {
-    let (key, value) = (Key(rng.below(4)), Value(rng.below(9) as i64 - 4));
+    let key = Key(rng.below(4));
+    let value = Value(rng.below(9) as i64 - 4);
     let values = vec![value; rng.below(3) as usize];
     match rng.below(6) {
         0 => (Mop::Read { key }, MopResult::Value(values.first().copied())),
@@ -188,7 +189,8 @@ fn parse_reverses_show_for_every_call() {
 #[test]
 fn the_parser_never_panics() {
     let whole: Vec<char> = "p0:[ak0=1 rk0[1,2] poll{k0@4:1}][0,?]!7;A:r{}∅?;T1@Bnil-".chars().collect();
-    let (seeds, mut accepted) = (tiers::scaled(2_000, 20_000), 0);
+    let seeds = tiers::scaled(2_000, 20_000);
+    let mut accepted = 0;
     for seed in 0..seeds {
         let mut rng = Rng::new(seed);
         let mut text: Vec<char> = written(&any_history(seed % 50)).chars().take(60).collect();

@@ -5,8 +5,8 @@ use crate::{ClusterView, Plan, PlanStep};
 use history::{AwaitedEvent, Fault, MessageKind, NodeId, Rng, Time};
 use std::time::Duration;
 
-/// Follows a plan during a run: given the current state of the cluster, returns the faults that are due. The same plan,
-/// seed and states give the same faults.
+/// Follows a plan during a run: given the current state of the cluster, returns the faults that are due. The
+/// same plan, seed and states give the same faults.
 #[derive(Debug)]
 pub struct PlanExecutor {
     executor: Executor,
@@ -14,8 +14,8 @@ pub struct PlanExecutor {
     next: Option<PlanStep>,
 }
 
-/// An action of the nemesis that the harness has to execute: to inject a fault, or to record why it does not. Several
-/// actions are executed in the order in which they are returned.
+/// An action of the nemesis that the harness has to execute: to inject a fault, or to record why it does not.
+/// Several actions are executed in the order in which they are returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NemesisAction {
     /// Record that an event for which a fault waited has happened at this node.
@@ -48,8 +48,8 @@ impl PlanExecutor {
         self.executor.start_time()
     }
 
-    /// Replaces all steps that are not due yet by those of another plan that are due after `now`. `rng` chooses the nodes from
-    /// now on.
+    /// Replaces all steps that are not due yet by those of another plan that are due after `now`. `rng`
+    /// chooses the nodes from now on.
     pub fn continue_with(&mut self, plan: Plan, now: Time, rng: Rng) {
         self.change(|executor| executor.continue_with(plan.into(), now, rng));
     }
@@ -59,8 +59,8 @@ impl PlanExecutor {
         self.change(|executor| executor.append(plan.into()));
     }
 
-    /// Returns the time at which the next fault or repair is due; `Time::NEVER` if all others wait for an event, or if the
-    /// plan has ended.
+    /// Returns the time at which the next fault or repair is due; `Time::NEVER` if all others wait for an
+    /// event, or if the plan has ended.
     pub fn next_due(&self) -> Time {
         self.executor.next_due()
     }
@@ -85,19 +85,21 @@ impl PlanExecutor {
         self.executor.awaited_messages()
     }
 
-    /// Returns the actions that are due, given the current state of the cluster: faults to inject or to repair, and events
-    /// and skipped faults to record.
+    /// Returns the actions that are due, given the current state of the cluster: faults to inject or to
+    /// repair, and events and skipped faults to record.
     pub fn due_actions(&mut self, view: &ClusterView) -> Vec<NemesisAction> {
         self.change(|executor| executor.due_actions(view)).into_iter().map(Into::into).collect()
     }
 
-    /// Records that the cluster has skipped a fault, so that it does not count against the limit of corrupted logs.
+    /// Records that the cluster has skipped a fault, so that it does not count against the limit of corrupted
+    /// logs.
     pub fn record_skipped(&mut self, fault: &Fault) {
         self.executor.record_skipped(&fault.clone().into());
     }
 
-    /// Ends the plan, and discards the steps that were not due yet. Call it at the end of the main phase, in which
-    /// faults are injected. Returns the faults that still waited for an event, each to be recorded as skipped.
+    /// Ends the plan, and discards the steps that were not due yet. Call it at the end of the main phase, in
+    /// which faults are injected. Returns the faults that still waited for an event, each to be recorded as
+    /// skipped.
     pub fn end(&mut self) -> Vec<NemesisAction> {
         self.change(Executor::end).into_iter().map(Into::into).collect()
     }

@@ -1,7 +1,7 @@
 //! Intents with a variant for each fault.
 //!
-//! A flap is a cut without links that has the numbers in its shape. Faults of the user and newer faults are packed into
-//! [`Intent::Damage`], as [`history::own_fault`] describes.
+//! A flap is a cut without links that has the numbers in its shape. Faults of the user and newer faults are
+//! packed into [`Intent::Damage`], as [`history::own_fault`] describes.
 
 use crate::faults::{self, clock, damage, packets, partition, processes, resources};
 use crate::parameters::{Links, Setting};
@@ -18,12 +18,12 @@ use std::time::Duration;
 /// The name of the variant `partition:flap`, and the shape of its cuts.
 pub const FLAP: &str = "flap";
 
-/// Faults to inject one after the other, such as the kills and restarts of a crash loop. Each has its delay after the first
-/// one, ascending.
+/// Faults to inject one after the other, such as the kills and restarts of a crash loop. Each has its delay
+/// after the first one, ascending.
 pub type Series = Vec<(Duration, Fault)>;
 
-/// A fault to inject or to repair, as a plan describes it. Most intents do not name the affected nodes, but say how to
-/// choose them when the fault is due.
+/// A fault to inject or to repair, as a plan describes it. Most intents do not name the affected nodes, but
+/// say how to choose them when the fault is due.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Intent {
@@ -44,7 +44,8 @@ pub enum Intent {
     },
     /// Shut down these nodes gracefully (SIGTERM).
     Terminate(Selector),
-    /// Cut the power of these nodes. Either all unsynced data is lost, or an arbitrary part of it survives, at random.
+    /// Cut the power of these nodes. Either all unsynced data is lost, or an arbitrary part of it survives,
+    /// at random.
     Crash(Selector),
     /// Cut the power of these nodes, with this effect on unsynced data.
     PowerCut {
@@ -113,7 +114,8 @@ pub enum Intent {
     Repair(FaultKind),
 }
 
-/// A planned change of the cluster's membership. If a selector chooses several nodes to leave, only the first one does.
+/// A planned change of the cluster's membership. If a selector chooses several nodes to leave, only the first
+/// one does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Turnover {
@@ -174,7 +176,8 @@ impl Intent {
         Action::from(self).is_repair()
     }
 
-    /// Returns how long the series of this intent takes, such as a crash loop; zero if the intent is a single fault.
+    /// Returns how long the series of this intent takes, such as a crash loop; zero if the intent is a single
+    /// fault.
     pub fn span(&self) -> Duration {
         Action::from(self).intent().map_or(Duration::ZERO, crate::intent::Intent::span)
     }
@@ -207,8 +210,8 @@ impl Shape {
         partition::shape(&self.intent())
     }
 
-    /// Returns the links that a partition of this shape cuts in a cluster in this state, ascending. `rng` chooses the nodes
-    /// that the shape leaves open.
+    /// Returns the links that a partition of this shape cuts in a cluster in this state, ascending. `rng`
+    /// chooses the nodes that the shape leaves open.
     ///
     /// # Errors
     /// If the shape cuts no link, with the reason: too few nodes, or its selector matches none.
@@ -233,11 +236,12 @@ impl Shape {
     }
 }
 
-/// Chooses the nodes for `intent` and returns the faults to inject: one, unless the intent is a series such as a crash
-/// loop. All faults of a series hit the same nodes.
+/// Chooses the nodes for `intent` and returns the faults to inject: one, unless the intent is a series such
+/// as a crash loop. All faults of a series hit the same nodes.
 ///
 /// # Errors
-/// If no nodes can be chosen, with the reason (no leader, too few nodes). The fault is then recorded as skipped.
+/// If no nodes can be chosen, with the reason (no leader, too few nodes). The fault is then recorded as
+/// skipped.
 pub fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
     let series = Action::from(intent).resolve(context, rng)?;
     Ok(series.into_iter().map(|(after, fault)| (after, fault.into())).collect())
@@ -253,7 +257,9 @@ pub(super) fn links_of(grudge: &BTreeMap<NodeId, Vec<NodeId>>) -> Links {
 
 pub(super) fn grudge_of(links: &Links) -> BTreeMap<NodeId, Vec<NodeId>> {
     let mut grudge: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
-    links.iter().for_each(|(from, to)| grudge.entry((*to).into()).or_default().push((*from).into()));
+    for (from, to) in links.iter() {
+        grudge.entry((*to).into()).or_default().push((*from).into());
+    }
     grudge
 }
 
@@ -380,7 +386,8 @@ impl From<&Action> for Intent {
             Action::Exact(fault) => return Intent::Fault(fault.clone().into()),
             Action::Inject(intent) => intent,
         };
-        let (of, parameters) = (intent.of.clone().unwrap_or(Selector::All), &intent.parameters);
+        let of = intent.of.clone().unwrap_or(Selector::All);
+        let parameters = &intent.parameters;
 
         // The fault without nodes has most of the parameters already.
         match (intent.record(Vec::new()).into(), intent.variant_name()) {

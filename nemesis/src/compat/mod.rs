@@ -1,7 +1,7 @@
 //! The released types and functions, and the spellings of released files.
 //!
-//! These types can get no variant and no field, so newer things are encoded in them. They are converted here, and the rest of the crate
-//! knows nothing of them. Nothing is added to this module when a fault is.
+//! These types can get no variant and no field, so newer things are encoded in them. They are converted here,
+//! and the rest of the crate knows nothing of them. Nothing is added to this module when a fault is.
 
 pub mod executor;
 pub mod intent;

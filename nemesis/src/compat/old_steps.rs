@@ -1,4 +1,5 @@
-//! The steps of plans as the releases up to 4db06a49 wrote them: `["3s", "new_leader", {"partition": {"isolate": "subject"}}]`.
+//! The steps of plans as the releases up to 4db06a49 wrote them: `["3s", "new_leader", {"partition":
+//! {"isolate": "subject"}}]`.
 
 use super::intent::{FLAP, Flap};
 use super::typed_json::normalized;

@@ -1,4 +1,5 @@
-//! The tables `[[fault]]` of nemesis files, as the releases up to 4db06a49 had them, and the values of their keys.
+//! The tables `[[fault]]` of nemesis files, as the releases up to 4db06a49 had them, and the values of their
+//! keys.
 
 use super::intent::FLAP;
 use super::old_steps::check_link_fault;
@@ -114,11 +115,12 @@ impl FaultSpec {
     }
 }
 
-/// Returns the names of the variants of a kind of fault, separated by commas; `None` if the kind has no variants.
+/// Returns the names of the variants of a kind of fault, separated by commas; `None` if the kind has no
+/// variants.
 fn variant_names(kind: FaultKind) -> Option<String> {
-    let flap = (kind == FaultKind::Partition).then_some(FLAP);
+    let flap = if kind == FaultKind::Partition { Some(FLAP) } else { None };
     let names: Vec<&str> = FaultVariant::of(kind).map(|(_, name, _)| name).chain(flap).collect();
-    (!names.is_empty()).then(|| names.join(", "))
+    if !names.is_empty() { Some(names.join(", ")) } else { None }
 }
 
 fn variant_named(kind: FaultKind, name: &str) -> Result<FaultVariant, String> {
@@ -142,7 +144,8 @@ impl FaultParameters {
     /// # Errors
     /// If a parameter is set that this kind and variant does not have, or that is out of range.
     fn check(&self, kind: FaultKind, variant: Option<FaultVariant>, flaps: bool) -> Result<(), String> {
-        let (clock, strobe) = (kind == FaultKind::Clock, variant == Some(FaultVariant::Strobe));
+        let clock = kind == FaultKind::Clock;
+        let strobe = variant == Some(FaultVariant::Strobe);
         let restart = matches!(variant, Some(FaultVariant::Restart | FaultVariant::Loop));
         let steady = matches!(variant, Some(FaultVariant::Jump | FaultVariant::Strobe));
         let limit = i64::from(u32::MAX);

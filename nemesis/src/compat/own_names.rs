@@ -1,9 +1,11 @@
-//! Faults and triggers of the user in the lists of [`FaultSpec::parse_list`](crate::FaultSpec::parse_list): the fault `compact` is written
-//! `own=compact`, and the trigger `@snapshot` is the event `@received:snapshot`.
+//! Faults and triggers of the user in the lists of [`FaultSpec::parse_list`](crate::FaultSpec::parse_list):
+//! the fault `compact` is written `own=compact`, and the trigger `@snapshot` is the event
+//! `@received:snapshot`.
 
 use std::collections::BTreeMap;
 
-/// What precedes the name of a fault of the user in the lists of [`FaultSpec::parse_list`](crate::FaultSpec::parse_list).
+/// What precedes the name of a fault of the user in the lists of
+/// [`FaultSpec::parse_list`](crate::FaultSpec::parse_list).
 pub(crate) const PREFIX: &str = "own=";
 /// The same for a trigger.
 const TRIGGER: &str = "@received:";

@@ -5,8 +5,8 @@ use crate::plan::Step;
 use history::{AwaitedEvent, Time};
 use serde::{Deserialize, Serialize};
 
-/// The faults to inject and to repair during a run, and when: a list of steps, ascending by time. Times count from the
-/// beginning of the main phase, in which clients operate and faults are injected.
+/// The faults to inject and to repair during a run, and when: a list of steps, ascending by time. Times count
+/// from the beginning of the main phase, in which clients operate and faults are injected.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Plan(pub Vec<PlanStep>);
@@ -14,10 +14,11 @@ pub struct Plan(pub Vec<PlanStep>);
 /// One step of a plan: a fault to inject or to repair, and the time or the event at which to do so.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlanStep {
-    /// The time at which the step is due, or begins to wait for its event, since the beginning of the main phase.
+    /// The time at which the step is due, or begins to wait for its event, since the beginning of the main
+    /// phase.
     pub at: Time,
-    /// The event for which the fault waits from the time `at` on; `None` if it is due at that time. A repair of the same
-    /// kind of fault ends the waiting.
+    /// The event for which the fault waits from the time `at` on; `None` if it is due at that time. A repair
+    /// of the same kind of fault ends the waiting.
     pub when: Option<AwaitedEvent>,
     /// The fault to inject or to repair.
     pub intent: Intent,
@@ -36,8 +37,8 @@ impl PlanStep {
 }
 
 impl Plan {
-    /// Aims each fault that selects the leaders at one random node instead. The times stay the same, so that systems with and
-    /// without a leader can be compared.
+    /// Aims each fault that selects the leaders at one random node instead. The times stay the same, so that
+    /// systems with and without a leader can be compared.
     pub fn without_leaders(self) -> Plan {
         crate::plan::Plan::from(self).without_leaders().into()
     }

@@ -8,17 +8,20 @@ use std::time::Duration;
 
 /// Draws a plan for the requested faults at random, for a main phase of length `time_limit`.
 ///
-/// Unless `specs` sets other times, the first fault begins after about half an interval ([`NemesisSpec::interval`]);
-/// later ones follow about an interval apart, and each lasts about an interval, so that faults of different kinds often
-/// overlap and there are periods without faults too. A third of the faults come in quick succession instead, to find
-/// bugs that need several leader changes in a short time. No fault begins in the last half interval. A repair that
-/// would be due after the end is left to the heal phase, which repairs all faults.
+/// Unless `specs` sets other times, the first fault begins after about half an interval
+/// ([`NemesisSpec::interval`]); later ones follow about an interval apart, and each lasts about an interval,
+/// so that faults of different kinds often overlap and there are periods without faults too. A third of the
+/// faults come in quick succession instead, to find bugs that need several leader changes in a short time. No
+/// fault begins in the last half interval. A repair that would be due after the end is left to the heal
+/// phase, which repairs all faults.
 ///
-/// Faults of conflicting kinds never overlap. Each requested fault is injected once before any is repeated, then in
-/// proportion to its [`FaultSpec::weight`]; if the main phase is too short for all of them, the interval is shortened.
+/// Faults of conflicting kinds never overlap. Each requested fault is injected once before any is repeated,
+/// then in proportion to its [`FaultSpec::weight`]; if the main phase is too short for all of them, the
+/// interval is shortened.
 ///
-/// With [`NemesisSpec::together`], some faults of different kinds begin at the same instant and hit the leader: a
-/// leader that is isolated and paused at once behaves differently from one that is isolated and later paused.
+/// With [`NemesisSpec::together`], some faults of different kinds begin at the same instant and hit the
+/// leader: a leader that is isolated and paused at once behaves differently from one that is isolated and
+/// later paused.
 ///
 /// A step that waits for an event is followed by a step that is likely to trigger that event.
 pub fn plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng) -> Plan {
@@ -46,18 +49,20 @@ pub fn styled_plan(
     schedule(specs, style).plan(time_limit, rng).map(Plan::from).map_err(|error| error.to_string())
 }
 
-/// Draws the faults for a run with `--swarm`, which gives each seed other faults: about half of the requested ones, at
-/// least one, and half of these limited to one variant. In half of the runs, one of them also hits nodes at critical moments,
-/// such as an election, and in half, some faults begin at the same instant ([`NemesisSpec::together`]). `messages` are the
-/// kinds of messages that the cluster distinguishes, if any: their arrival is such a moment, too, and half of the link faults
-/// are accompanied by one that affects only one kind.
+/// Draws the faults for a run with `--swarm`, which gives each seed other faults: about half of the requested
+/// ones, at least one, and half of these limited to one variant. In half of the runs, one of them also hits
+/// nodes at critical moments, such as an election, and in half, some faults begin at the same instant
+/// ([`NemesisSpec::together`]). `messages` are the kinds of messages that the cluster distinguishes, if any:
+/// their arrival is such a moment, too, and half of the link faults are accompanied by one that affects only
+/// one kind.
 pub fn swarm(specs: NemesisSpec, messages: &[MessageKind], rng: &Rng) -> NemesisSpec {
     split(&schedule(&specs, &PlanStyle::default()).swarm(messages, rng)).0
 }
 
-/// Draws the faults for a run with `--swarm` like [`swarm`], and then makes some runs harsher: faults come in rounds or
-/// streaks, new leaders are isolated, links flap, clocks run far too fast or slow, or all nodes restart at the end. Only kinds that
-/// `requested` has without limits are added. `is_real` is whether the nodes are real processes, which take seconds to recover.
+/// Draws the faults for a run with `--swarm` like [`swarm`], and then makes some runs harsher: faults come in
+/// rounds or streaks, new leaders are isolated, links flap, clocks run far too fast or slow, or all nodes
+/// restart at the end. Only kinds that `requested` has without limits are added. `is_real` is whether the
+/// nodes are real processes, which take seconds to recover.
 pub fn swarm_races(
     requested: &NemesisSpec,
     style: PlanStyle,

@@ -1,11 +1,12 @@
-//! Roles and names of nodes in lists of faults: translates `kill:db` and `partition:app/db` to the numbers of nodes, and back.
+//! Roles and names of nodes in lists of faults: translates `kill:db` and `partition:app/db` to the numbers of
+//! nodes, and back.
 
 use crate::{FaultVariant, Selector};
 use cluster::Roles;
 use history::{FaultKind, NodeId};
 
-/// Returns a list for `--nemesis` with numbers in place of roles and names. A selector beside a role, as in `kill:app:one`, applies
-/// within the role: the item becomes one for each choice of neighbouring nodes.
+/// Returns a list for `--nemesis` with numbers in place of roles and names. A selector beside a role, as in
+/// `kill:app:one`, applies within the role: the item becomes one for each choice of neighbouring nodes.
 ///
 /// # Errors
 /// If a selector matches no node of its role, or a word is ambiguous.

@@ -17,7 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-/// The faults that the user requested for a run, and their timing. [`plan()`](crate::plan()) draws a plan from it.
+/// The faults that the user requested for a run, and their timing. [`plan()`](crate::plan()) draws a plan
+/// from it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NemesisSpec {
     /// The requested faults.
@@ -30,23 +31,23 @@ pub struct NemesisSpec {
     pub lasting: Option<DurationRange>,
     /// The earliest time at which a fault may begin, counted from the beginning of the main phase.
     pub start: Duration,
-    /// The time after the beginning of the main phase from which on no fault begins. With `None`, no fault begins
-    /// shortly before the end of the phase.
+    /// The time after the beginning of the main phase from which on no fault begins. With `None`, no fault
+    /// begins shortly before the end of the phase.
     pub stop: Option<Duration>,
     /// Whether some faults of different kinds begin at the same instant and hit the same leader.
     pub together: bool,
 }
 
-/// A fault that the user requested, such as `kill:primaries`. Parameters that are `None` are drawn at random for each
-/// injection.
+/// A fault that the user requested, such as `kill:primaries`. Parameters that are `None` are drawn at random
+/// for each injection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FaultSpec {
     /// The kind of fault, such as a partition.
     pub kind: FaultKind,
     /// The variant of this kind, such as `ring` of a partition; any if `None`.
     pub variant: Option<FaultVariant>,
-    /// The nodes to affect, if the variant allows a choice. With `None` they are random or, if `when` is set, the node
-    /// at which the event happened.
+    /// The nodes to affect, if the variant allows a choice. With `None` they are random or, if `when` is set,
+    /// the node at which the event happened.
     pub of: Option<Selector>,
     /// The event to wait for; `None` to inject the fault at a random time.
     pub when: Option<AwaitedEvent>,
@@ -58,7 +59,8 @@ pub struct FaultSpec {
     pub parameters: FaultParameters,
 }
 
-/// Further parameters of a fault. Each applies to some kinds and variants only, and is drawn at random if it is `None`.
+/// Further parameters of a fault. Each applies to some kinds and variants only, and is drawn at random if it
+/// is `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FaultParameters {
     /// For faults of the kind `packets`: how messages are delayed, lost or changed.
@@ -69,8 +71,8 @@ pub struct FaultParameters {
     pub jump_ms: Option<NumberRange>,
     /// For clocks: their rate, in parts per million; 1,000,000 is correct.
     pub rate_ppm: Option<NumberRange>,
-    /// For strobed clocks: how long they stay ahead, and then back, in milliseconds. For partitions: the time after which some
-    /// links change, which makes them flap.
+    /// For strobed clocks: how long they stay ahead, and then back, in milliseconds. For partitions: the time
+    /// after which some links change, which makes them flap.
     pub every_ms: Option<NumberRange>,
     /// For crash loops, strobed clocks and flapping links: the number of repetitions.
     pub times: Option<NumberRange>,
@@ -80,13 +82,14 @@ pub struct FaultParameters {
     pub up_ms: Option<NumberRange>,
     /// For slow disks: the extra time of a sync, in milliseconds.
     pub delay_ms: Option<NumberRange>,
-    /// For partitions: the links to cut. Each receiving node has a list of the senders whose messages to it are
-    /// dropped.
+    /// For partitions: the links to cut. Each receiving node has a list of the senders whose messages to it
+    /// are dropped.
     pub grudge: Option<BTreeMap<NodeId, Vec<NodeId>>>,
 }
 
 impl NemesisSpec {
-    /// Creates a specification of these faults. Each lasts about `interval`, and as much time passes from one to the next.
+    /// Creates a specification of these faults. Each lasts about `interval`, and as much time passes from one
+    /// to the next.
     pub fn new(list: Vec<FaultSpec>, interval: Duration) -> NemesisSpec {
         NemesisSpec {
             fault_specs: list,
@@ -114,14 +117,15 @@ impl From<FaultKind> for FaultSpec {
 }
 
 impl FaultSpec {
-    /// Parses the argument of `--nemesis` for a cluster with these abilities: `none`; `all`, which is every kind that the
-    /// cluster supports and a correct system survives; or a list separated by commas.
+    /// Parses the argument of `--nemesis` for a cluster with these abilities: `none`; `all`, which is every
+    /// kind that the cluster supports and a correct system survives; or a list separated by commas.
     ///
-    /// An item is a kind, then optionally `:` and a variant or selector, then optionally `@` and an event to wait
-    /// for: `kill`, `partition:ring`, `pause:primaries`, `partition:mute:n1+n2`, `kill:loop@new-leader`. A variant of
-    /// `packets` can be limited to one kind of messages: `packets:loss=append`. `partition:flap=200ms` and `clock:drift=5` have
-    /// their number there. `partition:n1/n2+n3` cuts only the links between two sides. Repeated items count once. A named kind that
-    /// the cluster does not support is kept; the caller decides whether to go on without it.
+    /// An item is a kind, then optionally `:` and a variant or selector, then optionally `@` and an event to
+    /// wait for: `kill`, `partition:ring`, `pause:primaries`, `partition:mute:n1+n2`, `kill:loop@new-leader`.
+    /// A variant of `packets` can be limited to one kind of messages: `packets:loss=append`.
+    /// `partition:flap=200ms` and `clock:drift=5` have their number there. `partition:n1/n2+n3` cuts only the
+    /// links between two sides. Repeated items count once. A named kind that the cluster does not support is
+    /// kept; the caller decides whether to go on without it.
     ///
     /// # Errors
     /// If an item is invalid, with the valid words.
@@ -184,14 +188,16 @@ impl FaultSpec {
         (&Action::Exact(Fault::Repair(Request::from(self).intent.kind))).into()
     }
 
-    /// Draws one intent that takes effect in any cluster, for a fault that is injected at once and lasts until it is repaired.
+    /// Draws one intent that takes effect in any cluster, for a fault that is injected at once and lasts
+    /// until it is repaired.
     pub fn intent(&self, rng: &mut Rng) -> Intent {
         (&Action::Inject(Request::from(self).draw_once(rng))).into()
     }
 
     /// Returns a request without what this type cannot hold.
     pub(super) fn nearest(request: &Request) -> FaultSpec {
-        let (intent, given) = (&request.intent, &request.intent.parameters);
+        let intent = &request.intent;
+        let given = &request.intent.parameters;
         let mut spec = FaultSpec {
             variant: FaultVariant::named(intent.variant_name()),
             of: intent.of.clone(),
@@ -208,10 +214,9 @@ impl FaultSpec {
             }
             Kind::Basic(FaultKind::Packets) => parameters.only = given.message(),
             Kind::Basic(_) => {
-                parameters
-                    .ranges()
-                    .into_iter()
-                    .for_each(|(parameter, range)| *range = given.range(parameter));
+                for (parameter, range) in parameters.ranges() {
+                    *range = given.range(parameter);
+                }
                 parameters.every_ms = parameters
                     .every_ms
                     .or((intent.variant_name() == FLAP).then_some(partition::USUAL_EVERY_MS));

@@ -1,4 +1,5 @@
-//! JSON as people write it by hand: with comments and trailing commas, names in any case, and numbers such as `50.0`.
+//! JSON as people write it by hand: with comments and trailing commas, names in any case, and numbers such as
+//! `50.0`.
 
 use history::typed;
 use serde_json::Value;

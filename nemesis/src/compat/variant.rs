@@ -73,8 +73,8 @@ pub enum FaultVariant {
     Freeze,
     /// One bit in a data file of a node is flipped.
     FlipBit,
-    /// One bit of a node's stored data is flipped, so far before the end that the node cannot mistake it for an
-    /// interrupted write. Only a minority of the nodes is affected in a whole run.
+    /// One bit of a node's stored data is flipped, so far before the end that the node cannot mistake it for
+    /// an interrupted write. Only a minority of the nodes is affected in a whole run.
     Rot,
     /// The end of the data file that a node wrote last is cut off.
     Truncate,
@@ -132,8 +132,8 @@ const NAMES: &[(FaultVariant, &str)] = &[
 ];
 
 impl FaultVariant {
-    /// Returns the variants of a kind of fault, each with its name on the command line and its description. Some kinds have
-    /// none.
+    /// Returns the variants of a kind of fault, each with its name on the command line and its description.
+    /// Some kinds have none.
     pub fn of(kind: FaultKind) -> impl Iterator<Item = (FaultVariant, &'static str, &'static str)> {
         let variants = faults::describe(&kind.into()).variants.iter();
         variants.filter_map(|variant| Some((FaultVariant::named(variant.name)?, variant.name, variant.help)))

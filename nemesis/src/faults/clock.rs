@@ -45,7 +45,8 @@ pub const CORRECT_RATE: i64 = 1_000_000;
 
 fn check(intent: &Intent) -> Result<(), String> {
     let is = |parameter, number| intent.parameters.range(parameter) == Some(NumberRange::new(number, number));
-    let (stays, is_correct) = (is(&BY, 0), is(&RATE, CORRECT_RATE));
+    let stays = is(&BY, 0);
+    let is_correct = is(&RATE, CORRECT_RATE);
     match intent.variant_name() {
         "jump" | "strobe" if stays => Err("a jump of 0ms changes no clock".to_owned()),
         "drift" if is_correct => {
@@ -56,8 +57,9 @@ fn check(intent: &Intent) -> Result<(), String> {
     }
 }
 
-/// Draws a jump of 4 ms to 4 minutes (as Jepsen's `bump`), a rate of 0.8 to 1.25, both, or, if the fault lasts long enough, a
-/// strobe. A backward jump is always combined with a rate: a node that reads only its monotonic clock would not notice the jump.
+/// Draws a jump of 4 ms to 4 minutes (as Jepsen's `bump`), a rate of 0.8 to 1.25, both, or, if the fault
+/// lasts long enough, a strobe. A backward jump is always combined with a rate: a node that reads only its
+/// monotonic clock would not notice the jump.
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let given_jump = draw.given(&BY, rng);
     let forward = given_jump.unwrap_or_else(|| 1 << rng.between(2, 18));
@@ -101,7 +103,8 @@ fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Resu
         return resolve_once(intent, context, rng);
     }
 
-    let (nodes, jump_ms) = (intent.nodes(context, rng)?, intent.parameters.number::<i64>(&BY));
+    let nodes = intent.nodes(context, rng)?;
+    let jump_ms = intent.parameters.number::<i64>(&BY);
     let there_and_back = |number: u32| {
         let at = every(intent) * 2 * number;
         let back = skew(intent, nodes.clone(), jump_ms.saturating_neg());

@@ -32,7 +32,8 @@ pub const AFTER: Parameter =
 pub const FILE: Parameter = Parameter::new("file", Unit::File, "the file, relative to the data directory")
     .of(&["flip-bit", "rot", "truncate"]);
 
-/// Draws damage to one node, unless the user has chosen others. Rot is injected only if it is requested by name.
+/// Draws damage to one node, unless the user has chosen others. Rot is injected only if it is requested by
+/// name.
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let variant = match draw.given.variant_name() {
         "" => ["flip-bit", "truncate", "rollback"][rng.below(3) as usize],

@@ -28,7 +28,8 @@ fn change(join: Vec<NodeId>, leave: Vec<NodeId>) -> Fault {
 }
 
 fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
-    let (shrinks, size) = (intent.variant_name() == "shrink", context.nodes.len());
+    let shrinks = intent.variant_name() == "shrink";
+    let size = context.nodes.len();
     if shrinks && size <= MIN_MEMBERS {
         return Err(format!(
             "the cluster has only {size} nodes, and with fewer than {MIN_MEMBERS} it would survive no failure"

@@ -54,7 +54,8 @@ const OWN: FaultType = FaultType {
 /// The number of repetitions in a series.
 const TIMES: Parameter = Parameter::new("times", Unit::Count, "the number of repetitions").within(1, 10_000);
 
-/// Returns the description of a kind. A kind that a later version has recorded is as unknown as one of the user.
+/// Returns the description of a kind. A kind that a later version has recorded is as unknown as one of the
+/// user.
 pub fn describe(kind: &Kind) -> &'static FaultType {
     let built_in = FAULT_TYPES.iter().find(|description| !kind.is_own() && description.name == kind.name());
     built_in.unwrap_or(&OWN)

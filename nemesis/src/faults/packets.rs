@@ -89,10 +89,11 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     Intent { parameters, ..draw.intent("").of(of) }
 }
 
-/// Draws one link fault, or several at once. The rate of 20 % is the default of Jepsen's packet nemesis. Of one kind of messages,
-/// sometimes all are lost.
+/// Draws one link fault, or several at once. The rate of 20 % is the default of Jepsen's packet nemesis. Of
+/// one kind of messages, sometimes all are lost.
 fn draw_link_fault(variant: &str, only: Option<MessageKind>, rng: &mut Rng) -> LinkFault {
-    let (none, delay_ms) = (LinkFault { only, ..LinkFault::default() }, rng.between(10, 100) as u32);
+    let none = LinkFault { only, ..LinkFault::default() };
+    let delay_ms = rng.between(10, 100) as u32;
     let slow = LinkFault { delay_ms, jitter_ms: delay_ms, ..none };
 
     let variant = match variant {

@@ -36,7 +36,11 @@ pub const PARTITION: FaultType = FaultType {
     resolve,
     span: |intent| every(intent) * intent.parameters.number(&TIMES),
     provoke: |intent, trigger| {
-        (trigger == Trigger::NewLeader).then(|| intent.bare().variant("isolate").of(Selector::Primaries))
+        if trigger == Trigger::NewLeader {
+            Some(intent.bare().variant("isolate").of(Selector::Primaries))
+        } else {
+            None
+        }
     },
     ..FaultType::basic(FaultKind::Partition, Effect::Partition)
 };
@@ -48,7 +52,8 @@ pub const EVERY: Parameter = Parameter::new("every", Unit::Milliseconds, "the ti
     .of(&["flap"]);
 pub const TIMES: Parameter = super::TIMES.of(&["flap"]);
 
-/// The time between two changes of flapping links in milliseconds, unless the user sets it: around a usual election timeout.
+/// The time between two changes of flapping links in milliseconds, unless the user sets it: around a usual
+/// election timeout.
 pub const USUAL_EVERY_MS: NumberRange = NumberRange::new(100, 1000);
 /// The smallest number of partitions in a series of flapping links.
 const FEWEST_FLAPS: i64 = 6;
@@ -120,21 +125,25 @@ fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Resu
     }
 }
 
-/// Returns cuts that each differ from the one before in some links, with a repair before each but the first. The last one stays.
+/// Returns cuts that each differ from the one before in some links, with a repair before each but the first.
+/// The last one stays.
 ///
-/// A partition of a fixed shape leaves one leader, which repairs all logs before the next fault. Flapping links give several leaders in
-/// a row while logs still conflict.
+/// A partition of a fixed shape leaves one leader, which repairs all logs before the next fault. Flapping
+/// links give several leaders in a row while logs still conflict.
 fn flap(intent: &Intent, nodes: &[NodeId], rng: &mut Rng) -> Result<Series, String> {
     let share = rng.pick(&FLAP_SHARES).copied().unwrap_or_default();
     let mut links: Vec<(Link, bool)> =
         one_way(nodes, nodes).into_iter().map(|link| (link, rng.permille(share))).collect();
 
-    let (mut series, every) = (Series::new(), every(intent));
+    let mut series = Series::new();
+    let every = every(intent);
     for number in 0..intent.parameters.number::<u32>(&TIMES) {
         // A cut without links would be skipped.
         let any = rng.pick(&links).ok_or("a single node has no links")?.0;
         let mut down: Vec<Link> = links.iter().filter(|(_, is_cut)| *is_cut).map(|(link, _)| *link).collect();
-        down.extend(down.is_empty().then_some(any));
+        if down.is_empty() {
+            down.push(any);
+        }
 
         let mut at = every * number;
         if number > 0 {
@@ -166,7 +175,8 @@ pub fn links(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Re
 
     let mut links = match intent.variant_name() {
         "halves" => between(&order[..middle], &order[middle..]),
-        // With an odd number of nodes, the bridge is the one in the middle; with an even number, one half is larger by one.
+        // With an odd number of nodes, the bridge is the one in the middle; with an even number, one half is
+        // larger by one.
         "bridge" => between(&order[..middle], order.get(middle + 1..).unwrap_or(&[])),
         "ring" => majorities_ring(&order),
         "isolate" => between(&chosen, &others),
@@ -206,9 +216,9 @@ fn between(left: &[NodeId], right: &[NodeId]) -> Vec<Link> {
     [one_way(left, right), one_way(right, left)].concat()
 }
 
-/// Each node receives from the majority of nodes that follows it on a ring, itself included. No two nodes have the
-/// same successors, so no two receive from the same majority. Jepsen's `majorities-ring` keeps links symmetric where
-/// possible; this one cuts single directions, which works for any number of nodes from three.
+/// Each node receives from the majority of nodes that follows it on a ring, itself included. No two nodes
+/// have the same successors, so no two receive from the same majority. Jepsen's `majorities-ring` keeps links
+/// symmetric where possible; this one cuts single directions, which works for any number of nodes from three.
 fn majorities_ring(ring: &[NodeId]) -> Vec<Link> {
     let size = ring.len();
     let senders = |receiver: usize| (majority(size)..size).map(move |step| (receiver + step) % size);

@@ -90,7 +90,8 @@ fn resolve_kill(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) ->
     let nodes = intent.nodes(context, rng)?;
     let down = Duration::from_millis(intent.parameters.number(&DOWN));
     let restart = |number: u32| {
-        let (at, start) = (round(intent) * number, history::Fault::Start { nodes: nodes.clone() });
+        let at = round(intent) * number;
+        let start = history::Fault::Start { nodes: nodes.clone() };
         [(at, kill(intent, nodes.clone())), (at + down, Fault::Basic(start))]
     };
     Ok((0..intent.parameters.number(&TIMES)).flat_map(restart).collect())
@@ -110,8 +111,10 @@ fn provoke_by_kill(intent: &Intent, trigger: Trigger) -> Option<Intent> {
 
 /// Returns the same variant for the present leaders, if a new one is awaited.
 fn hit_leaders(intent: &Intent, trigger: Trigger) -> Option<Intent> {
-    (trigger == Trigger::NewLeader)
-        .then(|| intent.bare().variant(intent.variant_name()).of(Selector::Primaries))
+    if trigger != Trigger::NewLeader {
+        return None;
+    }
+    Some(intent.bare().variant(intent.variant_name()).of(Selector::Primaries))
 }
 
 fn crash(intent: &Intent, nodes: Vec<NodeId>) -> Fault {

@@ -103,7 +103,8 @@ const EXECUTED: Parameter =
 /// How many bytes the headers and the body of a status may have. It must fit into one packet.
 const LONGEST_STATUS: usize = 600;
 
-/// The share of requests in thousandths that a later fault of a plan hits. One request would rarely be an important one.
+/// The share of requests in thousandths that a later fault of a plan hits. One request would rarely be an
+/// important one.
 const USUAL_SHARE: i64 = 200;
 
 fn check_links(intent: &Intent) -> Result<(), String> {
@@ -149,15 +150,15 @@ fn check_status(intent: &Intent) -> Result<(), String> {
     }
 }
 
-/// Takes the given variant, or else the first for a sure fault and one of those for swarms for another. Its nodes are the given ones,
-/// or else the servers of the links, or else `usual`.
+/// Takes the given variant, or else the first for a sure fault and one of those for swarms for another. Its
+/// nodes are the given ones, or else the servers of the links, or else `usual`.
 fn draw_variant(draw: &Draw<'_>, usual: Selector, rng: &mut Rng) -> Intent {
-    let all = Vec::from_iter(draw.given.description.variants.iter().filter(|variant| variant.is_in_swarms));
+    let all: Vec<_> = draw.given.description.variants.iter().filter(|variant| variant.is_in_swarms).collect();
     let open = || if draw.is_sure { all.first() } else { rng.pick(&all) }.copied();
     let variant = draw.given.variant.or_else(open).map_or("", |variant| variant.name);
 
     let servers =
-        |links: &BTreeSet<(End, End)>| BTreeSet::from_iter(links.iter().filter_map(|(_, to)| to.node()));
+        |links: &BTreeSet<(End, End)>| links.iter().filter_map(|(_, to)| to.node()).collect::<BTreeSet<_>>();
     let of = match draw.given.parameters.links() {
         _ if !draw.is_open => draw.of.clone(),
         Some(links) => Selector::These(Vec::from_iter(servers(links))),

@@ -44,8 +44,8 @@ pub const LIMIT: Parameter = Parameter::new("limit", Unit::Permille, "the share 
 pub const SPARE: Parameter =
     Parameter::new("spare", Unit::Kibibytes, "how much more memory than now a node may use").of(&["memory"]);
 
-/// Draws a disk fault: half of them slow syncs, which a node survives; on the others it may stop. A sure one is slow, because a node
-/// that has stopped can no longer be paused, and the first pause has to be sure too.
+/// Draws a disk fault: half of them slow syncs, which a node survives; on the others it may stop. A sure one
+/// is slow, because a node that has stopped can no longer be paused, and the first pause has to be sure too.
 fn draw_disk_fault(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let usual = ["write-errors", "sync-errors", "full", "slow", "slow", "slow"];
     let drawn = if draw.is_sure { "slow" } else { usual[rng.below(6) as usize] };
@@ -69,8 +69,8 @@ fn disk_fault(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
     Fault::Basic(history::Fault::Sicken { nodes, illness })
 }
 
-/// Draws resource pressure, most often a processor limit, as on an overcommitted machine. A sure one is the lowest limit, which
-/// affects even an idle node.
+/// Draws resource pressure, most often a processor limit, as on an overcommitted machine. A sure one is the
+/// lowest limit, which affects even an idle node.
 fn draw_pressure(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let variant = match draw.given.variant_name() {
         "" if draw.is_sure => "cpu",

@@ -94,7 +94,8 @@ impl NemesisFile {
         Ok(())
     }
 
-    /// Returns the schedule. `all` is what that word stands for, and `interval` applies unless the file has its own.
+    /// Returns the schedule. `all` is what that word stands for, and `interval` applies unless the file has
+    /// its own.
     pub fn schedule(&self, all: &[Request], interval: Duration) -> Schedule {
         Schedule {
             nodes: 0,
@@ -124,7 +125,8 @@ fn read_list(written: &Value, registry: &Registry) -> Result<FaultList, String> 
     registry.parse_list(&items.join(",")).map_err(|error| error.to_string())
 }
 
-/// Returns the faults of an older file. They keep their order and their repetitions, on which its seeds depend.
+/// Returns the faults of an older file. They keep their order and their repetitions, on which its seeds
+/// depend.
 fn of_tables(tables: &[Notation<FaultSpec>], registry: &Registry) -> FaultList {
     let request = |Notation(spec): &Notation<FaultSpec>| {
         let request = Request::from(spec);
@@ -148,14 +150,17 @@ fn explained(error: &toml::de::Error) -> String {
 }
 
 impl NemesisSpec {
-    /// Parses the text of a `nemesis.toml`. `interval` is the time between faults and their duration if the file sets none.
+    /// Parses the text of a `nemesis.toml`. `interval` is the time between faults and their duration if the
+    /// file sets none.
     ///
     /// # Errors
     /// If the text is invalid, with the line and the reason, or has something that this type cannot hold.
     pub fn read(text: &str, interval: Duration) -> Result<NemesisSpec, String> {
         let file = NemesisFile::read(text, &Registry::default())?;
         let schedule = file.schedule(&[], interval);
-        schedule.faults.iter().try_for_each(|request| FaultSpec::exactly(request).map(drop))?;
+        for request in schedule.faults.iter() {
+            FaultSpec::exactly(request).map(drop)?;
+        }
 
         let plain = Order { together: schedule.order.together, ..Order::default() };
         if schedule.order != plain

@@ -38,8 +38,8 @@ struct Reader<'r> {
 }
 
 impl Plan {
-    /// Parses the text of a plan and checks it for a cluster of `nodes` nodes. `rng` chooses the variants and parameters that steps leave
-    /// open.
+    /// Parses the text of a plan and checks it for a cluster of `nodes` nodes. `rng` chooses the variants and
+    /// parameters that steps leave open.
     ///
     /// # Errors
     /// If the plan is invalid: with the number of the step, its line, and the reason.
@@ -81,7 +81,8 @@ impl Reader<'_> {
         let text = &without_comments(text)?;
         let list: Vec<&RawValue> = serde_json::from_str(text).map_err(|error| error.to_string())?;
 
-        let (mut steps, mut last) = (Vec::new(), Time::ZERO);
+        let mut steps = Vec::new();
+        let mut last = Time::ZERO;
         for (index, raw) in list.into_iter().enumerate() {
             let failed =
                 |why: String| format!("step {} (line {}): {why}", index + 1, line_of(text, raw.get()));
@@ -259,7 +260,8 @@ impl Serialize for PlanStep {
             return Step::from(self).serialize(output);
         }
 
-        let (at, intent) = (written_time(self.at), old_steps::Written(&self.intent));
+        let at = written_time(self.at);
+        let intent = old_steps::Written(&self.intent);
         match self.when {
             Some(event) => (at, event, intent).serialize(output),
             None => (at, intent).serialize(output),
@@ -377,6 +379,8 @@ mod tests {
             .collect();
 
         assert!(examples.len() >= 3);
-        examples.iter().for_each(|example| assert!(!read(example).unwrap().0.is_empty()));
+        for example in examples.iter() {
+            assert!(!read(example).unwrap().0.is_empty());
+        }
     }
 }

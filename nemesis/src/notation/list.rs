@@ -75,7 +75,9 @@ impl Registry {
     /// # Errors
     /// If a fault is invalid, or words for their order contradict each other.
     pub fn parse_list(&self, list: &str) -> Result<FaultList, FaultError> {
-        let (mut order, mut others, mut last) = (Order::default(), Vec::new(), Vec::new());
+        let mut order = Order::default();
+        let mut others = Vec::new();
+        let mut last = Vec::new();
         for item in list.split(',').map(str::trim) {
             match (Order::WORDS.iter().find(|word| word.name == typed::name(item)), item.strip_suffix(AT_END))
             {

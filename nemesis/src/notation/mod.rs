@@ -1,7 +1,9 @@
-//! The notation of faults on the command line, in nemesis files and in plans: `kill:loop:primaries:times=3@new-leader`.
+//! The notation of faults on the command line, in nemesis files and in plans:
+//! `kill:loop:primaries:times=3@new-leader`.
 //!
-//! A fault is a kind, then any words, each after a colon, and then `@` and a trigger. A word is a variant, a selector of nodes, or a
-//! parameter with its value. The descriptions in [`FAULT_TYPES`] say which variants and parameters there are.
+//! A fault is a kind, then any words, each after a colon, and then `@` and a trigger. A word is a variant, a
+//! selector of nodes, or a parameter with its value. The descriptions in [`FAULT_TYPES`] say which variants
+//! and parameters there are.
 
 mod list;
 mod nodes;
@@ -25,7 +27,8 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use words::Words;
 
-/// The words that faults can have for one system: Tribunal's kinds, and the faults, triggers and roles of its definition.
+/// The words that faults can have for one system: Tribunal's kinds, and the faults, triggers and roles of its
+/// definition.
 #[derive(Debug, Clone, Default)]
 pub struct Registry {
     /// The name of each fault of the definition, with the words that choose its nodes if the user adds none.
@@ -51,7 +54,8 @@ pub enum FaultError {
 }
 
 impl Registry {
-    /// Creates the registry of a definition. `own` has the name of each of its faults, with the words that choose the nodes by default.
+    /// Creates the registry of a definition. `own` has the name of each of its faults, with the words that
+    /// choose the nodes by default.
     pub fn new(own: BTreeMap<String, String>, triggers: Vec<String>, roles: Roles) -> Registry {
         Registry { own, triggers, roles, accepts_any_name: false }
     }
@@ -84,8 +88,8 @@ impl Registry {
         }
     }
 
-    /// Parses one fault. There are several requests if a selector applies within a role, as in `kill:app:one`: one for each choice of
-    /// neighbouring nodes.
+    /// Parses one fault. There are several requests if a selector applies within a role, as in
+    /// `kill:app:one`: one for each choice of neighbouring nodes.
     ///
     /// # Errors
     /// If a word is unknown, or words contradict each other.
@@ -94,7 +98,8 @@ impl Registry {
         let (fault, trigger) =
             text.split_once('@').map_or((text, None), |(fault, trigger)| (fault, Some(trigger)));
         let (name, rest) = fault.split_once(':').map_or((fault, None), |(name, rest)| (name, Some(rest)));
-        // A fault of the definition can hide the kind `hold`, which a search still needs. It cannot have this word.
+        // A fault of the definition can hide the kind `hold`, which a search still needs. It cannot have this
+        // word.
         let is_hold = name == HOLD && trigger.is_some() && fault.contains(":for=");
         let kind = if is_hold { Kind::built_in(HOLD) } else { self.kind(name)? };
 
@@ -108,15 +113,19 @@ impl Registry {
         let requests = || {
             let when = trigger
                 .map(|trigger| self.parse_trigger(trigger).map_err(|why| misplaced(trigger).unwrap_or(why)));
-            let any_place = (kind == Kind::built_in(HOLD)).then(|| PlaceTrigger::named(ANY_PLACE)).flatten();
+            let any_place = if kind == Kind::built_in(HOLD) { PlaceTrigger::named(ANY_PLACE) } else { None };
             let when = when.transpose()?.or(any_place.map(Trigger::Place));
             // A fault that waits for a trigger hits the node at which that happens.
             let usual_nodes = self.own.get(kind.name()).filter(|words| when.is_none() && !words.is_empty());
 
             let mut words = Words::new(Request { when, ..faults::any(kind).into() }, &self.roles);
-            rest.into_iter().flat_map(|rest| rest.split(':')).try_for_each(|word| words.add(word))?;
+            for word in rest.into_iter().flat_map(|rest| rest.split(':')) {
+                words.add(word)?;
+            }
             if let Some(usual) = usual_nodes.filter(|_| !words.has_nodes()) {
-                usual.split(':').try_for_each(|word| words.add(word))?;
+                for word in usual.split(':') {
+                    words.add(word)?;
+                }
             }
             words.finish()
         };
@@ -153,7 +162,8 @@ impl Registry {
         }
     }
 
-    /// Returns the trigger that is meant. Older files have a trigger of the definition as a message with its name.
+    /// Returns the trigger that is meant. Older files have a trigger of the definition as a message with its
+    /// name.
     pub(crate) fn trigger(&self, written: Trigger) -> Trigger {
         let Trigger::Message(kind) = written else { return written };
         let call = CallTrigger::named(&kind.to_string()).map(Trigger::Call);
@@ -203,7 +213,9 @@ impl Registry {
             };
         }
 
-        text.extend((request.weight != 1).then(|| format!(":{}={}", words::WEIGHT, request.weight)));
+        if request.weight != 1 {
+            text.push_str(&format!(":{}={}", words::WEIGHT, request.weight));
+        }
         text.extend(
             request.lasting.map(|range| format!(":{}={}", words::LASTING, values::print_durations(range))),
         );

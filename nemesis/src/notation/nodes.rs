@@ -75,7 +75,11 @@ pub fn sides(links: &Links) -> Option<[Vec<End>; 2]> {
     let left: Vec<End> = senders(links, *right.first()?).collect();
 
     let are_disjoint = left.iter().all(|end| !right.contains(end));
-    (are_disjoint && both_ways(&from_to(left.clone(), &right)) == *links).then_some([left, right])
+    if are_disjoint && both_ways(&from_to(left.clone(), &right)) == *links {
+        Some([left, right])
+    } else {
+        None
+    }
 }
 
 fn senders(links: &Links, receiver: End) -> impl Iterator<Item = End> {

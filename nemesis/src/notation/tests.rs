@@ -126,10 +126,12 @@ fn mistakes_are_refused_with_a_remedy() {
     }
 }
 
-/// Plans rely on this: a step that was drawn, written and read again is completed like one that a user has written.
+/// Plans rely on this: a step that was drawn, written and read again is completed like one that a user has
+/// written.
 #[test]
 fn a_drawn_intent_is_written_with_nothing_left_to_draw() {
-    let (registry, mut rng) = (Registry::default(), Rng::new(1));
+    let registry = Registry::default();
+    let mut rng = Rng::new(1);
     for (number, request) in every_request().iter().cycle().take(5_000).enumerate() {
         let drawn = request.draw(number % 7 == 0, rng.span(Duration::ZERO, Duration::from_secs(9)), &mut rng);
         let text = registry.print(&drawn.clone().into());
@@ -144,7 +146,9 @@ fn any_mix_of_words_is_refused_or_printed_as_an_equal_list() {
     let pieces = "kill packets clock partition damage evict : : : : , @ = .. / + loop strobe loss drop by file n1 db clients one \
                   all end saved 5 20% -1s 1e9 true % paced weight é";
     let pieces: Vec<&str> = pieces.split(' ').collect();
-    let (registry, mut rng, mut accepted) = (shop(), Rng::new(2), 0);
+    let registry = shop();
+    let mut rng = Rng::new(2);
+    let mut accepted = 0;
 
     for _ in 0..30_000 {
         let mut text = pieces[rng.below(6) as usize].to_owned();

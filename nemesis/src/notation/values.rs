@@ -70,7 +70,8 @@ fn low_and_high<T: PartialOrd>(
     read: impl Fn(&str) -> Result<T, String>,
 ) -> Result<(T, T), String> {
     let (low, high) = text.split_once(RANGE).unwrap_or((text, text));
-    let (low, high) = (read(low.trim())?, read(high.trim())?);
+    let low = read(low.trim())?;
+    let high = read(high.trim())?;
     if low <= high {
         Ok((low, high))
     } else {

@@ -42,7 +42,8 @@ impl<'r> Words<'r> {
             return self.add_value(&typed::name(name), value.trim());
         }
 
-        let (word, description) = (typed::name(word), self.request.intent.description);
+        let word = typed::name(word);
+        let description = self.request.intent.description;
         let of_links = description.parameters.iter().find(|parameter| parameter.unit == Unit::Links);
         if let Some(parameter) = of_links.filter(|_| word.contains('/')) {
             let one_way = nodes::parse_links(&word, self.roles)?;
@@ -62,7 +63,8 @@ impl<'r> Words<'r> {
         }
     }
 
-    /// Reads `name=value`. The name is that of a parameter, or that of a variant whose main parameter follows.
+    /// Reads `name=value`. The name is that of a parameter, or that of a variant whose main parameter
+    /// follows.
     fn add_value(&mut self, name: &str, value: &str) -> Result<(), String> {
         let description = self.request.intent.description;
         let with_main = description.variant(name).and_then(|variant| Some((variant, variant.main?)));

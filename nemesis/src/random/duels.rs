@@ -1,7 +1,8 @@
 //! Plans in which a deposed leader returns before its successor: `--nemesis …,duels`.
 //!
-//! When all faults end together, the newer leader reaches the other nodes as soon as the older one does, and wins. What a node has
-//! forgotten in a restart, or a leader has not made durable, shows only if the older one gets a second turn.
+//! When all faults end together, the newer leader reaches the other nodes as soon as the older one does, and
+//! wins. What a node has forgotten in a restart, or a leader has not made durable, shows only if the older
+//! one gets a second turn.
 
 use crate::Selector;
 use crate::description::{Effect, FaultType};
@@ -60,8 +61,9 @@ impl Duel {
         }
     }
 
-    /// Returns the steps that ask each of the two leaders for another change of members. Each request is withdrawn at once: otherwise it
-    /// would be repeated to the other leader, and a node that one of them has removed would be stopped.
+    /// Returns the steps that ask each of the two leaders for another change of members. Each request is
+    /// withdrawn at once: otherwise it would be repeated to the other leader, and a node that one of them has
+    /// removed would be stopped.
     fn rival_changes(&self, request: &Request, is_first: bool, rng: &mut Rng) -> Vec<Step> {
         let change = |at: Time| {
             let intent = request.draw(is_first, Duration::ZERO, rng);
@@ -72,7 +74,8 @@ impl Duel {
     }
 }
 
-/// Draws duels until `end`, but no further one once there are more than `most` steps. An election should take up to one `interval`.
+/// Draws duels until `end`, but no further one once there are more than `most` steps. An election should take
+/// up to one `interval`.
 pub(super) fn draw_duels(
     schedule: &Schedule,
     interval: Duration,
@@ -86,14 +89,16 @@ pub(super) fn draw_duels(
     }
     rng.shuffle(&mut events);
 
-    let (mut plan, mut start) = (Plan(Vec::new()), Time::ZERO + schedule.timing.start + interval);
+    let mut plan = Plan(Vec::new());
+    let mut start = Time::ZERO + schedule.timing.start + interval;
     for (number, event) in events.iter().cycle().enumerate() {
         if start + interval * 2 >= end || plan.0.len() > most || schedule.faults.is_empty() {
             break;
         }
 
         let duel = Duel::draw(start, interval, event.is_some(), &mut rng);
-        let (mut steps, is_first) = (Vec::new(), number < events.len());
+        let mut steps = Vec::new();
+        let is_first = number < events.len();
         for request in choose(&schedule.faults, *event, is_first, &mut rng) {
             if request.intent.effect() == Effect::Members && request.when.is_none() {
                 steps.extend(duel.rival_changes(request, is_first, &mut rng));
@@ -110,21 +115,24 @@ pub(super) fn draw_duels(
         }
 
         steps.sort_by_key(|step| step.at);
-        steps.into_iter().for_each(|step| plan.push_after_others(step));
+        for step in steps {
+            plan.push_after_others(step);
+        }
         start =
             plan.0.last().map_or(duel.over, |last| last.at.max(duel.over)) + rng.span(interval / 2, interval);
     }
     plan
 }
 
-/// Chooses the faults of a duel among those that wait for its event or for none. No two of them conflict in one of these groups.
+/// Chooses the faults of a duel among those that wait for its event or for none. No two of them conflict in
+/// one of these groups.
 fn choose<'s>(
     all: &'s [Request],
     event: Option<Trigger>,
     takes_all: bool,
     rng: &mut Rng,
 ) -> Vec<&'s Request> {
-    let mut candidates = Vec::from_iter(all.iter().filter(|it| it.when.is_none() || it.when == event));
+    let mut candidates: Vec<_> = all.iter().filter(|it| it.when.is_none() || it.when == event).collect();
     rng.shuffle(&mut candidates);
 
     let mut chosen: Vec<&Request> = Vec::new();
@@ -142,7 +150,8 @@ fn choose<'s>(
 }
 
 impl Schedule {
-    /// Draws the faults of duels for a swarm, of the kinds that are requested without limits; `None` if these do not suffice.
+    /// Draws the faults of duels for a swarm, of the kinds that are requested without limits; `None` if these
+    /// do not suffice.
     pub(super) fn swarm_of_duels(&self, messages: &[MessageKind], rng: &mut Rng) -> Option<Schedule> {
         let of_leaders = |kind: &'static FaultType| Intent::new(kind).of(Selector::Primaries);
         let isolation = || Request::from(Intent::new(&PARTITION).variant("isolate"));
@@ -173,6 +182,6 @@ impl Schedule {
         });
         let order = Order { duels: true, ..Order::default() };
         let duels = Schedule { faults: normalized(faults), order, ..self.clone() };
-        (self.has_any(&PACKETS) && self.has_any(&PARTITION)).then_some(duels)
+        if self.has_any(&PACKETS) && self.has_any(&PARTITION) { Some(duels) } else { None }
     }
 }

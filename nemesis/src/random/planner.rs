@@ -38,7 +38,8 @@ impl fmt::Display for TooManySteps {
 }
 
 impl Schedule {
-    /// Draws a plan for a main phase of length `time_limit`, by the rules that [`plan`](crate::plan()) describes.
+    /// Draws a plan for a main phase of length `time_limit`, by the rules that [`plan`](crate::plan())
+    /// describes.
     ///
     /// # Errors
     /// If it would have too many steps.
@@ -68,12 +69,14 @@ impl Schedule {
         if plan.0.len() <= MAX_STEPS { Ok(plan) } else { Err(TooManySteps) }
     }
 
-    /// Draws the faults that come again and again, but no further one once the plan has more than `most` steps.
+    /// Draws the faults that come again and again, but no further one once the plan has more than `most`
+    /// steps.
     pub fn draw_repeated(&self, time_limit: Duration, rng: Rng, most: usize) -> Plan {
         let stop = self.timing.stop.unwrap_or(time_limit).min(time_limit);
 
-        // There is at most one and a half intervals from one fault to the next, whether the planner waits for the next
-        // fault or for the end of the last one; and less than one before the first and after the last.
+        // There is at most one and a half intervals from one fault to the next, whether the planner waits for
+        // the next fault or for the end of the last one; and less than one before the first and after the
+        // last.
         let window = stop.saturating_sub(self.timing.start);
         let fitting = window.div_f64(1.5 * self.faults.len() as f64 + 1.0);
         let interval = self.interval.clamp(SHORTEST_INTERVAL, fitting.max(SHORTEST_INTERVAL));
@@ -86,7 +89,8 @@ impl Schedule {
 
         let quiet_end = if self.timing.stop.is_some() { Duration::ZERO } else { interval / 2 };
         let last_start = Time::ZERO + stop.saturating_sub(quiet_end);
-        let (bag, until) = (Vec::new(), BTreeMap::new());
+        let bag = Vec::new();
+        let until = BTreeMap::new();
         let mut planner =
             Planner { schedule: self, interval, rng, bag, rounds: 0, until, is_joined: false, streak: None };
 
@@ -117,7 +121,8 @@ fn aimed_at_leaders(request: &Request) -> Request {
 enum Origin {
     /// The user has defined it. It may restart nodes.
     Own,
-    /// It waits for a message or a line of a log, which a fault of the user may cause. So these two may overlap.
+    /// It waits for a message or a line of a log, which a fault of the user may cause. So these two may
+    /// overlap.
     Triggered,
     Other,
 }
@@ -176,7 +181,8 @@ impl<'s> Planner<'s> {
 
     /// Returns the earliest time from `now` on at which nothing stands in the way of a fault.
     fn free_at(&self, request: &Request, now: Time) -> Time {
-        let (own_origin, is_alone) = (Origin::of(request), self.schedule.order.paced && !self.is_joined);
+        let own_origin = Origin::of(request);
+        let is_alone = self.schedule.order.paced && !self.is_joined;
         let in_the_way = self.until.iter().filter(|((kind, origin), (description, _))| {
             let origins = (own_origin.min(*origin), own_origin.max(*origin));
             let is_cause = origins == (Origin::Own, Origin::Triggered) && **kind != request.intent.kind;
@@ -189,12 +195,14 @@ impl<'s> Planner<'s> {
 
     /// Adds a fault and its repair; returns how long to wait until the next fault.
     fn add(&mut self, request: &'s Request, start: Time, steps: &mut Vec<Step>) -> Duration {
-        let (order, is_first) = (self.schedule.order, self.rounds == 1);
+        let order = self.schedule.order;
+        let is_first = self.rounds == 1;
         let is_second = std::mem::take(&mut self.is_joined);
         self.is_joined = order.together && !is_first && !is_second && self.rng.coin(JOINED);
-        let aimed = (self.is_joined || is_second).then(|| aimed_at_leaders(request));
+        let aimed = if self.is_joined || is_second { Some(aimed_at_leaders(request)) } else { None };
 
-        // The first fault of each request lasts long enough to be observed, and so do series and faults that wait for an event.
+        // The first fault of each request lasts long enough to be observed, and so do series and faults that
+        // wait for an event.
         let needs_time =
             is_first || request.when.is_some() || request.intent.variant.is_some_and(|it| it.is_series);
         let is_quick = !needs_time && self.rng.below(3) == 0;
@@ -206,7 +214,8 @@ impl<'s> Planner<'s> {
         let intent = if order.streaks && !is_first { self.in_streak(request, intent) } else { intent };
         let lasting = lasting.max(intent.span());
 
-        let (kind, origin) = (&request.intent.kind, Origin::of(request));
+        let kind = &request.intent.kind;
+        let origin = Origin::of(request);
         self.until.insert((kind, origin), (intent.description, start + lasting));
         steps.push(Step { at: start, when: request.when, action: Action::Inject(intent) });
         steps.extend(request.provocation().map(|intent| Step::inject(start, intent)));
@@ -224,7 +233,8 @@ impl<'s> Planner<'s> {
         }
     }
 
-    /// Returns the intent of the current streak, or begins one with `drawn`. Puts its fault back into the bag if more are to follow.
+    /// Returns the intent of the current streak, or begins one with `drawn`. Puts its fault back into the bag
+    /// if more are to follow.
     fn in_streak(&mut self, request: &'s Request, drawn: Intent) -> Intent {
         let (intent, more) = self.streak.take().unwrap_or_else(|| (drawn, self.rng.below(LONGEST_STREAK)));
         if more > 0 && !self.is_joined {
@@ -234,8 +244,8 @@ impl<'s> Planner<'s> {
         intent
     }
 
-    /// Draws a duration from the given span; or else half an interval to one and a half, or, if `quick`, a twentieth
-    /// to a quarter.
+    /// Draws a duration from the given span; or else half an interval to one and a half, or, if `quick`, a
+    /// twentieth to a quarter.
     fn draw_duration(&mut self, quick: bool, given: Option<DurationRange>) -> Duration {
         let span = match (given, quick) {
             (Some(span), _) => span,

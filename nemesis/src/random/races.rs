@@ -1,6 +1,7 @@
 //! The part of `--swarm` that provokes races between faults and the system's timeouts.
 //!
-//! Most bugs of replication need several leaders in a row, each of which fails before it has repaired the logs of the others.
+//! Most bugs of replication need several leaders in a row, each of which fails before it has repaired the
+//! logs of the others.
 
 use super::swarm::damages_data;
 use crate::Selector;
@@ -27,14 +28,16 @@ const DUELS: f64 = 0.5;
 /// The rates of clocks that are far too slow or too fast, in parts per million.
 const WILD_RATES: [i64; 2] = [200_000, 5_000_000];
 
-/// The rate of the clock of a simulated leader that is to miss its timeouts for a whole round, as in a suspended virtual machine.
+/// The rate of the clock of a simulated leader that is to miss its timeouts for a whole round, as in a
+/// suspended virtual machine.
 const STALLED_RATE: i64 = 50_000;
 
 /// The partitions of rounds. Each leaves a majority that can elect another leader.
 const SPLITS: [(&str, Selector); 3] =
     [("isolate", Selector::Primaries), ("halves", Selector::All), ("isolate", Selector::Minority)];
 
-/// The faults with which a run may end, so that the final reads reach recovered state, or that of another node.
+/// The faults with which a run may end, so that the final reads reach recovered state, or that of another
+/// node.
 const ENDINGS: [(&FaultType, Selector); 3] =
     [(&KILL, Selector::All), (&CRASH, Selector::All), (&PAUSE, Selector::Primaries)];
 
@@ -53,7 +56,8 @@ impl Schedule {
     /// Draws the faults of one run by the rules that [`swarm_races`](crate::swarm_races) describes.
     #[must_use]
     pub fn swarm_with_races(&self, messages: &[MessageKind], is_real: bool, rng: &Rng) -> Schedule {
-        let (swarm, mut rng) = (self.clone().swarm(messages, rng), rng.split("swarm races"));
+        let swarm = self.clone().swarm(messages, rng);
+        let mut rng = rng.split("swarm races");
         let has_damage = swarm.faults.iter().any(damages_data);
         let is_storm = self.interval < STORM && self.has_any(&PARTITION);
 
@@ -64,8 +68,11 @@ impl Schedule {
         // In a larger cluster, one restart cannot give a deposed leader its majority back.
         let mut of_leaders = rng.split("leaders");
         let may_duel = is_storm && self.nodes == 3 && !has_given_order && self.order == Order::default();
-        let duel_swarm =
-            (may_duel && of_leaders.coin(DUELS)).then(|| self.swarm_of_duels(messages, &mut of_leaders));
+        let duel_swarm = if may_duel && of_leaders.coin(DUELS) {
+            Some(self.swarm_of_duels(messages, &mut of_leaders))
+        } else {
+            None
+        };
         if let Some(duel_swarm) = duel_swarm.flatten() {
             return duel_swarm;
         }
@@ -110,7 +117,9 @@ impl Schedule {
 impl Races<'_> {
     /// Adds partitions and changes of members, and makes room for them.
     fn depose_leaders(&mut self) {
-        let (has_rounds, may_cut, rng) = (self.has_rounds, self.requested.has_any(&PARTITION), &mut self.rng);
+        let has_rounds = self.has_rounds;
+        let may_cut = self.requested.has_any(&PARTITION);
+        let rng = &mut self.rng;
         if (self.is_storm || has_rounds) && may_cut {
             // With all of them, there would hardly ever be a leader.
             let share = if has_rounds { 0.4 } else { 0.6 };
@@ -137,9 +146,11 @@ impl Races<'_> {
         }
     }
 
-    /// Adds restarts to rounds, or the loss of all messages of a kind. Leaders may then be elected, but cannot repair the other logs.
+    /// Adds restarts to rounds, or the loss of all messages of a kind. Leaders may then be elected, but
+    /// cannot repair the other logs.
     fn hinder_recovery(&mut self, messages: &[MessageKind]) {
-        let (requested, mut rng) = (self.requested, self.rng.split("recovery"));
+        let requested = self.requested;
+        let mut rng = self.rng.split("recovery");
         if !self.has_rounds || !self.is_storm {
             return;
         }
@@ -157,7 +168,8 @@ impl Races<'_> {
 
     /// Lets clocks run far too fast or slow: in rounds that of the leader, and otherwise any.
     fn upset_clocks(&mut self) {
-        let (may_change, rng) = (self.requested.has_any(&CLOCK), &mut self.rng);
+        let may_change = self.requested.has_any(&CLOCK);
+        let rng = &mut self.rng;
         let has_clocks = self.faults.iter().any(|request| request.intent.effect() == Effect::Clocks);
         let drift = |rate_ppm: i64| Intent::new(&CLOCK).variant("drift").with(&RATE, rate_ppm);
 

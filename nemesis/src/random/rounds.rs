@@ -1,7 +1,8 @@
 //! Plans in which the faults of all kinds come together, round after round: `--nemesis …,rounds`.
 //!
-//! A deposed leader does harm only if several faults meet: it is cut off, its clock is too slow to notice that, and it gets a request or a
-//! change of members meanwhile. Faults that are drawn one by one seldom meet so.
+//! A deposed leader does harm only if several faults meet: it is cut off, its clock is too slow to notice
+//! that, and it gets a request or a change of members meanwhile. Faults that are drawn one by one seldom meet
+//! so.
 
 use crate::description::Effect;
 use crate::plan::{Action, Plan, Step};
@@ -10,13 +11,15 @@ use crate::schedule::Schedule;
 use history::{Rng, Time};
 use std::time::Duration;
 
-/// The mean pauses between rounds, in thousandths of the interval. After the shortest, logs are not repaired yet.
+/// The mean pauses between rounds, in thousandths of the interval. After the shortest, logs are not repaired
+/// yet.
 const PAUSES: [u32; 4] = [20, 20, 150, 600];
 
 /// The largest number of changes of members in a round.
 const MOST_CHANGES: u64 = 3;
 
-/// Draws rounds of about one `interval` each until `end`, but no further one once there are more than `most` steps.
+/// Draws rounds of about one `interval` each until `end`, but no further one once there are more than `most`
+/// steps.
 pub(super) fn draw_rounds(
     schedule: &Schedule,
     interval: Duration,
@@ -46,8 +49,8 @@ struct Rounds<'s> {
 }
 
 impl<'s> Rounds<'s> {
-    /// Chooses the faults of a round, of which none conflict. Partitions, clocks and members take part in every round. Other kinds stop or
-    /// slow down nodes, so they take part in half of the rounds.
+    /// Chooses the faults of a round, of which none conflict. Partitions, clocks and members take part in
+    /// every round. Other kinds stop or slow down nodes, so they take part in half of the rounds.
     fn choose(&mut self) -> Vec<&'s Request> {
         let mut order: Vec<&Request> = self.requests.iter().collect();
         self.rng.shuffle(&mut order);
@@ -77,7 +80,9 @@ impl<'s> Rounds<'s> {
 
     /// Adds a round, and returns when the next one can begin.
     fn add(&mut self, start: Time, length: Duration, pause: Duration) -> Time {
-        let (chosen, mut steps, mut end) = (self.choose(), Vec::new(), start + length);
+        let chosen = self.choose();
+        let mut steps = Vec::new();
+        let mut end = start + length;
         let deposes_leader =
             chosen.iter().any(|it| it.intent.effect() == Effect::Partition && it.when.is_none());
         for request in &chosen {
@@ -86,7 +91,8 @@ impl<'s> Rounds<'s> {
             steps.extend(provocation.map(|intent| Step::inject(start, intent)));
         }
 
-        // Clocks are repaired last, so a deposed leader is back in the network before it notices anything. Members may stay changed.
+        // Clocks are repaired last, so a deposed leader is back in the network before it notices anything.
+        // Members may stay changed.
         for request in chosen.iter().filter(|it| it.intent.effect() != Effect::Members || self.rng.coin(0.5))
         {
             let at = if request.intent.effect() == Effect::Clocks { end + pause } else { end };
@@ -99,17 +105,20 @@ impl<'s> Rounds<'s> {
         // Faults of the leader come before those that may depose it.
         let of_clocks = chosen.iter().map(|it| &it.intent).find(|it| it.effect() == Effect::Clocks);
         steps.sort_by_key(|step| (step.at, of_clocks.is_none_or(|clocks| clocks.kind != step.action.kind())));
-        steps.into_iter().for_each(|step| self.plan.push_after_others(step));
+        for step in steps {
+            self.plan.push_after_others(step);
+        }
         end + pause
     }
 
     /// Adds the steps that inject one fault in a round, and returns when the last of them is done.
     fn add_fault(&mut self, request: &Request, start: Time, length: Duration, steps: &mut Vec<Step>) -> Time {
-        let (effect, is_first) = (request.intent.effect(), self.unused.contains(&request));
+        let effect = request.intent.effect();
+        let is_first = self.unused.contains(&request);
         self.unused.retain(|unused| *unused != request);
 
-        let (times, mut end) =
-            (if effect == Effect::Members { self.rng.between(1, MOST_CHANGES) } else { 1 }, start);
+        let times = if effect == Effect::Members { self.rng.between(1, MOST_CHANGES) } else { 1 };
+        let mut end = start;
         for _ in 0..times {
             let is_later = request.when.is_none()
                 && (effect == Effect::Members || effect.stops_nodes() && self.rng.coin(0.7));

@@ -1,8 +1,8 @@
 //! Swarm testing: a different mix of faults for each run.
 //!
-//! Some bugs show only in the absence of some fault: with all faults enabled, partitions may never heal long enough,
-//! or one fault may hide another. Runs that each omit some faults find more, and more different, bugs (Groce, Zhang,
-//! Eide, Chen, Regehr: *Swarm Testing*, ISSTA 2012, section 2).
+//! Some bugs show only in the absence of some fault: with all faults enabled, partitions may never heal long
+//! enough, or one fault may hide another. Runs that each omit some faults find more, and more different, bugs
+//! (Groce, Zhang, Eide, Chen, Regehr: *Swarm Testing*, ISSTA 2012, section 2).
 
 use crate::description::{Effect, Variant};
 use crate::faults::packets::{ONLY, PACKETS};
@@ -13,18 +13,19 @@ use history::internal::Trigger;
 use history::{MessageKind, Rng};
 use std::time::Duration;
 
-/// Cluster sizes to draw from: mostly odd, as in practice. In the smallest, one node's mistake decides a majority.
+/// Cluster sizes to draw from: mostly odd, as in practice. In the smallest, one node's mistake decides a
+/// majority.
 const SIZES: [u16; 16] = [3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 4, 6, 7, 7];
 
-/// Draws the number of nodes for a run with `--swarm`, which gives each seed another cluster and other faults: 3 to 7,
-/// most often 3.
+/// Draws the number of nodes for a run with `--swarm`, which gives each seed another cluster and other
+/// faults: 3 to 7, most often 3.
 pub fn swarm_size(rng: &Rng) -> u16 {
     let mut rng = rng.split("swarm size");
     rng.pick(&SIZES).copied().unwrap_or(3)
 }
 
-/// Draws the approximate duration of faults for a run with `--swarm`: between 1/16 and twice `usual`, the duration
-/// in runs without this option.
+/// Draws the approximate duration of faults for a run with `--swarm`: between 1/16 and twice `usual`, the
+/// duration in runs without this option.
 pub fn swarm_interval(usual: Duration, rng: &Rng) -> Duration {
     let interval = usual * 2 / (1 << rng.split("swarm interval").below(6));
     // The command that repeats the run has whole milliseconds.
@@ -40,7 +41,9 @@ impl Schedule {
 
         let critical = at_critical_moments(&faults, messages, &mut rng);
         let has_any_link_fault = faults.contains(&Request::any(&PACKETS));
-        faults.iter_mut().for_each(|request| limit_to_variant(request, &mut rng));
+        for request in faults.iter_mut() {
+            limit_to_variant(request, &mut rng);
+        }
 
         faults.extend(rng.pick(&critical).filter(|_| rng.coin(0.5)).cloned());
         if has_any_link_fault && rng.coin(0.5) {
@@ -68,7 +71,8 @@ fn some_of(mut requests: Vec<Request>, rng: &mut Rng) -> Vec<Request> {
     requests.extend(first.filter(|_| requests.is_empty()));
     requests.sort_by(|one, other| one.intent.kind.cmp(&other.intent.kind));
 
-    // A node with damaged data stays down. So no other can be spared, and a fault of that node would have no effect.
+    // A node with damaged data stays down. So no other can be spared, and a fault of that node would have no
+    // effect.
     if requests.iter().any(damages_data) {
         requests
             .retain(|it| matches!(it.intent.effect(), Effect::Data | Effect::Partition | Effect::Network));
@@ -76,12 +80,13 @@ fn some_of(mut requests: Vec<Request>, rng: &mut Rng) -> Vec<Request> {
     requests
 }
 
-/// Returns the same faults for nodes that have just become leader, or just started. These have yet to take over or recover the state,
-/// and rarely fail at that moment by chance. As many again wait for a message, if the cluster distinguishes `messages`.
+/// Returns the same faults for nodes that have just become leader, or just started. These have yet to take
+/// over or recover the state, and rarely fail at that moment by chance. As many again wait for a message, if
+/// the cluster distinguishes `messages`.
 fn at_critical_moments(requests: &[Request], messages: &[MessageKind], rng: &mut Rng) -> Vec<Request> {
     let is_open = |it: &&Request| it.intent.of.is_none() && it.when.is_none() && it.intent.variant.is_none();
     let at_triggers = |it: &Request| {
-        Vec::from_iter(it.intent.description.swarm_triggers.iter().map(|at| it.clone().at(*at)))
+        it.intent.description.swarm_triggers.iter().map(|at| it.clone().at(*at)).collect::<Vec<_>>()
     };
     let at_events: Vec<Request> = requests.iter().filter(is_open).flat_map(at_triggers).collect();
 

@@ -1,6 +1,7 @@
 //! The end of a plan in which each node leads once: `--nemesis …,tour`.
 //!
-//! Most protocols answer reads at the leader. A follower with a wrong state stays unnoticed unless it leads later.
+//! Most protocols answer reads at the leader. A follower with a wrong state stays unnoticed unless it leads
+//! later.
 
 use crate::Selector;
 use crate::faults::partition::{DROP, PARTITION, one_way};
@@ -10,13 +11,15 @@ use crate::plan::{Plan, Step};
 use history::{NodeId, Time};
 use std::time::Duration;
 
-/// Adds a turn for each node. In its turn, the previous leader is isolated, and no other node can reach a majority.
+/// Adds a turn for each node. In its turn, the previous leader is isolated, and no other node can reach a
+/// majority.
 pub(super) fn add_tour(plan: &mut Plan, nodes: u16, start: Time, duration: Duration) {
-    let (all, turn) = (NodeId::all(nodes), duration / u32::from(nodes.max(1)));
+    let all = NodeId::all(nodes);
+    let turn = duration / u32::from(nodes.max(1));
     let isolation = Intent::new(&PARTITION).variant("isolate").of(Selector::Primaries);
 
     for (number, hub) in (0..).zip(&all) {
-        let others = Vec::from_iter(all.iter().copied().filter(|node| node != hub));
+        let others: Vec<_> = all.iter().copied().filter(|node| node != hub).collect();
         let links = one_way(&others, &others).into_iter().map(|link| (link.from.into(), link.to.into()));
         let star = Intent::new(&PARTITION).variant("grudge").with(&DROP, Setting::Links(links.collect()));
 

@@ -3,7 +3,8 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-/// The arguments of `tribunal agent`, which runs one node on this host and injects its faults, for a controller elsewhere.
+/// The arguments of `tribunal agent`, which runs one node on this host and injects its faults, for a
+/// controller elsewhere.
 #[derive(Debug, Clone)]
 #[cfg_attr(feature = "clap", derive(clap::Args))]
 pub struct AgentArgs {
@@ -16,17 +17,19 @@ pub struct AgentArgs {
     /// Process id of the guard; if the guard ends, this agent removes all faults, kills the node and exits
     #[cfg_attr(feature = "clap", arg(long, value_name = "PID", requires = "stdio"))]
     pub under: Option<i32>,
-    /// Directory of the node: its data, its log, and the file in which it lists its addresses when it is ready
+    /// Directory of the node: its data, its log, and the file in which it lists its addresses when it is
+    /// ready
     #[cfg_attr(feature = "clap", arg(long, value_name = "DIR", required_unless_present = "tie"))]
     pub home: Option<PathBuf>,
     /// Lock file that only one agent on this machine may hold
     #[cfg_attr(feature = "clap", arg(long, value_name = "FILE"))]
     pub lock: Option<PathBuf>,
-    /// Address of the controller, from which packets are never dropped; repeat the option for further addresses
+    /// Address of the controller, from which packets are never dropped; repeat the option for further
+    /// addresses
     #[cfg_attr(feature = "clap", arg(long, value_name = "IP"))]
     pub spare: Vec<IpAddr>,
-    /// Seconds without a request from the controller after which this agent removes all faults, kills the node and
-    /// exits
+    /// Seconds without a request from the controller after which this agent removes all faults, kills the
+    /// node and exits
     #[cfg_attr(feature = "clap", arg(long, default_value_t = 5, value_name = "SECONDS"))]
     pub lease: u64,
     /// Execute COMMAND instead of an agent; the kernel kills it when process PID, its parent, ends

@@ -7,8 +7,8 @@ use std::path::Path;
 /// The number of digits of a time in milliseconds since 1970, from 2001 to 2286.
 const TIME_DIGITS: usize = 13;
 
-/// Removes the directories that runs have created in `place`, and then `place` itself if nothing else is in it. All other
-/// files stay, because users can choose a directory with files of their own (`--remote-dir`).
+/// Removes the directories that runs have created in `place`, and then `place` itself if nothing else is in
+/// it. All other files stay, because users can choose a directory with files of their own (`--remote-dir`).
 ///
 /// # Errors
 /// If one of them cannot be removed.
@@ -31,7 +31,8 @@ pub fn remove(place: &Path) -> Result<(), String> {
 pub fn is_run_directory(name: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let mut parts = name.splitn(3, '-');
-    let (time, pid) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let time = parts.next().unwrap_or_default();
+    let pid = parts.next().unwrap_or_default();
     let node = parts.next().map(|node| node.strip_prefix('n').unwrap_or_default());
     time.len() == TIME_DIGITS && is_number(time) && is_number(pid) && node.is_none_or(is_number)
 }
@@ -43,7 +44,8 @@ mod tests {
     #[test]
     fn only_directories_of_runs_are_removed() {
         let place = tempfile::tempdir().unwrap();
-        let (runs, ours) = (place.path().join("runs"), ["1700000000000-77", "1700000000000-77-n12"]);
+        let runs = place.path().join("runs");
+        let ours = ["1700000000000-77", "1700000000000-77-n12"];
         let others = ["1700000000000", "1700000000000-77-n1-copy", "1700000000000-77-old", "2024-01", "mine"];
         for name in ours.iter().chain(&others) {
             fs::create_dir_all(runs.join(name).join("data")).unwrap();
@@ -55,7 +57,9 @@ mod tests {
         left.sort();
         assert_eq!(left, others);
 
-        others.iter().for_each(|name| fs::remove_dir_all(runs.join(name)).unwrap());
+        for name in others.iter() {
+            fs::remove_dir_all(runs.join(name)).unwrap();
+        }
         remove(&runs).unwrap();
         assert!(!runs.exists());
         remove(&runs).unwrap();

@@ -1,11 +1,11 @@
 //! The guard: cleans up after an agent that was killed.
 //!
-//! An agent removes its faults, unless it is killed itself. Then the kernel undoes most of them, but not all: frozen
-//! processes cannot be killed, a mount remains when its FUSE server has ended, and descendants of the node do not
-//! have the parent-death signal. So sshd does not start the agent but a guard, a process of the same program in a new
-//! session, which becomes the parent of orphaned descendants (`PR_SET_CHILD_SUBREAPER`). When the agent has ended,
-//! for whatever reason, the guard removes what is left, and exits. Until then no other agent can start on this
-//! machine.
+//! An agent removes its faults, unless it is killed itself. Then the kernel undoes most of them, but not all:
+//! frozen processes cannot be killed, a mount remains when its FUSE server has ended, and descendants of the
+//! node do not have the parent-death signal. So sshd does not start the agent but a guard, a process of the
+//! same program in a new session, which becomes the parent of orphaned descendants
+//! (`PR_SET_CHILD_SUBREAPER`). When the agent has ended, for whatever reason, the guard removes what is left,
+//! and exits. Until then no other agent can start on this machine.
 
 use crate::AgentArgs;
 use crate::faults::disk;
@@ -30,16 +30,17 @@ use std::time::{Duration, Instant};
 /// How long a killed process may take to end.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs this process as the guard of an agent: starts an agent with these arguments, waits for its exit and removes what it
-/// leaves behind.
+/// Runs this process as the guard of an agent: starts an agent with these arguments, waits for its exit and
+/// removes what it leaves behind.
 ///
 /// # Errors
-/// If another guard is running on this machine, the agent cannot be started or fails, or something cannot be removed. The
-/// caller prints the error to standard error, which the controller reads until this process ends. If the connection is lost,
-/// the node's log has the error.
+/// If another guard is running on this machine, the agent cannot be started or fails, or something cannot be
+/// removed. The caller prints the error to standard error, which the controller reads until this process
+/// ends. If the connection is lost, the node's log has the error.
 pub fn watch(args: &AgentArgs) -> Result<(), String> {
     let home = args.home.as_deref().ok_or("--home is missing")?;
-    // Held until this process ends, for whatever reason. The agent has a lock of its own, which ends with the agent.
+    // Held until this process ends, for whatever reason. The agent has a lock of its own, which ends with the
+    // agent.
     let lock = |lock: &Path| service::lock_file(&lock.with_extension("guard"), LOCK_TIMEOUT);
     let _held = args.lock.as_deref().map(lock).transpose()?;
     // Signals to the agent's terminal or process group must not reach the guard.
@@ -72,7 +73,8 @@ pub fn watch(args: &AgentArgs) -> Result<(), String> {
     ended.inspect_err(|why| log(home, why))
 }
 
-/// Appends an error to the node's log, if there is one. The controller copies the log when it has connected again.
+/// Appends an error to the node's log, if there is one. The controller copies the log when it has connected
+/// again.
 fn log(home: &Path, why: &str) {
     let opened = File::options().append(true).open(home.join(LOG));
     // Without a log there was no node.
@@ -97,8 +99,8 @@ fn start(args: &AgentArgs) -> io::Result<Pid> {
     Ok(Pid::from_raw(child.id().cast_signed()))
 }
 
-/// Closes the guard's copies of the channels for requests and answers. Standard error stays open for the guard's own errors, so
-/// the connection ends when everything is cleaned up.
+/// Closes the guard's copies of the channels for requests and answers. Standard error stays open for the
+/// guard's own errors, so the connection ends when everything is cleaned up.
 fn close_connection() -> io::Result<()> {
     let nothing = File::options().read(true).write(true).open("/dev/null")?;
     dup2_stdin(&nothing)?;

@@ -1,6 +1,7 @@
 //! The whole protocol between the controller and an agent. It may change in any release.
 //!
-//! The enums of [`crate::protocol`] are released and cannot grow, so further requests and answers stand here beside them.
+//! The enums of [`crate::protocol`] are released and cannot grow, so further requests and answers stand here
+//! beside them.
 
 use crate::protocol::{AgentMessage, Answer, Request};
 use linux::disk::internal::{DiskModel, PowerCut};

@@ -1,11 +1,13 @@
 //! # The agent: fault injection on a host that is reached over SSH
 //!
-//! The controller starts one agent on each host over SSH. The agent starts one node and injects faults into it, both
-//! under a lease: if the controller closes the connection, or sends nothing for five seconds, the agent removes the
-//! network faults and the limits of the node, kills it, unmounts its disk and exits; so no fault remains without a
-//! controller. If the agent itself is killed, its guard, which has started it, removes what the kernel does not.
+//! The controller starts one agent on each host over SSH. The agent starts one node and injects faults into
+//! it, both under a lease: if the controller closes the connection, or sends nothing for five seconds, the
+//! agent removes the network faults and the limits of the node, kills it, unmounts its disk and exits; so no
+//! fault remains without a controller. If the agent itself is killed, its guard, which has started it,
+//! removes what the kernel does not.
 //!
-//! It reads requests on standard input and writes answers to standard output (see [`protocol`]); it opens no port.
+//! It reads requests on standard input and writes answers to standard output (see [`protocol`]); it opens no
+//! port.
 
 mod args;
 mod earlier_runs;
@@ -31,8 +33,9 @@ pub use faults::resource_limit::Group;
 
 use std::process::ExitCode;
 
-/// Runs the command `tribunal agent` and returns its exit status. The arguments select an agent, its guard (the process that
-/// cleans up if the agent is killed), or the command of `--tie`. An error is printed to standard error.
+/// Runs the command `tribunal agent` and returns its exit status. The arguments select an agent, its guard
+/// (the process that cleans up if the agent is killed), or the command of `--tie`. An error is printed to
+/// standard error.
 pub fn run(args: &AgentArgs) -> ExitCode {
     let ended = match &args.tie {
         Some(parent) => parent_death::exec_with_pdeathsig(*parent, &args.command),

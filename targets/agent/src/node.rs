@@ -14,11 +14,13 @@ use std::time::{Duration, Instant};
 
 /// The name of the node's log in its directory.
 pub const LOG: &str = "node.log";
-/// How long a signal may take to have its effect. Meanwhile other requests wait, and the lease is not checked.
+/// How long a signal may take to have its effect. Meanwhile other requests wait, and the lease is not
+/// checked.
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum length of the piece of a log in one answer, in bytes.
 const MAX_LOG_PIECE: u64 = 64 << 10;
-/// The lower bits of a position in the log are its offset. The others count how often the log had been shortened.
+/// The lower bits of a position in the log are its offset. The others count how often the log had been
+/// shortened.
 const OFFSET_BITS: u32 = 40;
 
 /// The node that the agent runs on this machine: its process, if there is one, and its directory.
@@ -41,8 +43,9 @@ impl Node {
         Node { home, child: None, last_pid: 0, exits: Vec::new(), shortenings: 0 }
     }
 
-    /// Starts the node's process with the command line `line`, and returns its process ID. The kernel kills the process when
-    /// the agent exits: `own_program`, the path of the agent's own program, is executed first to request that.
+    /// Starts the node's process with the command line `line`, and returns its process ID. The kernel kills
+    /// the process when the agent exits: `own_program`, the path of the agent's own program, is executed
+    /// first to request that.
     ///
     /// # Errors
     /// If the node is running already, or cannot be started.
@@ -79,8 +82,8 @@ impl Node {
         self.home.join(LOG)
     }
 
-    /// Returns the content of the node's ready file, which lists the addresses on which the node listens; `None` until
-    /// the node has written it.
+    /// Returns the content of the node's ready file, which lists the addresses on which the node listens;
+    /// `None` until the node has written it.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -92,8 +95,9 @@ impl Node {
         }
     }
 
-    /// Kills the node's process, its process group and its descendants, waits until the process has ended, and returns
-    /// its status. Does nothing if the node is not running. A service that systemd was starting for it is stopped as well.
+    /// Kills the node's process, its process group and its descendants, waits until the process has ended,
+    /// and returns its status. Does nothing if the node is not running. A service that systemd was starting
+    /// for it is stopped as well.
     ///
     /// # Errors
     /// If the process does not end within two seconds, or the kernel or systemd refuses.
@@ -107,8 +111,8 @@ impl Node {
         Ok(status)
     }
 
-    /// Sends SIGTERM to the node's process, its process group and its descendants, and returns the status of the
-    /// process.
+    /// Sends SIGTERM to the node's process, its process group and its descendants, and returns the status of
+    /// the process.
     ///
     /// # Errors
     /// If the node is not running, or the kernel refuses.
@@ -121,8 +125,9 @@ impl Node {
         Ok(self.status())
     }
 
-    /// Stops (SIGSTOP) the node's process, its process group and its descendants or, if `stopped` is false, continues
-    /// them (SIGCONT). Waits until the kernel reports the new state, and returns the status of the process.
+    /// Stops (SIGSTOP) the node's process, its process group and its descendants or, if `stopped` is false,
+    /// continues them (SIGCONT). Waits until the kernel reports the new state, and returns the status of the
+    /// process.
     ///
     /// # Errors
     /// If the node is not running, or its state does not change within two seconds.
@@ -162,7 +167,9 @@ impl Node {
                     ProcessState::Runs => "running",
                     ProcessState::Stopped => "stopped",
                 };
-                let (pid, state, wanted) = (status.pid, word(status.state), word(wanted));
+                let pid = status.pid;
+                let state = word(status.state);
+                let wanted = word(wanted);
                 return Err(format!("the node's process {pid} is {state}, not {wanted}, after the signal"));
             }
             sleep(Duration::from_millis(2));
@@ -180,8 +187,8 @@ impl Node {
         ProcessStatus { pid: self.last_pid, state }
     }
 
-    /// Checks that the node's process is still the one with this pid, so that a fault does not affect a restarted node. Returns
-    /// the pid in the type of system calls.
+    /// Checks that the node's process is still the one with this pid, so that a fault does not affect a
+    /// restarted node. Returns the pid in the type of system calls.
     ///
     /// # Errors
     /// If that process has ended.
@@ -230,9 +237,9 @@ impl Node {
         }
     }
 
-    /// Returns a piece of the node's log, at most 64 KiB from the position `begin` on, and the position of the
-    /// next piece. It ends with a line, so that no character is divided, unless the line is longer. The piece is empty at the
-    /// end of the log, and if there is no log yet.
+    /// Returns a piece of the node's log, at most 64 KiB from the position `begin` on, and the position of
+    /// the next piece. It ends with a line, so that no character is divided, unless the line is longer. The
+    /// piece is empty at the end of the log, and if there is no log yet.
     ///
     /// # Errors
     /// If the log cannot be read.
@@ -241,7 +248,8 @@ impl Node {
         if begin >> OFFSET_BITS != self.shortenings {
             offset = offset.min(log_file::HEAD);
         }
-        let (mut bytes, begin) = (Vec::new(), self.shortenings << OFFSET_BITS | offset);
+        let mut bytes = Vec::new();
+        let begin = self.shortenings << OFFSET_BITS | offset;
         let read = File::open(self.log()).and_then(|mut log| {
             log.seek(SeekFrom::Start(offset))?;
             log.take(MAX_LOG_PIECE).read_to_end(&mut bytes)
@@ -280,10 +288,11 @@ mod tests {
 
     /// Replaces this program in tests: `agent --tie PID -- PROGRAM ARGS`.
     fn own_program(directory: &Path) -> PathBuf {
-        let (script, program) = (directory.join("script"), directory.join("myself"));
+        let script = directory.join("script");
+        let program = directory.join("myself");
         fs::write(&script, "#!/bin/sh\nshift 4\nexec \"$@\"\n").unwrap();
-        // Linux starts no program that is open for writing. If this process wrote it, processes that other tests start
-        // meanwhile would hold it open, so `install` writes it.
+        // Linux starts no program that is open for writing. If this process wrote it, processes that other
+        // tests start meanwhile would hold it open, so `install` writes it.
         let install = Command::new("install").args([&script, &program]).status();
         assert!(install.unwrap().success());
         program
@@ -339,7 +348,8 @@ mod tests {
         // The first 64 KiB end within a letter.
         let log = format!("xx{}", "aé\n".repeat(40_000));
         fs::write(node.log(), &log).unwrap();
-        let (mut copy, mut begin) = (String::new(), 0);
+        let mut copy = String::new();
+        let mut begin = 0;
         loop {
             let (text, next) = node.read_log(begin).unwrap();
             if text.is_empty() {

@@ -1,7 +1,7 @@
 //! Executing a program that is killed when its parent ends.
 //!
-//! The parent-death signal (prctl(2)) remains set across `exec`, so any program can be tied to the agent without
-//! support for it.
+//! The parent-death signal (prctl(2)) remains set across `exec`, so any program can be tied to the agent
+//! without support for it.
 
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
@@ -9,8 +9,8 @@ use nix::unistd::getppid;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// Executes `command` (a program and its arguments) in place of this process, and makes the kernel kill it when the parent of
-/// this process ends. `parent` is the expected pid of that parent.
+/// Executes `command` (a program and its arguments) in place of this process, and makes the kernel kill it
+/// when the parent of this process ends. `parent` is the expected pid of that parent.
 ///
 /// # Errors
 /// If the parent has ended, or there is no such program. Otherwise this does not return.

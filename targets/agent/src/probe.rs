@@ -5,7 +5,8 @@ use crate::protocol::Ability;
 use history::FaultKind;
 use std::path::Path;
 
-/// Checks for each kind of fault whether it works on this machine, mostly by trying it. `home` is the node's directory.
+/// Checks for each kind of fault whether it works on this machine, mostly by trying it. `home` is the node's
+/// directory.
 pub fn abilities(home: &Path) -> Vec<Ability> {
     FaultKind::ALL.into_iter().map(|fault| Ability { fault, able: able(fault, home) }).collect()
 }

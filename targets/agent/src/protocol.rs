@@ -1,8 +1,8 @@
 //! The protocol between the controller and an agent: one JSON value per line, in both directions.
 //!
 //! Every [`NumberedRequest`] is answered by one [`AgentMessage::Answer`] with its id. An agent begins with
-//! [`AgentMessage::Hello`], and sends [`AgentMessage::Ended`] whenever the node's process ends. It executes requests one
-//! after the other, but answers a [`Request::Ping`] at once.
+//! [`AgentMessage::Hello`], and sends [`AgentMessage::Ended`] whenever the node's process ends. It executes
+//! requests one after the other, but answers a [`Request::Ping`] at once.
 
 use history::{FaultKind, FileCorruption};
 use linux::cgroup::{self, Limit};
@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// The version of this protocol. Both ends are the same program, so versions differ only if an old agent was left
-/// behind.
+/// The version of this protocol. Both ends are the same program, so versions differ only if an old agent was
+/// left behind.
 pub const VERSION: u32 = 8;
 
 /// A request of the controller, with an id by which its answer is recognised.
@@ -30,9 +30,9 @@ pub struct NumberedRequest {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Request {
-    /// Do nothing. Like every request, it renews the lease: without requests for some seconds (`--lease`), the agent
-    /// removes all faults, kills the node and exits. The answer shows that the connection works, even if the agent is busy
-    /// with another request.
+    /// Do nothing. Like every request, it renews the lease: without requests for some seconds (`--lease`),
+    /// the agent removes all faults, kills the node and exits. The answer shows that the connection works,
+    /// even if the agent is busy with another request.
     Ping,
     /// Start the node's process with this command line.
     Start(Command),
@@ -48,15 +48,16 @@ pub enum Request {
     Resume,
     /// Return the status of the node's process.
     Status,
-    /// Set the faults of the packets that the agent's machine receives, in place of earlier ones from the same
-    /// addresses.
+    /// Set the faults of the packets that the agent's machine receives, in place of earlier ones from the
+    /// same addresses.
     Paths {
         /// The faults by the source address of the packets. Those of other addresses do not change.
         conditions: BTreeMap<IpAddr, SourceFaults>,
         /// The random seed, which determines which packets random faults affect.
         seed: u64,
     },
-    /// Check that packets from this machine to the other nodes have the source address by which link faults select them.
+    /// Check that packets from this machine to the other nodes have the source address by which link faults
+    /// select them.
     #[serde(rename = "knock")]
     SendProbes {
         /// The address of this machine that they must have.
@@ -67,8 +68,8 @@ pub enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         port: Option<u16>,
     },
-    /// Return how many incoming packets were received, dropped or changed, by source address. Only addresses that a
-    /// [`Request::Paths`] named are counted, from then on.
+    /// Return how many incoming packets were received, dropped or changed, by source address. Only addresses
+    /// that a [`Request::Paths`] named are counted, from then on.
     Counts,
     /// Return the time of day on the agent's machine.
     Wall,
@@ -85,7 +86,8 @@ pub enum Request {
     Restore,
     /// Mount a lossy disk, a FUSE file system that can lose unsynced data, over the node's data directory.
     Mount,
-    /// Simulate a power failure of the lossy disk: all unsynced data is lost or, with a random seed, a random part of it.
+    /// Simulate a power failure of the lossy disk: all unsynced data is lost or, with a random seed, a random
+    /// part of it.
     CutPower(Option<u64>),
     /// Set the faults of the lossy disk, such as failing writes, in place of earlier ones.
     #[serde(rename = "sicken")]
@@ -104,7 +106,8 @@ pub enum Request {
     /// Restore the node's data from before the last corruption. The node must not be running.
     #[serde(rename = "put_back")]
     RestoreData,
-    /// Limit the processor time or memory of the node's processes, or freeze them, in a control group of their own.
+    /// Limit the processor time or memory of the node's processes, or freeze them, in a control group of
+    /// their own.
     #[serde(rename = "press")]
     LimitResources {
         /// The pid that the node's process must have, so that a restarted node is not affected.
@@ -122,8 +125,8 @@ pub enum Request {
     Probe,
     /// Remove the node's limit, lossy disk and directory. The node must not be running.
     Wipe,
-    /// Remove what earlier runs have left: control groups on the agent's machine, and lossy disks and run directories in the
-    /// agent's directory. Other files there stay.
+    /// Remove what earlier runs have left: control groups on the agent's machine, and lossy disks and run
+    /// directories in the agent's directory. Other files there stay.
     RemoveRuns,
 }
 
@@ -206,7 +209,8 @@ pub enum Answer {
     Counts(BTreeMap<IpAddr, FrameCounts>),
     /// The time of day on the agent's machine, in nanoseconds since 1970.
     Wall(i64),
-    /// The clocks of the node's process before and after a change, each as its difference from the true clock.
+    /// The clocks of the node's process before and after a change, each as its difference from the true
+    /// clock.
     Clocks((ClockShifts, ClockShifts)),
     /// What a simulated power failure destroyed.
     Lost(PowerCutLosses),
@@ -312,8 +316,8 @@ mod tests {
             ),
             (Request::RestoreData, r#""put_back""#),
         ] {
-            let (request, line) =
-                (NumberedRequest { id: 5, request }, format!(r#"{{"id":5,"request":{json}}}"#));
+            let request = NumberedRequest { id: 5, request };
+            let line = format!(r#"{{"id":5,"request":{json}}}"#);
             assert_eq!(serde_json::to_string(&request).unwrap(), line);
             assert_eq!(serde_json::from_str::<NumberedRequest>(&line).unwrap(), request);
         }

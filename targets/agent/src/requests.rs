@@ -13,8 +13,8 @@ use linux::disk::DiskFaults;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-/// Executes the requests of the controller, the process that runs the test and has started this agent. The handler owns the
-/// node and its clocks, disk and limits, so it can also remove all faults.
+/// Executes the requests of the controller, the process that runs the test and has started this agent. The
+/// handler owns the node and its clocks, disk and limits, so it can also remove all faults.
 #[derive(Debug)]
 pub struct RequestHandler {
     own_program: PathBuf,
@@ -25,15 +25,17 @@ pub struct RequestHandler {
 }
 
 impl RequestHandler {
-    /// Creates a handler without faults and without a running node. `home` is the directory for the node's data, log and list
-    /// of addresses; it need not exist yet. `spared` are the controller's addresses, from which packets are never dropped.
+    /// Creates a handler without faults and without a running node. `home` is the directory for the node's
+    /// data, log and list of addresses; it need not exist yet. `spared` are the controller's addresses, from
+    /// which packets are never dropped.
     ///
     /// # Errors
     /// If the path of this program cannot be determined.
     pub fn new(home: PathBuf, spared: &[IpAddr]) -> Result<RequestHandler, String> {
         let own_program = std::env::current_exe()
             .map_err(|why| format!("cannot determine the path of this program: {why}"))?;
-        let (node, packets) = (Node::new(home.clone()), PacketFaults::new(spared.to_vec()));
+        let node = Node::new(home.clone());
+        let packets = PacketFaults::new(spared.to_vec());
         Ok(RequestHandler { own_program, node, packets, faults: NodeFaults::default(), home })
     }
 
@@ -123,7 +125,8 @@ impl RequestHandler {
         earlier_runs::remove(&self.home)
     }
 
-    /// Returns the exits of the node's processes since the last call, including processes that a request has killed.
+    /// Returns the exits of the node's processes since the last call, including processes that a request has
+    /// killed.
     pub fn take_exits(&mut self) -> Vec<ProcessExit> {
         self.node.take_exits()
     }
@@ -133,8 +136,8 @@ impl RequestHandler {
         self.node.limit_log();
     }
 
-    /// Removes every fault, kills the node and unmounts its disk. The node's files stay. If one step fails, the others are
-    /// still tried.
+    /// Removes every fault, kills the node and unmounts its disk. The node's files stay. If one step fails,
+    /// the others are still tried.
     ///
     /// # Errors
     /// If the node cannot be killed, or its disk or control group cannot be removed.
@@ -142,9 +145,11 @@ impl RequestHandler {
         self.packets.remove_all();
         // A frozen process cannot be killed.
         let released = self.fault(Request::Release);
-        // A process that waits for a slow disk cannot exit. Without a lossy disk this fails, and nothing is to be done.
+        // A process that waits for a slow disk cannot exit. Without a lossy disk this fails, and nothing is
+        // to be done.
         let _repaired = self.fault(Request::SetDiskFaults(DiskFaults::default()));
-        let (killed, unmounted) = (self.node.kill().map(|_| ()), self.unmount());
+        let killed = self.node.kill().map(|_| ());
+        let unmounted = self.unmount();
         released.and(killed).and(unmounted)
     }
 }

@@ -18,8 +18,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A request, or why it cannot be parsed, with the time at which it was received.
 type ReceivedRequest = (Instant, Result<AnyNumberedRequest, String>);
 
-/// Executes the requests that the controller writes to standard input. Removes all faults, kills the node and returns when
-/// the input ends, when no request has arrived for the time of `--lease`, or when the agent's guard has ended.
+/// Executes the requests that the controller writes to standard input. Removes all faults, kills the node and
+/// returns when the input ends, when no request has arrived for the time of `--lease`, or when the agent's
+/// guard has ended.
 ///
 /// # Errors
 /// If another agent is running on this machine, a fault cannot be removed, or the node cannot be killed.
@@ -59,7 +60,8 @@ struct Lease {
     silence: Duration,
 }
 
-/// Executes requests until the lease ends, and returns why it ended; empty if the controller closed the connection.
+/// Executes requests until the lease ends, and returns why it ended; empty if the controller closed the
+/// connection.
 fn serve_requests(
     handler: &mut RequestHandler,
     requests: &Receiver<ReceivedRequest>,
@@ -109,8 +111,9 @@ fn read_requests(messages: Sender<AnyMessage>) -> Receiver<ReceivedRequest> {
     requests
 }
 
-/// Forwards the requests in `input`, one per line, to the thread that executes them. Pings are answered here, because that
-/// thread may be busy for minutes, for example with copying the node's data, and the connection must not count as lost then.
+/// Forwards the requests in `input`, one per line, to the thread that executes them. Pings are answered here,
+/// because that thread may be busy for minutes, for example with copying the node's data, and the connection
+/// must not count as lost then.
 fn forward_requests(input: impl BufRead, requests: &Sender<ReceivedRequest>, messages: &Sender<AnyMessage>) {
     for line in input.lines().map_while(Result::ok) {
         let request: Result<AnyNumberedRequest, String> = serde_json::from_str(&line).map_err(|why| {
@@ -144,8 +147,8 @@ fn write_messages() -> Sender<AnyMessage> {
     messages
 }
 
-/// Locks a file, so that only one agent runs on this machine, until the returned value is dropped. If another process has
-/// locked it, waits up to the time `limit`.
+/// Locks a file, so that only one agent runs on this machine, until the returned value is dropped. If another
+/// process has locked it, waits up to the time `limit`.
 ///
 /// # Errors
 /// If the file cannot be opened, or the other process does not release it in time.
@@ -179,7 +182,8 @@ mod tests {
     fn a_ping_is_answered_before_earlier_requests_are_executed() {
         let line = |(id, request)| serde_json::to_string(&AnyNumberedRequest { id, request }).unwrap() + "\n";
         let input: String = [(1, Request::Copy.into()), (2, Request::Ping.into())].map(line).concat();
-        let ((requests, received), (messages, sent)) = (mpsc::channel(), mpsc::channel());
+        let (requests, received) = mpsc::channel();
+        let (messages, sent) = mpsc::channel();
         forward_requests(input.as_bytes(), &requests, &messages);
         let answer = AnyMessage::Answer { id: 2, answer: Ok(AnyAnswer::Released(Answer::Done)) };
         assert_eq!(sent.try_iter().collect::<Vec<_>>(), [answer]);

@@ -10,7 +10,7 @@ pub struct Abilities {
     pub calls: Vec<CallKind>,
     /// For each kind of fault, `Ok` if it can be injected; otherwise the reason and what to do instead.
     pub faults: BTreeMap<FaultKind, Result<(), String>>,
-    /// The kinds of messages between nodes, if the cluster can distinguish them: faults can wait for a message or be limited
-    /// to one kind.
+    /// The kinds of messages between nodes, if the cluster can distinguish them: faults can wait for a
+    /// message or be limited to one kind.
     pub messages: Vec<MessageKind>,
 }

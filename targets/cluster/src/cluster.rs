@@ -8,8 +8,8 @@ use history::{
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// A cluster under test. Between `start` and `stop`, time passes only inside [`Cluster::next`]. The outcomes of calls
-/// and the results of faults arrive there, each as a [`ClusterEvent`].
+/// A cluster under test. Between `start` and `stop`, time passes only inside [`Cluster::next`]. The outcomes
+/// of calls and the results of faults arrive there, each as a [`ClusterEvent`].
 pub trait Cluster {
     /// Returns the current members (the nodes that are meant to run), sorted by id.
     fn nodes(&self) -> Vec<NodeId>;
@@ -24,8 +24,8 @@ pub trait Cluster {
         Vec::new()
     }
 
-    /// Begins `work` on a thread of its own, from which the nodes are reached as clients reach them. So are they from the
-    /// processes that it starts.
+    /// Begins `work` on a thread of its own, from which the nodes are reached as clients reach them. So are
+    /// they from the processes that it starts.
     fn spawn_beside_clients(&self, work: Box<dyn FnOnce() + Send>) {
         std::thread::spawn(work);
     }
@@ -38,7 +38,8 @@ pub trait Cluster {
     /// Returns the operations and faults that the cluster supports.
     fn abilities(&self) -> Abilities;
 
-    /// Returns the same for the kinds of faults that [`Abilities`] cannot name. Those that are missing are not supported.
+    /// Returns the same for the kinds of faults that [`Abilities`] cannot name. Those that are missing are
+    /// not supported.
     #[doc(hidden)]
     fn named_faults(&self) -> crate::internal::NamedFaults {
         Vec::new()
@@ -47,7 +48,8 @@ pub trait Cluster {
     /// Returns the nodes that currently report to be leader: none, one or, during an election, several.
     fn primaries(&self) -> Vec<NodeId>;
 
-    /// Returns whether nodes report which of them is the leader. If not, [`Cluster::primaries`] is always empty.
+    /// Returns whether nodes report which of them is the leader. If not, [`Cluster::primaries`] is always
+    /// empty.
     fn has_leader(&self) -> bool {
         true
     }
@@ -55,13 +57,14 @@ pub trait Cluster {
     /// Returns the nodes that currently run and serve clients. A paused node is still one of them.
     fn serving(&self) -> Vec<NodeId>;
 
-    /// Returns the nodes that have lost their state in a restart and do not have it back yet, as far as the cluster observes
-    /// that.
+    /// Returns the nodes that have lost their state in a restart and do not have it back yet, as far as the
+    /// cluster observes that.
     fn recovering(&self) -> Vec<NodeId> {
         Vec::new()
     }
 
-    /// Returns the current time on the clock of the history: time since the start of the run, virtual in the simulator.
+    /// Returns the current time on the clock of the history: time since the start of the run, virtual in the
+    /// simulator.
     fn now(&self) -> Time;
 
     /// Deploys the cluster and waits until every node is ready.
@@ -70,8 +73,9 @@ pub trait Cluster {
     /// If it cannot be deployed. No part of it is left running then.
     fn start(&mut self) -> Result<(), HarnessError>;
 
-    /// Sends a call of the client `process` to `node`, and returns at once. The outcome arrives exactly once, as a
-    /// [`ClusterEvent::Completed`]. `timeout` is the time limit of the call: after it, the outcome is unknown.
+    /// Sends a call of the client `process` to `node`, and returns at once. The outcome arrives exactly once,
+    /// as a [`ClusterEvent::Completed`]. `timeout` is the time limit of the call: after it, the outcome is
+    /// unknown.
     ///
     /// # Errors
     /// If the harness itself fails. Failures of the system under test are outcomes.
@@ -94,8 +98,8 @@ pub trait Cluster {
     /// [`Injection::Doubtful`].
     fn inject(&mut self, fault: Fault) -> Result<(), HarnessError>;
 
-    /// Lets time pass until an event arrives, and returns the event; `None` if `until` is reached first. Events that
-    /// have already arrived are returned at once.
+    /// Lets time pass until an event arrives, and returns the event; `None` if `until` is reached first.
+    /// Events that have already arrived are returned at once.
     ///
     /// # Errors
     /// If the harness itself fails.
@@ -119,19 +123,22 @@ pub trait Cluster {
         None
     }
 
-    /// Returns how the way of the clients to the nodes has failed during the run, if it has. The system is not to blame for that.
+    /// Returns how the way of the clients to the nodes has failed during the run, if it has. The system is
+    /// not to blame for that.
     #[doc(hidden)]
     fn relay_failure(&self) -> Option<String> {
         None
     }
 
-    /// Returns whether a fault or a repair was requested that is not in force yet. Its result may come much later than that.
+    /// Returns whether a fault or a repair was requested that is not in force yet. Its result may come much
+    /// later than that.
     #[doc(hidden)]
     fn has_pending_faults(&self) -> bool {
         false
     }
 
-    /// Returns the latest reading of each node's own clock. Nodes that do not report their clocks are missing.
+    /// Returns the latest reading of each node's own clock. Nodes that do not report their clocks are
+    /// missing.
     fn clocks(&self) -> Vec<ClockReading> {
         Vec::new()
     }
@@ -141,11 +148,12 @@ pub trait Cluster {
         Vec::new()
     }
 
-    /// Makes the cluster record the messages between nodes, for the report of the run. Does nothing if it cannot observe them.
-    /// Call this before [`Cluster::start`].
+    /// Makes the cluster record the messages between nodes, for the report of the run. Does nothing if it
+    /// cannot observe them. Call this before [`Cluster::start`].
     fn record_messages(&mut self) {}
 
-    /// Returns the messages between nodes that were recorded since the last call, in the order in which they were sent.
+    /// Returns the messages between nodes that were recorded since the last call, in the order in which they
+    /// were sent.
     fn take_messages(&mut self) -> Vec<SentMessage> {
         Vec::new()
     }
@@ -156,26 +164,30 @@ pub trait Cluster {
         Vec::new()
     }
 
-    /// Makes [`Cluster::next`] return as soon as a node has received a message of one of these kinds, which replace those of
-    /// the last call. Does nothing if the cluster cannot distinguish messages.
+    /// Makes [`Cluster::next`] return as soon as a node has received a message of one of these kinds, which
+    /// replace those of the last call. Does nothing if the cluster cannot distinguish messages.
     fn await_messages(&mut self, _kinds: Vec<MessageKind>) {}
 
-    /// Makes everything that the cluster draws at random from now on follow from `rng`. Does nothing if no seed determines it.
+    /// Makes everything that the cluster draws at random from now on follow from `rng`. Does nothing if no
+    /// seed determines it.
     fn reseed(&mut self, _rng: &Rng) {}
 
-    /// Returns the awaited messages that have arrived since the last call, each with the node that received it.
+    /// Returns the awaited messages that have arrived since the last call, each with the node that received
+    /// it.
     fn take_awaited_messages(&mut self) -> Vec<(MessageKind, NodeId)> {
         Vec::new()
     }
 
-    /// Makes [`Cluster::start`] fail if the system holds data of an earlier run, as containers that the user has started may.
-    /// `read` finds nothing in an empty system.
+    /// Makes [`Cluster::start`] fail if the system holds data of an earlier run, as containers that the user
+    /// has started may. `read` finds nothing in an empty system.
     fn require_empty(&mut self, _read: Call) {}
 
-    /// Makes [`Cluster::start`] get this many clients ready, so that a slow start of theirs takes no time from the workload.
+    /// Makes [`Cluster::start`] get this many clients ready, so that a slow start of theirs takes no time
+    /// from the workload.
     fn expect_clients(&mut self, _clients: u32) {}
 
-    /// Makes the cluster measure what its nodes use, as far as that costs them time. Call this before [`Cluster::start`].
+    /// Makes the cluster measure what its nodes use, as far as that costs them time. Call this before
+    /// [`Cluster::start`].
     fn measure_resources(&mut self) {}
 
     /// Returns what all nodes together have used since the start of the cluster.
@@ -183,13 +195,14 @@ pub trait Cluster {
         ResourceUsage::default()
     }
 
-    /// Returns how many messages the nodes have sent to each other and to services; `None` unless a test may limit that.
+    /// Returns how many messages the nodes have sent to each other and to services; `None` unless a test may
+    /// limit that.
     fn count_messages(&self) -> Option<u64> {
         None
     }
 
-    /// Returns what the logs of the nodes show at the beginning of the run, in nanoseconds since 1970; `None` if they have the true
-    /// time of day.
+    /// Returns what the logs of the nodes show at the beginning of the run, in nanoseconds since 1970; `None`
+    /// if they have the true time of day.
     fn log_epoch_ns(&self) -> Option<i64> {
         None
     }
@@ -199,8 +212,8 @@ pub trait Cluster {
         Vec::new()
     }
 
-    /// Stops every node and collects the logs. Called at the end of every run, even after an error. It may be called
-    /// repeatedly.
+    /// Stops every node and collects the logs. Called at the end of every run, even after an error. It may be
+    /// called repeatedly.
     ///
     /// # Errors
     /// If something may be left behind; the error names it and where it is.
@@ -220,7 +233,8 @@ pub struct ClockReading {
     pub within_ns: u64,
 }
 
-/// What all nodes together have used since the start of the cluster. A value is `None` if the cluster cannot measure it.
+/// What all nodes together have used since the start of the cluster. A value is `None` if the cluster cannot
+/// measure it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ResourceUsage {
     /// The size of the messages that nodes sent to each other, in bytes.
@@ -258,8 +272,8 @@ pub enum ClusterEvent {
     Injected {
         /// The fault that was requested.
         fault: Fault,
-        /// Whether the fault took effect (installed), was not injected (skipped) or may have had no effect (doubtful), with the
-        /// evidence or the reason.
+        /// Whether the fault took effect (installed), was not injected (skipped) or may have had no effect
+        /// (doubtful), with the evidence or the reason.
         result: Injection,
     },
     /// A node exited although the harness had not stopped it.
@@ -269,6 +283,7 @@ pub enum ClusterEvent {
         /// Its exit status or signal, and the end of its log.
         how: String,
     },
-    /// The simulated protocol violated one of its own invariants, which proves a bug. Nothing more happens in the cluster.
+    /// The simulated protocol violated one of its own invariants, which proves a bug. Nothing more happens in
+    /// the cluster.
     Violated(InvariantViolation),
 }

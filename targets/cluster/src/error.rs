@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// An error of the harness itself. It is never counted against the system under test: it is no outcome, no fault
-/// result and no verdict.
+/// An error of the harness itself. It is never counted against the system under test: it is no outcome, no
+/// fault result and no verdict.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub struct HarnessError {
     /// What was being done, in words that complete "cannot …": "start node n3".
@@ -15,7 +15,8 @@ pub struct HarnessError {
 }
 
 impl HarnessError {
-    /// Creates the error `cannot {doing}: {why}`, where `doing` is what the harness failed to do, such as "start node n3".
+    /// Creates the error `cannot {doing}: {why}`, where `doing` is what the harness failed to do, such as
+    /// "start node n3".
     pub fn new(doing: impl Into<String>, why: impl fmt::Display) -> HarnessError {
         HarnessError { doing: doing.into(), why: why.to_string(), advice: None }
     }
@@ -31,6 +32,9 @@ impl HarnessError {
 impl fmt::Display for HarnessError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "cannot {}: {}", self.doing, self.why)?;
-        self.advice.iter().try_for_each(|advice| write!(f, "\n  {advice}"))
+        for advice in self.advice.iter() {
+            write!(f, "\n  {advice}")?;
+        }
+        Ok(())
     }
 }

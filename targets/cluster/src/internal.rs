@@ -43,7 +43,8 @@ pub fn mark_synced(trace: &mut [Traced], places: impl IntoIterator<Item = usize>
 /// The faults of any kind that a cluster supports.
 #[derive(Debug, Clone, Default)]
 pub struct FaultSupport {
-    /// For each kind that the cluster knows, `Ok` if it can be injected; otherwise the reason and what to do instead.
+    /// For each kind that the cluster knows, `Ok` if it can be injected; otherwise the reason and what to do
+    /// instead.
     pub kinds: BTreeMap<Kind, Result<(), String>>,
     /// The kinds of messages between nodes, if the cluster can distinguish them.
     pub messages: Vec<MessageKind>,
@@ -125,7 +126,8 @@ pub struct Orchestration {
 /// Why a compare-and-set has failed, if its driver cannot vouch for the value that it has found.
 pub const CAS_MISMATCH: &str = "the register has another value";
 
-/// The lowest [stage](crate::System::start_stage) that begins only after the cluster was [initialised](crate::System::initialize).
+/// The lowest [stage](crate::System::start_stage) that begins only after the cluster was
+/// [initialised](crate::System::initialize).
 pub const AFTER_INIT: usize = 1 << 30;
 
 /// Returns the output of a program without the escape sequences by which terminals show colours and links.
@@ -148,7 +150,8 @@ pub fn grpc_code(text: &str) -> Option<u8> {
         .map(|(_, code)| code)
 }
 
-/// Returns the names and values in a text such as `Retry-After=2&Server=gateway`; `None` unless HTTP allows all of them.
+/// Returns the names and values in a text such as `Retry-After=2&Server=gateway`; `None` unless HTTP allows
+/// all of them.
 pub fn http_headers(text: &str) -> Option<Vec<(String, String)>> {
     const OF_FRAMING: [&str; 5] =
         ["connection", "content-length", "keep-alive", "transfer-encoding", "upgrade"];
@@ -158,12 +161,13 @@ pub fn http_headers(text: &str) -> Option<Vec<(String, String)>> {
             !name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
         let is_allowed =
             is_name && !OF_FRAMING.contains(&&*name.to_lowercase()) && !value.contains(char::is_control);
-        is_allowed.then(|| (name.to_owned(), value.trim().to_owned()))
+        if is_allowed { Some((name.to_owned(), value.trim().to_owned())) } else { None }
     };
     text.split('&').map(header).collect()
 }
 
-/// The version of the program, as a literal. The crates keep their own numbers, so that programs which depend on them keep building.
+/// The version of the program, as a literal. The crates keep their own numbers, so that programs which depend
+/// on them keep building.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! version {

@@ -1,7 +1,7 @@
 //! # The interface between the harness and a cluster under test
 //!
-//! The harness invokes operations and injects faults; the targets run the cluster, simulated or real. Both depend on
-//! this crate and not on each other.
+//! The harness invokes operations and injects faults; the targets run the cluster, simulated or real. Both
+//! depend on this crate and not on each other.
 
 mod abilities;
 mod cluster;

@@ -1,5 +1,5 @@
-//! Membership changes of simulated and real clusters: which nodes to start and stop, and which changes to request from
-//! the system.
+//! Membership changes of simulated and real clusters: which nodes to start and stop, and which changes to
+//! request from the system.
 
 use history::internal::FaultResult;
 use history::{Fault, FaultKind, fact};
@@ -7,17 +7,18 @@ use history::{Injection, Membership, MembershipChange, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Decides the steps of one membership change, as an administrator would; the cluster carries them out. The controller
-/// compares the members that the system reports with the intended ones, and requests every missing change again and
-/// again: the system decides which of them may happen at once, and a new leader has not received the requests to the
-/// old one. The change is complete when the system reports it.
+/// Decides the steps of one membership change, as an administrator would; the cluster carries them out. The
+/// controller compares the members that the system reports with the intended ones, and requests every missing
+/// change again and again: the system decides which of them may happen at once, and a new leader has not
+/// received the requests to the old one. The change is complete when the system reports it.
 ///
-/// A node that joins is started before it is added, unless the system requires the opposite order. A node that leaves
-/// is stopped only after the system reports that it is no longer a member: until then its vote may be needed. Other systems than the
-/// reference node lose a member only when all nodes that join vote: etcd counts a node in its quorum before that has started.
+/// A node that joins is started before it is added, unless the system requires the opposite order. A node
+/// that leaves is stopped only after the system reports that it is no longer a member: until then its vote
+/// may be needed. Other systems than the reference node lose a member only when all nodes that join vote:
+/// etcd counts a node in its quorum before that has started.
 ///
-/// A reference node keeps its disk and starts with it if it ever joins again. It must never restart with an empty disk
-/// under the same id, because it would have forgotten its votes. For nodes of other systems see
+/// A reference node keeps its disk and starts with it if it ever joins again. It must never restart with an
+/// empty disk under the same id, because it would have forgotten its votes. For nodes of other systems see
 /// [`NodeConfig::joins`](crate::NodeConfig::joins).
 #[derive(Debug)]
 pub struct MembershipController {
@@ -34,8 +35,8 @@ pub struct MembershipController {
 pub enum MembershipInterface {
     /// Nodes report the members in their status and receive requests for changes, as the reference node does.
     Nodes,
-    /// The harness reads and changes the members as an administrator would: by commands, or by the system's own interface for
-    /// that.
+    /// The harness reads and changes the members as an administrator would: by commands, or by the system's
+    /// own interface for that.
     Administration {
         /// Whether a node must be added before it is started.
         adds_before_start: bool,
@@ -62,7 +63,8 @@ pub enum MembershipStep {
     Request(MembershipChange),
 }
 
-/// The nodes of a cluster: those that should run, the spare ones, and the members that the system itself reports.
+/// The nodes of a cluster: those that should run, the spare ones, and the members that the system itself
+/// reports.
 #[derive(Debug, Default)]
 pub struct Roster {
     /// The nodes that are meant to run.
@@ -78,7 +80,8 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// Creates the roster of a cluster that consists of `members`; `spares` are the nodes that may join later.
+    /// Creates the roster of a cluster that consists of `members`; `spares` are the nodes that may join
+    /// later.
     pub fn new(members: &[NodeId], spares: Vec<NodeId>) -> Roster {
         let reported = Membership { voters: members.to_vec(), ..Membership::default() };
         Roster { members: members.iter().copied().collect(), spares, reported, ..Roster::default() }
@@ -94,8 +97,8 @@ impl Roster {
         self.members.contains(&node)
     }
 
-    /// Returns the nodes that could join, in order of preference: those that were never members come before those
-    /// that left.
+    /// Returns the nodes that could join, in order of preference: those that were never members come before
+    /// those that left.
     pub fn spares(&self) -> Vec<NodeId> {
         self.spares.clone()
     }
@@ -107,8 +110,8 @@ impl Roster {
         }
     }
 
-    /// Records the membership that was read from the system after all earlier ones, if it differs from them. Its version is
-    /// ignored: the roster counts the changes.
+    /// Records the membership that was read from the system after all earlier ones, if it differs from them.
+    /// Its version is ignored: the roster counts the changes.
     pub fn observe_latest(&mut self, current: Membership) {
         let Membership { voters, learners, version } = &self.reported;
         if (voters, learners) != (&current.voters, &current.learners) {
@@ -121,7 +124,8 @@ impl Roster {
         self.joins.get(&node).copied().unwrap_or_default()
     }
 
-    /// Returns the nodes that the system reports as members, including those that do not vote yet, sorted by id.
+    /// Returns the nodes that the system reports as members, including those that do not vote yet, sorted by
+    /// id.
     pub fn reported_members(&self) -> Vec<NodeId> {
         let Membership { voters, learners, .. } = &self.reported;
         let all: BTreeSet<NodeId> = voters.iter().chain(learners).copied().collect();
@@ -155,11 +159,12 @@ impl MembershipController {
     const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
     /// Time limit of a repair, which brings the cluster back to its initial size.
     const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
-    /// Time limit of both in other systems than the reference node, which take longer to start and to elect leaders.
+    /// Time limit of both in other systems than the reference node, which take longer to start and to elect
+    /// leaders.
     const ADMINISTRATION_TIMEOUT: Duration = Duration::from_secs(15);
 
-    /// Creates the controller for `fault`, starting at `now`, in a cluster that had `size` nodes initially; `None` if
-    /// `fault` does not concern the membership.
+    /// Creates the controller for `fault`, starting at `now`, in a cluster that had `size` nodes initially;
+    /// `None` if `fault` does not concern the membership.
     pub fn new(fault: &Fault, size: usize, now: Time) -> Option<MembershipController> {
         let goal = match fault {
             Fault::Members { join, leave } => Goal::Change { join: join.clone(), leave: leave.clone() },
@@ -184,14 +189,14 @@ impl MembershipController {
         }
     }
 
-    /// Returns the fault for which this controller was created: a membership change, or the repair that brings the
-    /// cluster back to its initial size.
+    /// Returns the fault for which this controller was created: a membership change, or the repair that
+    /// brings the cluster back to its initial size.
     pub fn fault(&self) -> &Fault {
         &self.fault
     }
 
-    /// Returns the steps to take now, and records in `roster` which nodes they start and stop. Called again and again until the
-    /// change has a result.
+    /// Returns the steps to take now, and records in `roster` which nodes they start and stop. Called again
+    /// and again until the change has a result.
     pub fn steps(&self, roster: &mut Roster) -> Vec<MembershipStep> {
         let Roster { joining, reported, .. } = &mut *roster;
         joining.retain(|node| !reported.voters.contains(node) && !reported.learners.contains(node));
@@ -225,7 +230,8 @@ impl MembershipController {
         steps
     }
 
-    /// Returns the nodes that should join and those that should leave to bring the cluster back to its initial size.
+    /// Returns the nodes that should join and those that should leave to bring the cluster back to its
+    /// initial size.
     fn changes_to_restore_size(&self, roster: &Roster) -> (Vec<NodeId>, Vec<NodeId>) {
         let Membership { voters, learners, .. } = &roster.reported;
         let mut join: Vec<NodeId> = voters.iter().chain(learners).copied().collect();
@@ -235,8 +241,8 @@ impl MembershipController {
             join.sort_unstable();
             leave.extend(join.pop());
         } else if join.len() < self.size {
-            // A node that was started already is preferred to a spare. One that was removed must be started anew, except a
-            // reference node.
+            // A node that was started already is preferred to a spare. One that was removed must be started
+            // anew, except a reference node.
             let is_reference = self.interface == MembershipInterface::Nodes;
             let started = leave.iter().rposition(|node| is_reference || roster.joining.contains(node));
             join.extend(started.map(|at| leave.remove(at)).or_else(|| roster.spares.first().copied()));
@@ -244,8 +250,8 @@ impl MembershipController {
         (join, leave)
     }
 
-    /// Returns the result of the change at the time `now`: installed when the system reports the new membership, doubtful if
-    /// it does not within the time limit, and `None` while the change is in progress.
+    /// Returns the result of the change at the time `now`: installed when the system reports the new
+    /// membership, doubtful if it does not within the time limit, and `None` while the change is in progress.
     pub fn result(&self, roster: &Roster, now: Time) -> Option<Injection> {
         self.fault_result(roster, now).map(Injection::from)
     }
@@ -258,7 +264,10 @@ impl MembershipController {
             return Some(FaultResult::Installed(seen));
         }
         let limit = self.time_limit().as_secs();
-        self.is_overdue(now).then(|| self.unfinished(roster, &format!("within {limit} s")))
+        if !self.is_overdue(now) {
+            return None;
+        }
+        Some(self.unfinished(roster, &format!("within {limit} s")))
     }
 
     /// Returns whether the time limit of the change has passed at the time `now`.
@@ -266,8 +275,8 @@ impl MembershipController {
         now >= self.begin + self.time_limit()
     }
 
-    /// Returns the result of this change if another one begins before it is complete. It is doubtful: the system may still
-    /// complete it.
+    /// Returns the result of this change if another one begins before it is complete. It is doubtful: the
+    /// system may still complete it.
     pub fn superseded(&self, roster: &Roster) -> Injection {
         self.superseded_result(roster).into()
     }
@@ -340,7 +349,9 @@ mod tests {
 
     #[test]
     fn a_node_runs_before_it_joins_and_until_it_has_left() {
-        let (two, four, mut roster) = (NodeId(2), NodeId(4), roster());
+        let two = NodeId(2);
+        let four = NodeId(4);
+        let mut roster = roster();
         let replace = controller(&Fault::Members { join: vec![four], leave: vec![two] });
         let steps = carry_out_all(&replace, &mut roster);
         let requests = [
@@ -357,7 +368,8 @@ mod tests {
         for (join, leave) in
             [(vec![4, 5], vec![]), (vec![], vec![1]), (vec![4], vec![1, 2]), (vec![], vec![])]
         {
-            let (mut roster, nodes) = (roster(), |nodes: Vec<u16>| nodes.into_iter().map(NodeId).collect());
+            let mut roster = roster();
+            let nodes = |nodes: Vec<u16>| nodes.into_iter().map(NodeId).collect();
             carry_out_all(
                 &controller(&Fault::Members { join: nodes(join), leave: nodes(leave) }),
                 &mut roster,
@@ -379,7 +391,8 @@ mod tests {
 
     #[test]
     fn some_systems_add_a_node_before_it_starts() {
-        let (four, mut roster) = (NodeId(4), roster());
+        let four = NodeId(4);
+        let mut roster = roster();
         let interface = MembershipInterface::Administration { adds_before_start: true };
         let grow = Fault::Members { join: vec![four], leave: vec![] };
         let steps = carry_out_all(&controller(&grow).with_interface(interface), &mut roster);
@@ -392,7 +405,8 @@ mod tests {
 
     #[test]
     fn a_node_that_was_removed_is_replaced_and_not_added_again() {
-        let (two, mut roster) = (NodeId(2), roster());
+        let two = NodeId(2);
+        let mut roster = roster();
         // An abandoned change has removed it later.
         roster.observe_latest(Membership { voters: vec![NodeId(1), NodeId(3)], ..Membership::default() });
         let interface = MembershipInterface::Administration { adds_before_start: true };
@@ -434,7 +448,9 @@ mod tests {
 
     #[test]
     fn a_node_is_removed_only_when_its_replacement_votes() {
-        let (two, four, mut roster) = (NodeId(2), NodeId(4), roster());
+        let two = NodeId(2);
+        let four = NodeId(4);
+        let mut roster = roster();
         let interface = MembershipInterface::Administration { adds_before_start: true };
         let change = |join| controller(&Fault::Members { join, leave: vec![two] }).with_interface(interface);
         assert_eq!(

@@ -3,13 +3,14 @@
 use history::{FailReason, NodeId, Outcome, UnknownReason};
 use std::time::Duration;
 
-/// Decides to which node a client sends a call next, after a node has refused it or the connection was lost. There is one for
-/// each call.
+/// Decides to which node a client sends a call next, after a node has refused it or the connection was lost.
+/// There is one for each call.
 ///
-/// A follower refuses a call before doing anything, so sending the call to the leader that it names is safe. Only a
-/// few nodes are tried in this way, and none twice. A client that *retries* continues after that: until its timeout
-/// it tries one node after the other, even if the connection was lost while the call was in progress. That needs a
-/// system that recognises a call by its [`CallId`](history::CallId) and executes it only once.
+/// A follower refuses a call before doing anything, so sending the call to the leader that it names is safe.
+/// Only a few nodes are tried in this way, and none twice. A client that *retries* continues after that:
+/// until its timeout it tries one node after the other, even if the connection was lost while the call was in
+/// progress. That needs a system that recognises a call by its [`CallId`](history::CallId) and executes it
+/// only once.
 #[derive(Debug, Clone)]
 pub struct Redirect {
     visited: Vec<NodeId>,
@@ -22,8 +23,8 @@ pub struct Redirect {
 impl Redirect {
     /// How many nodes are tried for one call without retries.
     const LIMIT: usize = 3;
-    /// How long a retrying client waits before the next attempt. An election takes longer, so several attempts may
-    /// fail.
+    /// How long a retrying client waits before the next attempt. An election takes longer, so several
+    /// attempts may fail.
     pub const PAUSE: Duration = Duration::from_millis(50);
 
     /// Creates the state of a call that the client sends to `node` first.
@@ -31,14 +32,16 @@ impl Redirect {
         Redirect { visited: vec![node], round: Vec::new(), unknown_reason: None }
     }
 
-    /// Makes the client retry: after the first node it tries the nodes in `round` one after the other, again and again.
+    /// Makes the client retry: after the first node it tries the nodes in `round` one after the other, again
+    /// and again.
     #[must_use]
     pub fn retrying(self, round: Vec<NodeId>) -> Redirect {
         Redirect { round, ..self }
     }
 
-    /// Returns the node to which the client sends the call after an attempt with this outcome, and how long it waits before.
-    /// `None` if there is no further attempt: then [`Redirect::conclude`] returns the outcome of the call.
+    /// Returns the node to which the client sends the call after an attempt with this outcome, and how long
+    /// it waits before. `None` if there is no further attempt: then [`Redirect::conclude`] returns the
+    /// outcome of the call.
     pub fn next(&mut self, outcome: &Outcome) -> Option<(NodeId, Duration)> {
         if let Some(hint) = outcome.redirect()
             && self.visited.len() < Self::LIMIT
@@ -60,8 +63,9 @@ impl Redirect {
         Some((next, Self::PAUSE))
     }
 
-    /// Returns the outcome of the whole call, given the outcome of the last attempt. The two are equal, except that the
-    /// outcome of the call is unknown if the last attempt was refused and an earlier one may have taken effect.
+    /// Returns the outcome of the whole call, given the outcome of the last attempt. The two are equal,
+    /// except that the outcome of the call is unknown if the last attempt was refused and an earlier one may
+    /// have taken effect.
     pub fn conclude(&self, last: Outcome) -> Outcome {
         // A node may also have another reason to refuse every call, such as the loss of its state.
         let may_be_refusal =

@@ -3,7 +3,8 @@
 use history::NodeId;
 use history::internal::End;
 
-/// The roles of a cluster, such as `db` and `app`. Nodes are numbered in the order of their roles. Empty if all nodes are alike.
+/// The roles of a cluster, such as `db` and `app`. Nodes are numbered in the order of their roles. Empty if
+/// all nodes are alike.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Roles(Vec<(String, Vec<NodeId>)>);
 
@@ -34,7 +35,8 @@ impl Roles {
         self.iter().find(|(_, nodes)| nodes.contains(&node)).map(|(role, _)| role)
     }
 
-    /// Returns the name of a node: that of its role, with a number if the role has several nodes. Without roles it is `n1`, `n2`, ….
+    /// Returns the name of a node: that of its role, with a number if the role has several nodes. Without
+    /// roles it is `n1`, `n2`, ….
     pub fn name(&self, node: NodeId) -> String {
         match self.iter().find(|(_, nodes)| nodes.contains(&node)) {
             Some((role, [_])) => role.to_owned(),
@@ -49,7 +51,8 @@ impl Roles {
         self.iter().flat_map(|(_, nodes)| nodes).map(|node| self.name(*node)).collect()
     }
 
-    /// Returns the role that the name of a node begins with. Only services of a Compose file and workloads of Kubernetes can end with a digit.
+    /// Returns the role that the name of a node begins with. Only services of a Compose file and workloads of
+    /// Kubernetes can end with a digit.
     pub fn in_name(name: &str) -> &str {
         name.trim_end_matches(|c: char| c.is_ascii_digit())
     }

@@ -13,7 +13,8 @@ use std::time::Duration;
 /// The name of the file beside a node's log to which its client programs write.
 pub const CLIENT_LOG: &str = "client.log";
 
-/// The environment variable that is set if `/etc/hosts` belongs to the node alone, as in a container that was created for it.
+/// The environment variable that is set if `/etc/hosts` belongs to the node alone, as in a container that was
+/// created for it.
 pub const OWN_HOSTS_FILE: &str = "TRIBUNAL_OWN_HOSTS_FILE";
 
 /// The files in the directory of a node that its processes see as `/etc/hosts` and `/etc/resolv.conf`.
@@ -22,7 +23,8 @@ pub const HOSTS_FILE: &str = "etc-hosts";
 #[doc(hidden)]
 pub const RESOLVER_FILE: &str = "etc-resolv.conf";
 
-/// A kind of system under test, such as a database: how to start its nodes, how clients connect to them, and what it supports.
+/// A kind of system under test, such as a database: how to start its nodes, how clients connect to them, and
+/// what it supports.
 pub trait System: Send + Sync {
     /// Returns the system's name on the command line.
     fn name(&self) -> String;
@@ -30,27 +32,29 @@ pub trait System: Send + Sync {
     /// Returns the kinds of operations that clients can request from the system.
     fn serves(&self) -> Vec<CallKind>;
 
-    /// Returns whether clients send a call again if no response arrived. The system must then recognise the call by
-    /// its call id and execute it only once.
+    /// Returns whether clients send a call again if no response arrived. The system must then recognise the
+    /// call by its call id and execute it only once.
     fn retries(&self) -> bool {
         false
     }
 
-    /// Returns how the streams between peers are divided into messages, so that a proxy can drop, duplicate and
-    /// reorder whole messages.
+    /// Returns how the streams between peers are divided into messages, so that a proxy can drop, duplicate
+    /// and reorder whole messages.
     fn framing(&self) -> Framing;
 
     /// Returns the command that runs one node with this configuration. The caller starts it.
     fn node_command(&self, config: &NodeConfig) -> NodeCommand;
 
-    /// Reads the addresses at which the node with this configuration listens; `None` while the node is not ready.
+    /// Reads the addresses at which the node with this configuration listens; `None` while the node is not
+    /// ready.
     ///
     /// # Errors
     /// `InvalidData` if the node published something that cannot be parsed. Other errors may be temporary.
     fn addresses(&self, config: &NodeConfig) -> std::io::Result<Option<Addresses>>;
 
-    /// Opens a connection of the client `process` to `node`, which serves clients at `address`. If this fails or takes too
-    /// long, no call was sent. `PermissionDenied` with a text of its own means that the node has refused the login.
+    /// Opens a connection of the client `process` to `node`, which serves clients at `address`. If this fails
+    /// or takes too long, no call was sent. `PermissionDenied` with a text of its own means that the node has
+    /// refused the login.
     fn connect(&self, process: ProcessId, node: NodeId, address: SocketAddr) -> Connecting;
 
     /// Returns whether clients connect to this node.
@@ -58,7 +62,8 @@ pub trait System: Send + Sync {
         true
     }
 
-    /// Returns the stage in which a node is first started. A stage begins when the nodes of all lower ones are ready.
+    /// Returns the stage in which a node is first started. A stage begins when the nodes of all lower ones
+    /// are ready.
     fn start_stage(&self, _: NodeId) -> usize {
         0
     }
@@ -71,8 +76,8 @@ pub trait System: Send + Sync {
         Box::pin(std::future::ready(Ok(())))
     }
 
-    /// Prepares the cluster once all nodes serve clients, for example by creating tables. `nodes` are the nodes with their
-    /// addresses for clients.
+    /// Prepares the cluster once all nodes serve clients, for example by creating tables. `nodes` are the
+    /// nodes with their addresses for clients.
     ///
     /// # Errors
     /// The reason, if the system refuses.
@@ -80,8 +85,8 @@ pub trait System: Send + Sync {
         Box::pin(std::future::ready(Ok(())))
     }
 
-    /// Gets clients ready after [`System::prepare`], if that takes longer than opening a connection, as for client programs.
-    /// `nodes` are the nodes with their addresses for clients and their numbers of clients.
+    /// Gets clients ready after [`System::prepare`], if that takes longer than opening a connection, as for
+    /// client programs. `nodes` are the nodes with their addresses for clients and their numbers of clients.
     fn start_clients(&self, _nodes: Vec<(NodeId, SocketAddr, usize)>) -> BoxFuture<()> {
         Box::pin(std::future::ready(()))
     }
@@ -91,8 +96,8 @@ pub trait System: Send + Sync {
         true
     }
 
-    /// Returns whether systemd runs the processes of the nodes. They then have control groups and data directories that this
-    /// program does not choose.
+    /// Returns whether systemd runs the processes of the nodes. They then have control groups and data
+    /// directories that this program does not choose.
     fn uses_systemd(&self) -> bool {
         false
     }
@@ -102,14 +107,14 @@ pub trait System: Send + Sync {
         Duration::from_secs(10)
     }
 
-    /// Returns whether nodes connect to their peers at the addresses in [`NodeConfig::peers`], which may be those of proxies.
-    /// Other nodes use the addresses of their own configuration files.
+    /// Returns whether nodes connect to their peers at the addresses in [`NodeConfig::peers`], which may be
+    /// those of proxies. Other nodes use the addresses of their own configuration files.
     fn uses_given_peer_addresses(&self) -> bool {
         true
     }
 
-    /// Returns whether the process of a node starts other programs, which serve the clients. If they are started after a clock
-    /// fault, they do not inherit the changed clocks.
+    /// Returns whether the process of a node starts other programs, which serve the clients. If they are
+    /// started after a clock fault, they do not inherit the changed clocks.
     fn starts_other_programs(&self) -> bool {
         false
     }
@@ -122,8 +127,8 @@ pub trait System: Send + Sync {
         Err(NO_MEMBERSHIP_CHANGES.to_owned())
     }
 
-    /// Requests a membership change from the node with this control address. No fault affects this connection. Whether the
-    /// change took effect is seen in the members that the system reports.
+    /// Requests a membership change from the node with this control address. No fault affects this
+    /// connection. Whether the change took effect is seen in the members that the system reports.
     ///
     /// # Errors
     /// If the node does not accept the request: why. The change may still take effect.
@@ -131,8 +136,9 @@ pub trait System: Send + Sync {
         Box::pin(std::future::ready(Err(NO_MEMBERSHIP_CHANGES.to_owned())))
     }
 
-    /// Reads the members, without a version, by the node with this control address. No fault affects this connection. Only for
-    /// systems with [`MembershipInterface::Administration`]; other nodes report members in [`NodeStatus::members`].
+    /// Reads the members, without a version, by the node with this control address. No fault affects this
+    /// connection. Only for systems with [`MembershipInterface::Administration`]; other nodes report members
+    /// in [`NodeStatus::members`].
     ///
     /// # Errors
     /// If they cannot be read: why.
@@ -145,8 +151,8 @@ pub trait System: Send + Sync {
         None
     }
 
-    /// Takes one step of the user's fault with this name on a node. Returns what shows its effect; an empty text if the fault has
-    /// no such step.
+    /// Takes one step of the user's fault with this name on a node. Returns what shows its effect; an empty
+    /// text if the fault has no such step.
     ///
     /// # Errors
     /// If the step has failed: why.
@@ -183,8 +189,8 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Reads the status of the node with this control address. No fault affects this connection. `None` if the node does not
-    /// respond.
+    /// Reads the status of the node with this control address. No fault affects this connection. `None` if
+    /// the node does not respond.
     fn status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>>;
 }
 
@@ -194,7 +200,8 @@ pub trait System: Send + Sync {
 pub enum OwnRestart {
     /// Its nodes are stopped gracefully and started, one after the other.
     Rolling,
-    /// All nodes with the role of one of its nodes are killed, and then started. These are the nodes of each role.
+    /// All nodes with the role of one of its nodes are killed, and then started. These are the nodes of each
+    /// role.
     Roles(Vec<Vec<NodeId>>),
 }
 
@@ -210,7 +217,8 @@ pub enum OwnStep {
     Observe,
     /// Runs the command that repairs it.
     Repair,
-    /// Observes the node before any node gets the fault, so that [`OwnStep::Observe`] can compare. An error is ignored.
+    /// Observes the node before any node gets the fault, so that [`OwnStep::Observe`] can compare. An error
+    /// is ignored.
     #[doc(hidden)]
     Baseline,
 }
@@ -226,32 +234,34 @@ pub type Connecting = BoxFuture<std::io::Result<Box<dyn Client>>>;
 
 /// A connection of one client to one node.
 pub trait Client: Send {
-    /// Sends a call to the node and waits for its outcome. The caller limits the time. The connection is not used again after
-    /// a timeout, after another unknown outcome, and after [`FailReason::Unreachable`](history::FailReason). `call_id`
-    /// identifies the call: if the client sends it again, on this or another connection, the id stays the same.
+    /// Sends a call to the node and waits for its outcome. The caller limits the time. The connection is not
+    /// used again after a timeout, after another unknown outcome, and after
+    /// [`FailReason::Unreachable`](history::FailReason). `call_id` identifies the call: if the client sends
+    /// it again, on this or another connection, the id stays the same.
     fn call(&mut self, call_id: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>>;
 
-    /// Returns whether a call may have an effect whose future was dropped without an outcome, as after a timeout. A client that
-    /// first reads and then writes returns false while it reads. The caller closes the connection.
+    /// Returns whether a call may have an effect whose future was dropped without an outcome, as after a
+    /// timeout. A client that first reads and then writes returns false while it reads. The caller closes the
+    /// connection.
     fn may_have_effect(&self) -> bool {
         true
     }
 
-    /// Returns why a call whose future was dropped without an outcome was never sent, if the reason lies in the client and not
-    /// in the node. The connection can then be used for another call.
+    /// Returns why a call whose future was dropped without an outcome was never sent, if the reason lies in
+    /// the client and not in the node. The connection can then be used for another call.
     fn why_unsent(&self) -> Option<String> {
         None
     }
 
-    /// Returns whether the connection can be used for another call. If not, for example because the server has closed it or a
-    /// response belonged to another request, the caller closes it.
+    /// Returns whether the connection can be used for another call. If not, for example because the server
+    /// has closed it or a response belonged to another request, the caller closes it.
     fn is_usable(&self) -> bool {
         true
     }
 }
 
-/// How the stream of a connection between two nodes is divided into messages. A proxy uses this to drop, duplicate or reorder
-/// whole messages.
+/// How the stream of a connection between two nodes is divided into messages. A proxy uses this to drop,
+/// duplicate or reorder whole messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Framing {
     /// Each message is preceded by its length, as four bytes in big-endian order.
@@ -271,14 +281,16 @@ pub struct NodeConfig {
     pub spares: Vec<NodeId>,
     /// The members of the cluster when the node is started, including itself.
     pub members: Vec<NodeId>,
-    /// How often the node has joined the running cluster; 0 for an initial member. Each time, a node of a system with
-    /// [`MembershipInterface::Administration`] begins without data.
+    /// How often the node has joined the running cluster; 0 for an initial member. Each time, a node of a
+    /// system with [`MembershipInterface::Administration`] begins without data.
     pub joins: u32,
     /// The node's data directory, which exists.
     pub data: PathBuf,
-    /// The file that the node writes when it is ready, with its addresses. It does not exist when the node starts.
+    /// The file that the node writes when it is ready, with its addresses. It does not exist when the node
+    /// starts.
     pub ready: PathBuf,
-    /// The file in which the node should log its messages to and from peers, if it can; `None` if no log is needed.
+    /// The file in which the node should log its messages to and from peers, if it can; `None` if no log is
+    /// needed.
     pub messages: Option<PathBuf>,
     /// The node's own random seed.
     pub seed: u64,
@@ -308,12 +320,13 @@ pub struct Addresses {
     pub peers: SocketAddr,
     /// The address for connections from clients.
     pub clients: SocketAddr,
-    /// The address for control connections, by which the harness requests status reports and membership changes.
+    /// The address for control connections, by which the harness requests status reports and membership
+    /// changes.
     pub control: SocketAddr,
 }
 
-/// The command line that starts a node. The node must exit when the thread that started it does, so that no node
-/// outlives the harness.
+/// The command line that starts a node. The node must exit when the thread that started it does, so that no
+/// node outlives the harness.
 #[derive(Debug, Clone)]
 pub struct NodeCommand {
     /// The path of the program.

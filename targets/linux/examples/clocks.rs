@@ -1,8 +1,8 @@
 //! A program that reads clocks, for the tests of `clock`.
 //!
-//! `clocks print` answers each line of its input with what its clocks show, in nanoseconds.
-//! `clocks hammer` reads clocks as often as it can, in threads that start, end and are interrupted by signals, until
-//! its input ends; it fails if a monotonic clock ever goes back, also between threads.
+//! `clocks print` answers each line of its input with what its clocks show, in nanoseconds. `clocks hammer`
+//! reads clocks as often as it can, in threads that start, end and are interrupted by signals, until its
+//! input ends; it fails if a monotonic clock ever goes back, also between threads.
 
 #![expect(unsafe_code, reason = "clock_gettime(2), gettimeofday(2), time(2), sigaction(2), tgkill(2)")]
 
@@ -76,8 +76,8 @@ fn read_all() {
 }
 
 fn hammer() {
-    // SAFETY: the handler only reads a clock and increments a counter, which a handler may do; the action is zero
-    // except for it, which is a valid one.
+    // SAFETY: the handler only reads a clock and increments a counter, which a handler may do; the action is
+    // zero except for it, which is a valid one.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = interrupted as *const () as usize;

@@ -26,7 +26,8 @@ pub fn number(file: &[u8], at: usize, length: usize) -> Option<usize> {
     Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte)))
 }
 
-/// Returns the type of each segment and its place in the file; `None` if the file has another format, or is cut short.
+/// Returns the type of each segment and its place in the file; `None` if the file has another format, or is
+/// cut short.
 pub fn segments(file: &[u8]) -> Option<Vec<(usize, Range<usize>)>> {
     let header = Header::parse(file).ok().filter(|_| is_64_bit(file))?;
     let segments = header.program_headers(LittleEndian, file).ok()?.iter().map(|segment| {
@@ -38,7 +39,8 @@ pub fn segments(file: &[u8]) -> Option<Vec<(usize, Range<usize>)>> {
 
 /// Returns the parts of a file that have code, or none if the file has another format.
 ///
-/// An executable segment can also have constants, so sections are preferred. Only the tables are read, and the offset of the file stays as it is.
+/// An executable segment can also have constants, so sections are preferred. Only the tables are read, and
+/// the offset of the file stays as it is.
 #[doc(hidden)]
 pub fn code_ranges(file: &File) -> Vec<Range<u64>> {
     let Some(header) = table::<Header>(file, 0, 1).pop().filter(|it| is_64_bit(pod::bytes_of(it))) else {

@@ -1,9 +1,11 @@
-//! Finds all processes that descend from a command, also daemons, and also after the process that started it was killed.
+//! Finds all processes that descend from a command, also daemons, and also after the process that started it
+//! was killed.
 //!
-//! A daemon leaves its parent, its process group and its session, closes its files, and may overwrite its environment. It keeps
-//! its resource limits, and `/proc/PID/limits` shows them. So the command gets a soft `RLIMIT_LOCKS` that identifies the process
-//! that started it. Linux has not enforced this limit since 2.4.25 (getrlimit(2)). Unlike a control group this needs no
-//! privileges, and unlike a subreaper no process between the two.
+//! A daemon leaves its parent, its process group and its session, closes its files, and may overwrite its
+//! environment. It keeps its resource limits, and `/proc/PID/limits` shows them. So the command gets a soft
+//! `RLIMIT_LOCKS` that identifies the process that started it. Linux has not enforced this limit since 2.4.25
+//! (getrlimit(2)). Unlike a control group this needs no privileges, and unlike a subreaper no process between
+//! the two.
 #![expect(unsafe_code, reason = "setrlimit(2) between fork(2) and execve(2)")]
 
 use crate::process::Process;
@@ -20,7 +22,8 @@ const BIRTH_BITS: u32 = 36;
 const EXIT_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Why a command was started. The numbers are the highest bits of its limit, which is far above any that an administrator sets.
+/// Why a command was started. The numbers are the highest bits of its limit, which is far above any that an
+/// administrator sets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// It is the command of `tribunal up`.
@@ -60,7 +63,8 @@ impl Lineage {
         ((self.role as u64) << PID_BITS | u64::from(self.owner.pid)) << BIRTH_BITS | self.owner.birth
     }
 
-    /// Makes a command and all its descendants members. That has no effect if the administrator has set a hard limit.
+    /// Makes a command and all its descendants members. That has no effect if the administrator has set a
+    /// hard limit.
     pub fn add(self, command: &mut Command) {
         let limit = libc::rlimit64 { rlim_cur: self.limit(), rlim_max: u64::MAX };
         let set_limit = move || {

@@ -1,4 +1,5 @@
-//! Limits the size of a log. Its program appends to the file itself, so that no line is lost if it or this process is killed.
+//! Limits the size of a log. Its program appends to the file itself, so that no line is lost if it or this
+//! process is killed.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -19,7 +20,8 @@ const TAIL: u64 = 16 << 20;
 /// # Errors
 /// If it cannot be read.
 pub fn tail(log: &Path, bytes: u64) -> io::Result<Vec<u8>> {
-    let (mut file, mut end) = (File::open(log)?, Vec::new());
+    let mut file = File::open(log)?;
+    let mut end = Vec::new();
     file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(bytes)))?;
     file.take(bytes).read_to_end(&mut end)?;
     Ok(end)

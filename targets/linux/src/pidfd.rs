@@ -4,7 +4,8 @@
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 
-/// A handle of one process, by which to send it signals. They never reach another process, even if the pid is reused.
+/// A handle of one process, by which to send it signals. They never reach another process, even if the pid is
+/// reused.
 #[derive(Debug)]
 pub struct ProcessHandle(OwnedFd);
 
@@ -23,7 +24,8 @@ impl ProcessHandle {
         Ok(ProcessHandle(unsafe { OwnedFd::from_raw_fd(opened) }))
     }
 
-    /// Sends the signal with this number to the process. Signal 0 only checks whether it has not been reaped yet.
+    /// Sends the signal with this number to the process. Signal 0 only checks whether it has not been reaped
+    /// yet.
     ///
     /// # Errors
     /// If the process was reaped, or the caller may not signal it.

@@ -1,7 +1,8 @@
 //! A program with all that it needs to run among the libraries of another Linux system, or without any.
 //!
-//! A dynamically linked program brings its loader and its libraries in a folder. Its copy names that folder itself. A wrapper around the
-//! loader would change `/proc/self/exe`, and the programs under test would inherit `LD_LIBRARY_PATH`.
+//! A dynamically linked program brings its loader and its libraries in a folder. Its copy names that folder
+//! itself. A wrapper around the loader would change `/proc/self/exe`, and the programs under test would
+//! inherit `LD_LIBRARY_PATH`.
 
 use crate::elf::{self, number};
 use std::ops::Range;
@@ -30,7 +31,8 @@ pub struct PortableProgram {
 }
 
 impl PortableProgram {
-    /// Reads a program. One that cannot run on this machine was built for another, and gets no libraries from here.
+    /// Reads a program. One that cannot run on this machine was built for another, and gets no libraries from
+    /// here.
     ///
     /// # Errors
     /// If a file cannot be read, or `ldd` is missing.
@@ -58,8 +60,8 @@ impl PortableProgram {
         Ok(PortableProgram { content, libraries })
     }
 
-    /// Returns the program for a system that has the libraries in `folder`. If that path is longer than 24 bytes, the folder must lie beside
-    /// the program, and have a name of at most 16 bytes.
+    /// Returns the program for a system that has the libraries in `folder`. If that path is longer than 24
+    /// bytes, the folder must lie beside the program, and have a name of at most 16 bytes.
     ///
     /// # Errors
     /// If the linker has left no place for the folder.
@@ -71,7 +73,8 @@ impl PortableProgram {
             .ok_or_else(|| io::Error::other("its ELF headers have no place for the path of its libraries"))
     }
 
-    /// Returns the absolute path and the content of each file, for a system that has the program at `path` and its libraries in [`FOLDER`].
+    /// Returns the absolute path and the content of each file, for a system that has the program at `path`
+    /// and its libraries in [`FOLDER`].
     ///
     /// # Errors
     /// Those of [`PortableProgram::linked_to`].
@@ -86,14 +89,15 @@ impl PortableProgram {
     }
 }
 
-/// Returns the file that a line of the output of `ldd` names, such as `libc.so.6 => /lib/libc.so.6 (0x7f3c8a000000)`.
+/// Returns the file that a line of the output of `ldd` names, such as
+/// `libc.so.6 => /lib/libc.so.6 (0x7f3c8a000000)`.
 pub fn library_in_ldd_line(line: &str) -> Option<&Path> {
     let (path, _address) = line.split_once("=>").map_or(line, |(_, found)| found).trim().rsplit_once(" (")?;
-    path.starts_with('/').then(|| Path::new(path))
+    if path.starts_with('/') { Some(Path::new(path)) } else { None }
 }
 
-/// Reads a program without its debug information and the id of its build. Builds of the same sources in other directories differ only
-/// in these, and an unoptimised one is less than half as large without them.
+/// Reads a program without its debug information and the id of its build. Builds of the same sources in other
+/// directories differ only in these, and an unoptimised one is less than half as large without them.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -108,7 +112,9 @@ fn loaded_part(program: &[u8]) -> Option<Vec<u8>> {
     let mut loaded = program.get(..segments.iter().map(|(_, place)| place.end).max()?)?.to_vec();
 
     let mut notes = segments.into_iter().filter(|(kind, _)| *kind == elf::NOTES);
-    notes.try_for_each(|(_, place)| remove_build_id(loaded.get_mut(place)?))?;
+    for (_, place) in notes {
+        remove_build_id(loaded.get_mut(place)?)?;
+    }
     // There are no more sections: where their table is, how many it has, and which one has their names.
     for field in [40..48, 60..64] {
         loaded.get_mut(field)?.fill(0);
@@ -119,7 +125,8 @@ fn loaded_part(program: &[u8]) -> Option<Vec<u8>> {
 /// Overwrites the id of the build with zeros.
 fn remove_build_id(mut notes: &mut [u8]) -> Option<()> {
     while !notes.is_empty() {
-        let (name, length) = (number(notes, 0, 4)?, number(notes, 4, 4)?);
+        let name = number(notes, 0, 4)?;
+        let length = number(notes, 4, 4)?;
         let is_id = number(notes, 8, 4)? == NT_GNU_BUILD_ID;
         let (_, rest) = notes.split_at_mut_checked(12 + name.next_multiple_of(4))?;
         let (content, rest) = rest.split_at_mut_checked(length.next_multiple_of(4))?;
@@ -145,8 +152,8 @@ fn text(terminated: &[u8]) -> String {
 
 /// Makes a program use the loader and the libraries in `folder`.
 ///
-/// The kernel reads the loader's path from the file, so the new one is appended. The loader reads the search path from memory, so that
-/// takes the place of the old path.
+/// The kernel reads the loader's path from the file, so the new one is appended. The loader reads the search
+/// path from memory, so that takes the place of the old path.
 fn relinked(mut program: Vec<u8>, folder: &str) -> Option<Vec<u8>> {
     let (header, old_path) = interpreter(&program)?;
     let loader = format!("{folder}/{}\0", text(&program[old_path.clone()]).rsplit('/').next()?);
@@ -182,8 +189,8 @@ mod tests {
     #[test]
     fn a_copy_maps_only_the_libraries_that_it_has_brought() {
         let home = tempfile::Builder::new().prefix("a name with spaces").tempdir().unwrap();
-        let (folder, portable) =
-            (home.path().join("libraries"), PortableProgram::read(Path::new("/bin/sed")).unwrap());
+        let folder = home.path().join("libraries");
+        let portable = PortableProgram::read(Path::new("/bin/sed")).unwrap();
         // Linux starts no file that is open for writing, as it could be in the children of other tests.
         let install = |path: PathBuf, content: &[u8]| {
             fs::write(home.path().join("draft"), content).unwrap();
@@ -214,7 +221,8 @@ mod tests {
 
     #[test]
     fn damaged_headers_are_refused_without_a_panic() {
-        let (program, mut rng) = (fs::read("/bin/sed").unwrap(), history::Rng::new(1));
+        let program = fs::read("/bin/sed").unwrap();
+        let mut rng = history::Rng::new(1);
         assert!(relinked(program[..100].to_vec(), FOLDER).is_none());
         for _ in 0..200 {
             let mut damaged = program.clone();

@@ -1,4 +1,5 @@
-//! Interrupts single threads of other processes in the middle of their code, so that other threads overtake them.
+//! Interrupts single threads of other processes in the middle of their code, so that other threads overtake
+//! them.
 #![expect(unsafe_code, reason = "perf_event_open(2), mmap(2), ptrace(2)")]
 
 use crate::process::Process;
@@ -23,8 +24,8 @@ pub(crate) fn exclusive_tracing() -> MutexGuard<'static, ()> {
     TRACING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Measures how long a thread executes. It becomes readable (poll(2)) when the thread has used the processor for a given
-/// time and is in its own code, not in a system call.
+/// Measures how long a thread executes. It becomes readable (poll(2)) when the thread has used the processor
+/// for a given time and is in its own code, not in a system call.
 #[derive(Debug)]
 pub struct ExecutionTimer {
     event: OwnedFd,
@@ -67,7 +68,8 @@ impl ExecutionTimer {
             wakeup_events: 1,
             rest: [0; 3],
         };
-        let (any_cpu, no_group): (libc::c_int, libc::c_int) = (-1, -1);
+        let any_cpu: libc::c_int = -1;
+        let no_group: libc::c_int = -1;
         // SAFETY: the kernel reads as many bytes at the pointer as `size` says.
         let event = unsafe {
             let attributes = &raw const attributes;
@@ -121,8 +123,8 @@ impl Drop for ExecutionTimer {
 /// Stops one thread of a process for this time, wherever it is in its code. Other threads go on.
 ///
 /// # Errors
-/// If the thread has ended, belongs to another process, or may not be traced. The calling thread must end then: it may still
-/// trace the other one, and the kernel ends that with the calling thread.
+/// If the thread has ended, belongs to another process, or may not be traced. The calling thread must end
+/// then: it may still trace the other one, and the kernel ends that with the calling thread.
 pub fn hold(process: Process, thread: u32, time: Duration) -> io::Result<()> {
     let _exclusive = exclusive_tracing();
     let check_member = || {
@@ -181,7 +183,8 @@ mod tests {
     #[ignore = "real: needs the rights to trace processes and to use perf events"]
     fn a_timer_runs_only_while_its_thread_executes() {
         let busy = Busy::start();
-        let (other, own) = (ExecutionTimer::new(busy.0.id()).unwrap(), ExecutionTimer::new(0).unwrap());
+        let other = ExecutionTimer::new(busy.0.id()).unwrap();
+        let own = ExecutionTimer::new(0).unwrap();
         own.start(Duration::from_millis(20)).unwrap();
         for _ in 0..3 {
             other.start(Duration::from_millis(2)).unwrap();

@@ -1,5 +1,5 @@
-//! Identities, states and signals of processes and process trees, and processes that get a signal when their parent
-//! ends.
+//! Identities, states and signals of processes and process trees, and processes that get a signal when their
+//! parent ends.
 #![expect(unsafe_code, reason = "prctl(2) between fork(2) and execve(2), kill(2)")]
 
 use crate::pidfd::ProcessHandle;
@@ -11,16 +11,18 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// The environment variable that names the control group of a systemd service, as in `/proc/PID/cgroup`. It is set for the
-/// process `tribunal unit SERVICE`, which starts this service, so that [`tree`] returns the service's processes as well.
+/// The environment variable that names the control group of a systemd service, as in `/proc/PID/cgroup`. It
+/// is set for the process `tribunal unit SERVICE`, which starts this service, so that [`tree`] returns the
+/// service's processes as well.
 pub const CONTROL_GROUP: &str = "TRIBUNAL_CONTROL_GROUP";
 
-/// The file in the directory of a node that names the systemd service that is being started. systemd starts it even if the
-/// process that has requested this, `tribunal unit SERVICE`, is killed meanwhile. So the agent stops the service when it kills
-/// the node.
+/// The file in the directory of a node that names the systemd service that is being started. systemd starts
+/// it even if the process that has requested this, `tribunal unit SERVICE`, is killed meanwhile. So the agent
+/// stops the service when it kills the node.
 pub const STARTING_SERVICE: &str = "starting-service";
 
-/// A process, identified by its pid and start time, so that a later process with the same pid is not mistaken for it.
+/// A process, identified by its pid and start time, so that a later process with the same pid is not mistaken
+/// for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Process {
     /// The process id.
@@ -30,7 +32,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Returns the process that has this pid now; `None` if there is none, or it has ended and was not reaped yet.
+    /// Returns the process that has this pid now; `None` if there is none, or it has ended and was not reaped
+    /// yet.
     pub fn of(pid: u32) -> Option<Process> {
         let stat = Stat::of(pid).filter(|stat| !has_ended(stat.state))?;
         Some(Process { pid, birth: stat.birth })
@@ -61,8 +64,8 @@ impl Process {
     }
 }
 
-/// Returns a number that identifies the PID namespace of the calling process (its inode number); zero if the kernel does
-/// not report it. Pids from different namespaces cannot be compared.
+/// Returns a number that identifies the PID namespace of the calling process (its inode number); zero if the
+/// kernel does not report it. Pids from different namespaces cannot be compared.
 pub fn pid_namespace() -> u64 {
     let link = fs::read_link("/proc/self/ns/pid").unwrap_or_default();
     let digits: String = link.to_string_lossy().chars().filter(char::is_ascii_digit).collect();
@@ -74,13 +77,15 @@ pub fn tree(pid: u32) -> Vec<Process> {
     gather(pid, |_| false)
 }
 
-/// Sends a signal to the process `pid`, to its descendants and, if it leads a process group, to the rest of that group,
-/// which may include orphans.
+/// Sends a signal to the process `pid`, to its descendants and, if it leads a process group, to the rest of
+/// that group, which may include orphans.
 ///
 /// # Errors
-/// `ESRCH` if there is no such process. If the kernel refuses for one process, its error; the others got the signal.
+/// `ESRCH` if there is no such process. If the kernel refuses for one process, its error; the others got the
+/// signal.
 pub fn signal_all(pid: u32, signal: i32) -> io::Result<()> {
-    let (mut reached, mut refused) = (BTreeSet::new(), None);
+    let mut reached = BTreeSet::new();
+    let mut refused = None;
     loop {
         // Processes that were started during one pass are found in the next.
         let fresh: Vec<Process> =
@@ -102,16 +107,19 @@ pub fn signal_all(pid: u32, signal: i32) -> io::Result<()> {
     }
 }
 
-/// Returns whether a process, its descendants and the process group that it leads are all stopped (by SIGSTOP); `None`
-/// if there is no such process, or it has ended.
+/// Returns whether a process, its descendants and the process group that it leads are all stopped (by
+/// SIGSTOP); `None` if there is no such process, or it has ended.
 pub fn is_stopped(pid: u32) -> Option<bool> {
     let states: Vec<Vec<char>> = tree_and_group(pid).iter().map(|member| states(member.pid)).collect();
     let runs = states.first().is_some_and(|states| !states.is_empty());
-    runs.then(|| states.iter().flatten().all(|state| *state == 'T'))
+    if !runs {
+        return None;
+    }
+    Some(states.iter().flatten().all(|state| *state == 'T'))
 }
 
-/// Returns the state of every thread of a process that can still run. Zombies, such as children of a program that
-/// does not wait for them, neither run nor stop.
+/// Returns the state of every thread of a process that can still run. Zombies, such as children of a program
+/// that does not wait for them, neither run nor stop.
 fn states(pid: u32) -> Vec<char> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let stats =
@@ -146,8 +154,8 @@ pub fn tree_and_group(pid: u32) -> Vec<Process> {
     gather(pid, |stat| stat.group == pid)
 }
 
-/// Returns a process (first), every process that `belongs`, and the descendants of all of these, with the control groups
-/// for which they stand.
+/// Returns a process (first), every process that `belongs`, and the descendants of all of these, with the
+/// control groups for which they stand.
 fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
     let all = all();
     if !all.contains_key(&pid) {
@@ -157,7 +165,8 @@ fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
     found.extend(
         all.iter().filter(|(number, stat)| **number != pid && belongs(stat)).map(|(number, _)| *number),
     );
-    let (mut known, mut next): (BTreeSet<u32>, _) = (found.iter().copied().collect(), 0);
+    let mut known: BTreeSet<u32> = found.iter().copied().collect();
+    let mut next = 0;
     while let Some(parent) = found.get(next).copied() {
         let children = all.iter().filter(|(_, stat)| stat.parent == parent).map(|(number, _)| *number);
         found.extend(children.filter(|child| known.insert(*child)));
@@ -172,8 +181,8 @@ fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
     found.into_iter().map(|pid| Process { pid, birth: all[&pid].birth }).collect()
 }
 
-/// Returns the control group that a process represents. Only this program itself does so, as `tribunal unit ID` for the
-/// group of that unit: other processes may have inherited the variable, or set it.
+/// Returns the control group that a process represents. Only this program itself does so, as
+/// `tribunal unit ID` for the group of that unit: other processes may have inherited the variable, or set it.
 fn represented_group(pid: u32) -> Option<String> {
     let file = |path: &str| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
     if file(&format!("/proc/{pid}/exe"))? != file("/proc/self/exe")? {
@@ -189,7 +198,7 @@ fn represented_group(pid: u32) -> Option<String> {
     };
     let group = texts("environ")?;
     let group = group.iter().find_map(|text| text.strip_prefix(CONTROL_GROUP)?.strip_prefix('='))?;
-    (group.starts_with('/') && group.ends_with(&id)).then(|| group.to_owned())
+    if group.starts_with('/') && group.ends_with(&id) { Some(group.to_owned()) } else { None }
 }
 
 /// Returns whether a process is in a control group or below it, in any hierarchy.
@@ -199,23 +208,24 @@ fn is_in_group(pid: u32, group: &str) -> bool {
     groups.any(|found| found.strip_prefix(group).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')))
 }
 
-/// Prepares a command so that the kernel kills its process when the thread that started the process ends, for whatever
-/// reason.
+/// Prepares a command so that the kernel kills its process when the thread that started the process ends, for
+/// whatever reason.
 ///
-/// The kernel drops this setting when the process changes its user, or executes a set-user-ID program or one with file
-/// capabilities (prctl(2)).
+/// The kernel drops this setting when the process changes its user, or executes a set-user-ID program or one
+/// with file capabilities (prctl(2)).
 pub fn kill_on_parent_exit(command: &mut Command) {
     signal_on_parent_exit(command, libc::SIGKILL);
 }
 
-/// Prepares a command so that the kernel resumes its process, if that is stopped, when the thread that started the
-/// process ends. So a process that cleans up after its parent does so even if it was stopped.
+/// Prepares a command so that the kernel resumes its process, if that is stopped, when the thread that
+/// started the process ends. So a process that cleans up after its parent does so even if it was stopped.
 pub fn resume_on_parent_exit(command: &mut Command) {
     signal_on_parent_exit(command, libc::SIGCONT);
 }
 
-/// Prepares a command so that its process gets this signal when the thread that started it ends (`PR_SET_PDEATHSIG`). If the parent
-/// has several threads, the signal may arrive once for each: the kernel passes the child on to the next one that is left.
+/// Prepares a command so that its process gets this signal when the thread that started it ends
+/// (`PR_SET_PDEATHSIG`). If the parent has several threads, the signal may arrive once for each: the kernel
+/// passes the child on to the next one that is left.
 pub fn signal_on_parent_exit(command: &mut Command, signal: i32) {
     let parent = std::process::id();
     let set_signal = move || {
@@ -228,8 +238,8 @@ pub fn signal_on_parent_exit(command: &mut Command, signal: i32) {
             _ => Err(io::Error::last_os_error()),
         }
     };
-    // SAFETY: it takes no lock and allocates no memory: another thread may have held a lock, also the allocator's, when
-    // this process was forked.
+    // SAFETY: it takes no lock and allocates no memory: another thread may have held a lock, also the
+    // allocator's, when this process was forked.
     unsafe { command.pre_exec(set_signal) };
 }
 

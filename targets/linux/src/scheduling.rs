@@ -8,8 +8,8 @@ pub const HIGHEST: i32 = -20;
 /// The nice value of the lowest priority.
 pub const LOWEST: i32 = 19;
 
-/// Changes the nice value of a thread, from -20 for the highest priority to 19 for the lowest. 0 stands for the calling
-/// thread.
+/// Changes the nice value of a thread, from -20 for the highest priority to 19 for the lowest. 0 stands for
+/// the calling thread.
 ///
 /// # Errors
 /// If there is no such thread, or a higher priority is not permitted.

@@ -1,4 +1,5 @@
-//! Intercepts system calls of a process and all its descendants, and lets handlers answer them (seccomp_unotify(2)).
+//! Intercepts system calls of a process and all its descendants, and lets handlers answer them
+//! (seccomp_unotify(2)).
 //!
 //! A process can have only one filter with a listener, so all handlers share one.
 
@@ -17,7 +18,8 @@ const ARCHITECTURE: Option<u32> = match () {
     () => None,
 };
 
-/// The lowest descriptor under which processes inherit the listener. Shells and service managers use the first ones.
+/// The lowest descriptor under which processes inherit the listener. Shells and service managers use the
+/// first ones.
 const INHERITED_DESCRIPTOR: i32 = 100;
 
 /// Answers some system calls in place of the kernel.
@@ -28,8 +30,8 @@ pub trait Handler: Send {
     /// Returns whether a call may wait for long. Signals and the freezer must then be able to interrupt it.
     fn holds_calls(&self) -> bool;
 
-    /// Returns whether it is worth that programs such as `sudo` can no longer gain privileges. The kernel requires that of a
-    /// process without `CAP_SYS_ADMIN`.
+    /// Returns whether it is worth that programs such as `sudo` can no longer gain privileges. The kernel
+    /// requires that of a process without `CAP_SYS_ADMIN`.
     fn is_essential(&self) -> bool;
 
     /// Answers a call, now or later. The calls of all handlers wait until this returns.
@@ -43,7 +45,8 @@ pub trait Handler: Send {
         Ok(())
     }
 
-    /// Is called if a signal has interrupted a call before it was received. That may have been a call for any handler.
+    /// Is called if a signal has interrupted a call before it was received. That may have been a call for any
+    /// handler.
     fn missed(&self) {}
 }
 
@@ -80,7 +83,8 @@ pub struct Call {
 }
 
 impl Call {
-    /// Lets the call return 0. Like the other answers, this returns false if the call was interrupted or its thread has ended.
+    /// Lets the call return 0. Like the other answers, this returns false if the call was interrupted or its
+    /// thread has ended.
     pub(crate) fn succeed(&self) -> bool {
         self.send(0, 0)
     }
@@ -118,19 +122,20 @@ impl Call {
 /// `SECCOMP_IOCTL_NOTIF_ID_VALID` with its first number, which all kernels accept.
 const ID_VALID: libc::Ioctl = 0x8008_2102_u32 as libc::Ioctl;
 
-/// Lets these handlers answer the calls of the calling thread, and of everything that it starts later. Without `CAP_SYS_ADMIN`,
-/// nothing is intercepted unless a handler [is essential](Handler::is_essential).
+/// Lets these handlers answer the calls of the calling thread, and of everything that it starts later.
+/// Without `CAP_SYS_ADMIN`, nothing is intercepted unless a handler [is essential](Handler::is_essential).
 ///
 /// # Errors
-/// If the kernel refuses the filter: it is older than 5.0, or another process intercepts system calls already.
+/// If the kernel refuses the filter: it is older than 5.0, or another process intercepts system calls
+/// already.
 pub fn intercept(handlers: Vec<Box<dyn Handler>>) -> io::Result<()> {
     if handlers.is_empty() {
         return Ok(());
     }
 
     let listener = Arc::new(install_filter(&handlers)?);
-    // With the last descriptor of the listener closed, a sync would return at once. A process that outlives this one by a moment
-    // would then acknowledge data that is not durable. So processes inherit one.
+    // With the last descriptor of the listener closed, a sync would return at once. A process that outlives
+    // this one by a moment would then acknowledge data that is not durable. So processes inherit one.
     // SAFETY: the descriptor is open, and its copy is never used.
     unsafe { libc::fcntl(listener.as_raw_fd(), libc::F_DUPFD, INHERITED_DESCRIPTOR) };
 
@@ -154,7 +159,9 @@ fn pass_on(listener: &Arc<OwnedFd>, routes: &[Route]) -> io::Result<()> {
         Ok(_) => {}
         Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            routes.iter().for_each(|(_, handler)| handler.missed());
+            for (_, handler) in routes.iter() {
+                handler.missed();
+            }
             return Ok(());
         }
         Err(error) => return Err(error),
@@ -237,10 +244,9 @@ fn compile(rules: &[Rule], architecture: u32) -> Vec<libc::sock_filter> {
         steps.push(finish(libc::SECCOMP_RET_USER_NOTIF));
 
         for (following, step) in (0..).zip(steps.iter_mut().rev()) {
-            [&mut step.jt, &mut step.jf]
-                .into_iter()
-                .filter(|jump| **jump == NEXT_RULE)
-                .for_each(|jump| *jump = following);
+            for jump in [&mut step.jt, &mut step.jf].into_iter().filter(|jump| **jump == NEXT_RULE) {
+                *jump = following;
+            }
         }
         program.extend(steps);
     }

@@ -1,4 +1,5 @@
-//! Counts the calls by which processes sync files to disk, with the kernel's tracepoints (perf_event_open(2)).
+//! Counts the calls by which processes sync files to disk, with the kernel's tracepoints
+//! (perf_event_open(2)).
 #![expect(unsafe_code, reason = "perf_event_open(2), fsopen(2), fsmount(2)")]
 
 use std::fs::File;
@@ -6,11 +7,12 @@ use std::io::{self, Read};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::OnceLock;
 
-/// The system calls that are counted. Writes to files that were opened with `O_DSYNC` are not, nor are syncs by io_uring.
+/// The system calls that are counted. Writes to files that were opened with `O_DSYNC` are not, nor are syncs
+/// by io_uring.
 const CALLS: [&str; 4] = ["fsync", "fdatasync", "syncfs", "sync"];
 
-/// Counts the syncs of the thread that creates it, and of all processes and threads that are started by this thread later, with
-/// their descendants.
+/// Counts the syncs of the thread that creates it, and of all processes and threads that are started by this
+/// thread later, with their descendants.
 #[derive(Debug)]
 pub struct SyncCounter {
     events: Vec<File>,
@@ -41,8 +43,8 @@ impl SyncCounter {
     }
 }
 
-/// Returns the ids of the tracepoints at the beginning of each call. Reads them in a tracefs that is mounted nowhere, so that no
-/// program sees a change.
+/// Returns the ids of the tracepoints at the beginning of each call. Reads them in a tracefs that is mounted
+/// nowhere, so that no program sees a change.
 fn tracepoints() -> io::Result<Vec<u64>> {
     const FSCONFIG_CMD_CREATE: libc::c_int = 6;
     let none = std::ptr::null::<libc::c_char>();
@@ -87,7 +89,9 @@ fn count(tracepoint: u64) -> io::Result<File> {
         flags: INHERIT,
         rest: [0; 2],
     };
-    let (this_thread, any_cpu, no_group): (libc::pid_t, libc::c_int, libc::c_int) = (0, -1, -1);
+    let this_thread: libc::pid_t = 0;
+    let any_cpu: libc::c_int = -1;
+    let no_group: libc::c_int = -1;
     // SAFETY: the kernel reads `size` bytes at the pointer, which is valid during the call.
     let event = unsafe {
         libc::syscall(

@@ -41,16 +41,16 @@ pub fn resize(terminal: impl AsFd, size: Size) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Prepares a command so that its process leads a new session. The terminal that is its standard input controls the
-/// session: Ctrl-C and job control work there.
+/// Prepares a command so that its process leads a new session. The terminal that is its standard input
+/// controls the session: Ctrl-C and job control work there.
 pub fn control_session(command: &mut Command) {
     let take_terminal = || {
         // SAFETY: both calls have no memory arguments.
         let controlled = unsafe { libc::setsid() != -1 && libc::ioctl(0, libc::TIOCSCTTY, 0) == 0 };
         if controlled { Ok(()) } else { Err(io::Error::last_os_error()) }
     };
-    // SAFETY: it takes no lock and allocates no memory: another thread may have held a lock, also the allocator's, when
-    // this process was forked.
+    // SAFETY: it takes no lock and allocates no memory: another thread may have held a lock, also the
+    // allocator's, when this process was forked.
     unsafe { command.pre_exec(take_terminal) };
 }
 
@@ -62,10 +62,14 @@ mod tests {
     use std::os::fd::FromRawFd;
     use std::process::Stdio;
 
-    /// Creates a pseudoterminal. Returns its two ends: that of the program that shows it, and that of the processes.
+    /// Creates a pseudoterminal. Returns its two ends: that of the program that shows it, and that of the
+    /// processes.
     fn pseudoterminal() -> (File, File) {
-        let (mut outer, mut inner) = (0, 0);
-        let (name, settings, size) = (std::ptr::null_mut(), std::ptr::null(), std::ptr::null());
+        let mut outer = 0;
+        let mut inner = 0;
+        let name = std::ptr::null_mut();
+        let settings = std::ptr::null();
+        let size = std::ptr::null();
         // SAFETY: the kernel's two descriptors are written to variables that live longer than the call.
         let result = unsafe { libc::openpty(&raw mut outer, &raw mut inner, name, settings, size) };
         assert_eq!(result, 0, "{}", io::Error::last_os_error());

@@ -1,9 +1,10 @@
 //! Ends the process group of a node when this process is killed.
 //!
-//! The kernel kills a node with the thread that started it (`PR_SET_PDEATHSIG`). It drops that setting if the node
-//! changes its user or executes a setuid program, and the node's children never have it. So a shell waits in the
-//! node's process group, at the end of a pipe that only this process holds. When the pipe closes, it kills its own
-//! group. That needs no lookup of a PID, and the group's id cannot be reused while the shell is in it.
+//! The kernel kills a node with the thread that started it (`PR_SET_PDEATHSIG`). It drops that setting if the
+//! node changes its user or executes a setuid program, and the node's children never have it. So a shell
+//! waits in the node's process group, at the end of a pipe that only this process holds. When the pipe
+//! closes, it kills its own group. That needs no lookup of a PID, and the group's id cannot be reused while
+//! the shell is in it.
 
 use crate::process::{self, Process};
 use std::io::{self, PipeWriter, pipe};
@@ -21,11 +22,13 @@ pub struct Tether {
 }
 
 impl Tether {
-    /// Ties a process group to this process, so that it is killed at the latest when this process ends. `leader` is the
-    /// child of this process that leads the group, or 0 for a new group. The calling thread must live as long as the result.
+    /// Ties a process group to this process, so that it is killed at the latest when this process ends.
+    /// `leader` is the child of this process that leads the group, or 0 for a new group. The calling thread
+    /// must live as long as the result.
     ///
     /// # Errors
-    /// If there is no such group in this session, or no `/bin/sh`, which waits for the end of this process and kills the group.
+    /// If there is no such group in this session, or no `/bin/sh`, which waits for the end of this process
+    /// and kills the group.
     pub fn hold(leader: u32) -> io::Result<Tether> {
         let (end, line) = pipe()?;
         let mut shell = Command::new("/bin/sh");
@@ -39,8 +42,9 @@ impl Tether {
         Ok(Tether { shell: shell.spawn()?, line: Some(line) })
     }
 
-    /// Starts a command in a new process group that is tied to this process from its beginning, so that no kill comes too early.
-    /// Without a shell there is no tether, and only the processes that the command starts may be left.
+    /// Starts a command in a new process group that is tied to this process from its beginning, so that no
+    /// kill comes too early. Without a shell there is no tether, and only the processes that the command
+    /// starts may be left.
     ///
     /// # Errors
     /// If the command cannot be started.
@@ -55,7 +59,8 @@ impl Tether {
 impl Drop for Tether {
     fn drop(&mut self) {
         self.line = None;
-        // It is a child that was not reaped yet, so its PID is its own. If it has ended, the group was killed.
+        // It is a child that was not reaped yet, so its PID is its own. If it has ended, the group was
+        // killed.
         let _gone = Process::of(self.shell.id()).map(|shell| shell.signal(libc::SIGCONT));
         let _reaped = self.shell.wait();
     }
@@ -157,7 +162,9 @@ mod tests {
         let family = orphans(false, false);
         sleep(Duration::from_millis(300));
         let left = family.iter().filter(|process| !process.is_gone()).count();
-        family.iter().for_each(|process| drop(process.signal(libc::SIGKILL)));
+        for process in family.iter() {
+            drop(process.signal(libc::SIGKILL));
+        }
         assert_eq!(left, 2);
     }
 

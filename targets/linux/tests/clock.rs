@@ -1,5 +1,5 @@
-//! Clock faults in real processes: in `examples/clocks.rs`, which `cargo test` builds, and in interpreters that are
-//! installed.
+//! Clock faults in real processes: in `examples/clocks.rs`, which `cargo test` builds, and in interpreters
+//! that are installed.
 
 #![cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
@@ -70,7 +70,8 @@ impl ClockProcess {
     fn start(program: &str, args: &[&str]) -> ClockProcess {
         let mut command = Command::new(program);
         let mut child = command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (input, output) = (child.stdin.take(), BufReader::new(child.stdout.take().unwrap()));
+        let input = child.stdin.take();
+        let output = BufReader::new(child.stdout.take().unwrap());
         ClockProcess { child, input, output }
     }
 
@@ -98,7 +99,9 @@ impl ClockProcess {
     /// Asserts that a program that prints the time of day in seconds is this many seconds ahead.
     #[track_caller]
     fn must_be_ahead(&mut self, seconds: i64) {
-        let (before, shown, after) = (wall() / SECOND, self.read(), wall() / SECOND);
+        let before = wall() / SECOND;
+        let shown = self.read();
+        let after = wall() / SECOND;
         // A coarse clock may still show the previous second.
         let expected = before + seconds - 1..=after + seconds;
         let fits = !shown.is_empty() && shown.iter().all(|time| expected.contains(time));
@@ -144,7 +147,8 @@ impl Host {
     }
 
     fn must_be_untouched(&self) {
-        let (wall, monotonic) = (wall() - self.0, self.1.elapsed().as_nanos() as i64);
+        let wall = wall() - self.0;
+        let monotonic = self.1.elapsed().as_nanos() as i64;
         let up = uptime() - self.2;
         assert!((wall - monotonic).abs() < SECOND / 20, "our wall clock advanced by {wall}, not {monotonic}");
         assert!((up - monotonic).abs() < SECOND / 2, "the uptime grew by {up}, not {monotonic}");
@@ -154,14 +158,16 @@ impl Host {
 #[test]
 #[ignore = "real: needs the right to trace processes"]
 fn a_wall_clock_jumps_and_the_machines_own_does_not() {
-    let (host, mut process) = (Host::look(), ClockProcess::new());
+    let host = Host::look();
+    let mut process = ClockProcess::new();
     let mut skew = Skew::attach(process.pid()).unwrap();
     println!("stopped for {:?}", skew.stopped_for());
     assert!(process.wall().iter().all(|ahead| ahead.is(0)), "{:?}", process.wall());
     for (jump, expected) in [(5, 5), (-10, -5), (5, 0), (-3_000_000_000, -3_000_000_000)] {
         let before = (Instant::now(), process.exactly());
         skew.change(by(jump * SECOND), ClockChange::STEADY).unwrap();
-        // TAI is ahead of the time of day by whole seconds on some machines; gettimeofday truncates to microseconds.
+        // TAI is ahead of the time of day by whole seconds on some machines; gettimeofday truncates to
+        // microseconds.
         let [realtime, _, day] = process.wall();
         assert!(realtime.is(expected * SECOND), "{realtime:?}");
         assert!(day.is(expected * SECOND), "{day:?}");
@@ -192,10 +198,12 @@ fn a_wall_clock_jumps_and_the_machines_own_does_not() {
 #[test]
 #[ignore = "real: needs the right to trace processes"]
 fn changes_of_the_rate_cause_no_jump() {
-    let (host, mut process) = (Host::look(), ClockProcess::new());
+    let host = Host::look();
+    let mut process = ClockProcess::new();
     let skew = Skew::attach(process.pid()).unwrap();
     for (ppm, factor) in [(1_200_000, 1.2), (500_000, 0.5), (0, 0.0), (1_000_000, 1.0)] {
-        let (begin, ahead) = (Instant::now(), skew.shifts().unwrap().wall.ahead_ns);
+        let begin = Instant::now();
+        let ahead = skew.shifts().unwrap().wall.ahead_ns;
         skew.change(rate(ppm), rate(ppm)).unwrap();
         let now = process.wall()[0];
         // At these rates, a clock gains or loses at most the time that has passed.
@@ -206,7 +214,8 @@ fn changes_of_the_rate_cause_no_jump() {
         let duration_of_reading = before_reading.elapsed().as_nanos() as f64;
         sleep(Duration::from_millis(400));
         let (truly, moved) = process.moved(before);
-        let (most, least) = (truly.as_nanos() as f64, 4e8);
+        let most = truly.as_nanos() as f64;
+        let least = 4e8;
         for (clock, moved) in [1, 4, 6, 7].into_iter().zip(moved) {
             // A coarse clock may be a tick late at both ends.
             let tick = if clock == 6 { TICK as f64 } else { 1e4 };
@@ -244,8 +253,9 @@ fn a_monotonic_clock_that_is_ahead_stays_ahead() {
     assert!(process.wall()[0].is(0));
 }
 
-/// Makes the vDSO of a process look like that of Ubuntu 22.04, where `__vdso_clock_gettime` is five bytes long and
-/// only jumps to the function that reads the clock. The program itself has found that function already.
+/// Makes the vDSO of a process look like that of Ubuntu 22.04, where `__vdso_clock_gettime` is five bytes
+/// long and only jumps to the function that reads the clock. The program itself has found that function
+/// already.
 #[cfg(target_arch = "x86_64")]
 fn make_its_vdso_jump(pid: i32) {
     use std::fs::File;
@@ -293,13 +303,14 @@ fn a_vdso_function_that_only_jumps_is_replaced_at_its_target() {
     assert!(process.wall().iter().all(|ahead| ahead.is(0)), "{:?}", process.wall());
 }
 
-/// Its threads start and end, read clocks all the time, and are interrupted by signals with handlers that read clocks
-/// as well.
+/// Its threads start and end, read clocks all the time, and are interrupted by signals with handlers that
+/// read clocks as well.
 #[test]
 #[ignore = "real: needs the right to trace processes"]
 fn a_hundred_changes_under_load_do_not_disturb_the_process() {
     let mut hammer = ClockProcess::start(example().to_str().unwrap(), &["hammer"]);
-    let (mut changes, mut stopped) = (0, Duration::ZERO);
+    let mut changes = 0;
+    let mut stopped = Duration::ZERO;
     for round in 0..15 {
         let mut skew = Skew::attach(hammer.pid()).unwrap();
         stopped = stopped.max(skew.stopped_for());
@@ -377,7 +388,9 @@ fn changed_clocks_are_observed_behind_launchers_that_wait() {
         launcher.read();
         let tree = tribunal_linux::process::tree(launcher.child.id());
         let skews: Vec<Skew> = tree.iter().map(|it| Skew::attach(it.pid.cast_signed()).unwrap()).collect();
-        skews.iter().for_each(|skew| skew.change(by(-3600 * SECOND), ClockChange::STEADY).unwrap());
+        for skew in skews.iter() {
+            skew.change(by(-3600 * SECOND), ClockChange::STEADY).unwrap();
+        }
 
         let mut observer = ClockObserver::new(launcher.pid());
         assert_eq!([observer.times(), observer.times(), observer.times()], [None; 3], "{script}");
@@ -476,7 +489,8 @@ fn a_process_that_may_not_be_traced_is_refused() {
     }
 }
 
-/// Tests a program that answers each line with the time of day in seconds, as returned by several of its functions.
+/// Tests a program that answers each line with the time of day in seconds, as returned by several of its
+/// functions.
 fn check_interpreter(program: &str, script: &[&str]) {
     let mut process = ClockProcess::start(program, script);
     process.must_be_ahead(0);

@@ -1,7 +1,8 @@
-//! Runs tests of CPython and Go on the kernel and in a world. `suites.tsv` says why some pass only on the kernel.
+//! Runs tests of CPython and Go on the kernel and in a world. `suites.tsv` says why some pass only on the
+//! kernel.
 //!
-//! If `TRIBUNAL_SUITES` names a directory, the compiled tests and the names of those that pass on the kernel are kept there.
-//! `TRIBUNAL_PYTHON` names another interpreter that has its tests.
+//! If `TRIBUNAL_SUITES` names a directory, the compiled tests and the names of those that pass on the kernel
+//! are kept there. `TRIBUNAL_PYTHON` names another interpreter that has its tests.
 #![cfg(test)]
 #![cfg(target_arch = "x86_64")]
 
@@ -50,14 +51,17 @@ struct Report {
 
 impl Report {
     fn parse(output: &str) -> Report {
-        let (mut report, mut current) = (Report::default(), None);
+        let mut report = Report::default();
+        let mut current = None;
         for line in output.lines() {
-            match Vec::from_iter(line.split(' ').filter(|word| !word.is_empty()))[..] {
+            match line.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>()[..] {
                 ["===", "RUN" | "CONT" | "NAME", name] => current = name.split('/').next(),
                 // Go puts parallel tests off until the others have run.
                 ["===", word @ "PAUSE", name] | ["---", word @ "PASS:", name, ..] if !name.contains('/') => {
                     report.others.remove(name);
-                    report.passed.extend((word == "PASS:").then(|| name.to_owned()));
+                    if word == "PASS:" {
+                        report.passed.insert(name.to_owned());
+                    }
                     current = None;
                 }
                 _ => {}
@@ -70,7 +74,8 @@ impl Report {
     }
 }
 
-/// Returns the tests that pass on the kernel, in namespaces in which they reach no service and have no power over the machine.
+/// Returns the tests that pass on the kernel, in namespaces in which they reach no service and have no power
+/// over the machine.
 fn passing_on_kernel(part: &Part, kept: &Path) -> BTreeSet<String> {
     let list = kept.join(part.name.replace('/', "-") + ".passed");
     if let Ok(names) = fs::read_to_string(&list) {
@@ -78,16 +83,18 @@ fn passing_on_kernel(part: &Part, kept: &Path) -> BTreeSet<String> {
     }
 
     let namespaces = "--map-root-user --net --uts --ipc --pid --mount-proc --kill-child";
-    // The shell stays, because the first process of a namespace ignores signals. As in a world, the user is not root.
+    // The shell stays, because the first process of a namespace ignores signals. As in a world, the user is
+    // not root.
     let script = r#"ip link set lo up && hostname localhost && mount -t tmpfs none /run &&
         unshare --map-user=65534 --map-group=65534 "$@"; exit"#;
-    let (directory, mut command) = (tempfile::tempdir().unwrap(), Command::new("setsid"));
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = Command::new("setsid");
     command.arg("unshare").args(namespaces.split(' ')).args(["sh", "-c", script, "sh"]).args(&part.command);
     let output = command.env_clear().envs(ENVIRONMENT).current_dir(&directory).output().unwrap();
 
     let passed = Report::parse(&String::from_utf8_lossy(&output.stdout)).passed;
     assert!(!passed.is_empty(), "{}: {output:?}", part.name);
-    fs::write(list, String::from_iter(passed.iter().flat_map(|name| [name, "\n"]))).unwrap();
+    fs::write(list, passed.iter().flat_map(|name| [name, "\n"]).collect::<String>()).unwrap();
     passed
 }
 
@@ -119,12 +126,14 @@ fn simulate(command: &[String], printed: &Sender<Vec<u8>>) {
     }
 }
 
-/// Returns what a command prints in a world. That runs in another thread, in case the supervisor itself hangs.
+/// Returns what a command prints in a world. That runs in another thread, in case the supervisor itself
+/// hangs.
 fn in_world(command: Vec<String>) -> String {
     let (sender, printed) = mpsc::channel();
     std::thread::spawn(move || simulate(&command, &sender));
 
-    let (mut output, mut last) = (Vec::new(), std::time::Instant::now());
+    let mut output = Vec::new();
+    let mut last = std::time::Instant::now();
     while let Some(bytes) = printed.recv_timeout(PATIENCE).ok().filter(|_| last.elapsed() < PATIENCE) {
         if !bytes.is_empty() {
             last = std::time::Instant::now();
@@ -134,12 +143,14 @@ fn in_world(command: Vec<String>) -> String {
     String::from_utf8_lossy(&output).into_owned()
 }
 
-/// Returns the output of those tests that do not pass in a world. After one that hangs or crashes, a new world runs the rest.
+/// Returns the output of those tests that do not pass in a world. After one that hangs or crashes, a new
+/// world runs the rest.
 fn failing_in_world(part: &Part, mut tests: BTreeSet<String>) -> BTreeMap<String, String> {
     let mut failing = BTreeMap::new();
     while !tests.is_empty() {
         let output = in_world([part.command.clone(), (part.select)(Vec::from_iter(tests.clone()))].concat());
-        let (report, before) = (Report::parse(&output), tests.len());
+        let report = Report::parse(&output);
+        let before = tests.len();
         tests.retain(|name| !report.passed.contains(name));
         failing.extend(report.others.into_iter().filter(|(name, _)| tests.remove(name)));
         if tests.len() == before {
@@ -153,10 +164,13 @@ fn compare(names: &'static str, at_least: usize, prepare: impl Fn(&'static str, 
     let directory = tempfile::tempdir().unwrap();
     let kept = env::var_os("TRIBUNAL_SUITES").map_or(directory.path().to_owned(), PathBuf::from);
 
-    let (mut total, mut differing, mut unexplained) = (0, 0, Vec::new());
+    let mut total = 0;
+    let mut differing = 0;
+    let mut unexplained = Vec::new();
     for part in names.split(' ').map(|name| prepare(name, &kept)) {
         let tests = passing_on_kernel(&part, &kept);
-        let (count, failing) = (tests.len(), failing_in_world(&part, tests));
+        let count = tests.len();
+        let failing = failing_in_world(&part, tests);
         println!("{}: {} of {count}", part.name, count - failing.len());
         (total, differing) = (total + count, differing + failing.len());
 

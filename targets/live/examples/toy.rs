@@ -1,7 +1,7 @@
 //! The toy system for this crate's tests: every node stores one number, and n1 is the leader.
 //!
-//! `toy n2 READY PARENT ADDRESS PORT PORT PORT PEER…`; clients send `read` or `write N`. Writing 666 makes the node
-//! exit, 777 is never answered, and after 888 the node needs ever more memory.
+//! `toy n2 READY PARENT ADDRESS PORT PORT PORT PEER…`; clients send `read` or `write N`. Writing 666 makes
+//! the node exit, 777 is never answered, and after 888 the node needs ever more memory.
 
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;

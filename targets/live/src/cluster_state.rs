@@ -51,9 +51,10 @@ const NO_LEADER: &str = "the probe `leader` in the system's definition must succ
                          `start_seconds` there allows more time";
 
 impl ClusterState {
-    /// Creates the state of a cluster, and below `directory` a directory for each node. Starts no process. `ids` are all nodes,
-    /// and `spares` those of them that may join later. The random seeds of nodes come from `rng`. With
-    /// `records_messages`, each node logs its messages. The harness receives `events`, such as unexpected exits.
+    /// Creates the state of a cluster, and below `directory` a directory for each node. Starts no process.
+    /// `ids` are all nodes, and `spares` those of them that may join later. The random seeds of nodes come
+    /// from `rng`. With `records_messages`, each node logs its messages. The harness receives `events`, such
+    /// as unexpected exits.
     ///
     /// # Errors
     /// If a directory cannot be created, or holds a node's data from an earlier run.
@@ -88,13 +89,15 @@ impl ClusterState {
             };
             prepare(&config)?;
 
-            let (system, hosts) = (Arc::clone(&system), Arc::clone(&hosts));
+            let system = Arc::clone(&system);
+            let hosts = Arc::clone(&hosts);
             let log = node_directory.join(crate::node::LOG);
             let node = Node::new(config, log, system, hosts, Arc::clone(&control), events.clone());
             nodes.insert(*id, Arc::new(node));
         }
 
-        let (members, namespace_faults) = (Members::new(ids, spares), NamespaceFaults::default());
+        let members = Members::new(ids, spares);
+        let namespace_faults = NamespaceFaults::default();
         Ok(ClusterState {
             system,
             hosts,
@@ -107,8 +110,8 @@ impl ClusterState {
         })
     }
 
-    /// Starts every node except the spares. Waits until all of them serve clients and, in a system with leaders, one is
-    /// elected.
+    /// Starts every node except the spares. Waits until all of them serve clients and, in a system with
+    /// leaders, one is elected.
     ///
     /// # Errors
     /// If one of them fails, with the end of its log.
@@ -119,13 +122,16 @@ impl ClusterState {
             stages.entry(self.system.start_stage(node.id())).or_default().push(node);
         }
 
-        // Nodes in containers exit if their status is not requested for some seconds, and other nodes may take longer to start.
-        self.nodes
-            .values()
-            .for_each(|node| drop(tokio::spawn(Arc::clone(node).poll_status(self.calm.clone()))));
+        // Nodes in containers exit if their status is not requested for some seconds, and other nodes may
+        // take longer to start.
+        for node in self.nodes.values() {
+            drop(tokio::spawn(Arc::clone(node).poll_status(self.calm.clone())));
+        }
 
-        let (count, limit) = (members.len(), self.system.start_timeout() + ELECTION_TIMEOUT);
-        let (mut deadline, late_stages) = (Instant::now(), stages.split_off(&AFTER_INIT));
+        let count = members.len();
+        let limit = self.system.start_timeout() + ELECTION_TIMEOUT;
+        let mut deadline = Instant::now();
+        let late_stages = stages.split_off(&AFTER_INIT);
         for nodes in stages.values() {
             deadline = self.start_together(nodes, limit).await? + limit;
         }
@@ -175,7 +181,9 @@ impl ClusterState {
         }
         let hosts = Arc::clone(&self.hosts);
         let unaffected = spawn_blocking(move || hosts.unaffected_connections()).await.unwrap_or_default();
-        unaffected.iter().for_each(|warning| tracing::warn!("{warning}"));
+        for warning in unaffected.iter() {
+            tracing::warn!("{warning}");
+        }
 
         match first_read {
             Some(read) => self.check_empty(&read).await,
@@ -183,8 +191,8 @@ impl ClusterState {
         }
     }
 
-    /// Starts these nodes, and waits for each at most `limit` until it is ready. Returns when the last one was started: a container
-    /// engine starts them one after the other.
+    /// Starts these nodes, and waits for each at most `limit` until it is ready. Returns when the last one
+    /// was started: a container engine starts them one after the other.
     async fn start_together(&self, nodes: &[&Arc<Node>], limit: Duration) -> Result<Instant, HarnessError> {
         let mut started: Vec<(&Arc<Node>, Pid)> = Vec::new();
         for node in nodes {
@@ -214,8 +222,8 @@ impl ClusterState {
         error.advise(format!("{advice}{log}"))
     }
 
-    /// Checks by this read that the system holds no data yet. With data of an earlier run, the recorded history would
-    /// not begin with an empty system.
+    /// Checks by this read that the system holds no data yet. With data of an earlier run, the recorded
+    /// history would not begin with an empty system.
     ///
     /// # Errors
     /// If it holds data: what, and what to do about it.
@@ -299,8 +307,8 @@ fn found_nothing(reply: &Reply) -> bool {
     }
 }
 
-/// Creates a node's data directory, which must not exist: with data of an earlier run, the recorded history would not
-/// begin with an empty system.
+/// Creates a node's data directory, which must not exist: with data of an earlier run, the recorded history
+/// would not begin with an empty system.
 fn prepare(config: &NodeConfig) -> Result<(), HarnessError> {
     let doing = || format!("create the directory {}", config.data.display());
     let parent = config.data.parent().unwrap_or(&config.data);
@@ -325,9 +333,12 @@ mod tests {
 
     #[test]
     fn the_status_of_a_node_is_requested_while_others_start() {
-        let (directory, rng, ids) = (tempfile::tempdir().unwrap(), Rng::new(1), [NodeId(1), NodeId(2)]);
+        let directory = tempfile::tempdir().unwrap();
+        let rng = Rng::new(1);
+        let ids = [NodeId(1), NodeId(2)];
         let (runtime, hosts) = LocalPlatform.set_up(&ids, Framing::Opaque, &rng).unwrap();
-        let (system, (events, _receiver)) = (Arc::new(SlowSystem::default()), mpsc::channel());
+        let system = Arc::new(SlowSystem::default());
+        let (events, _receiver) = mpsc::channel();
         let cluster =
             ClusterState::set_up(system, hosts, (&ids, &[]), directory.path(), &rng, false, events).unwrap();
         let started = runtime.block_on(cluster.start(None));
@@ -342,7 +353,8 @@ mod tests {
     #[test]
     fn only_an_existing_directory_is_a_reason_for_a_new_one() {
         let place = tempfile::tempdir().unwrap();
-        let (file, data) = (place.path().join("file"), place.path().join("n1/data"));
+        let file = place.path().join("file");
+        let data = place.path().join("n1/data");
         fs::write(&file, "").unwrap();
         let config = |data: &Path| NodeConfig {
             node: NodeId(1),
@@ -366,7 +378,8 @@ mod tests {
 
     #[test]
     fn only_changed_objects_are_data_of_an_earlier_run() {
-        let (nothing, list) = (MopResult::Value(None), MopResult::List(vec![Value(1)]));
+        let nothing = MopResult::Value(None);
+        let list = MopResult::List(vec![Value(1)]);
         for (reply, is_empty) in [
             (Reply::Read(None), true),
             (Reply::Read(Some(Value(0))), false),

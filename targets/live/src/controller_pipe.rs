@@ -17,8 +17,8 @@ const READY: u8 = b'!';
 /// How often the warden checks whether the controller has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A running warden: a child process that cleans up if this process is killed. It removes mounts, containers and faults that
-/// would remain.
+/// A running warden: a child process that cleans up if this process is killed. It removes mounts, containers
+/// and faults that would remain.
 #[derive(Debug)]
 pub struct Warden {
     child: Child,
@@ -26,7 +26,8 @@ pub struct Warden {
 }
 
 impl Warden {
-    /// Starts a warden with this command, which must call [`crate::warden::watch`], and waits until it is ready.
+    /// Starts a warden with this command, which must call [`crate::warden::watch`], and waits until it is
+    /// ready.
     ///
     /// # Errors
     /// If it cannot be started.
@@ -57,7 +58,8 @@ impl Warden {
     }
 }
 
-/// Reports that this warden is ready, and waits for its controller. Returns that if it has ended without cleaning up.
+/// Reports that this warden is ready, and waits for its controller. Returns that if it has ended without
+/// cleaning up.
 pub(crate) fn await_controller(controller: u32) -> Result<Option<Process>, String> {
     let owner = Process::of(controller).ok_or("the controller process does not exist")?;
     // A signal to the controller's terminal or process group must not end its warden.
@@ -66,7 +68,8 @@ pub(crate) fn await_controller(controller: u32) -> Result<Option<Process>, Strin
     blocked.thread_block().map_err(|why| why.to_string())?;
     // If the write fails, the controller has already ended.
     let _controller_gone = io::stdout().write_all(&[READY]).and_then(|()| io::stdout().flush());
-    // The pipe may stay open after the end of the controller: a child of it can be frozen before it has closed its copy.
+    // The pipe may stay open after the end of the controller: a child of it can be frozen before it has
+    // closed its copy.
     let (sender, report) = mpsc::channel();
     thread::spawn(move || sender.send(reports_nothing_left(&mut io::stdin().lock())));
     while !owner.is_gone() {
@@ -79,7 +82,8 @@ pub(crate) fn await_controller(controller: u32) -> Result<Option<Process>, Strin
     Ok(Some(owner))
 }
 
-/// Waits for the controller. Returns whether it reports that nothing is left to clean up, before the pipe closes.
+/// Waits for the controller. Returns whether it reports that nothing is left to clean up, before the pipe
+/// closes.
 fn reports_nothing_left(controller_end: &mut impl Read) -> bool {
     let mut byte = [0];
     matches!(controller_end.read(&mut byte), Ok(1) if byte[0] == NOTHING_LEFT)

@@ -9,14 +9,16 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// How long to wait for the cleanup after a killed run if its warden cannot be seen, as in another PID namespace.
+/// How long to wait for the cleanup after a killed run if its warden cannot be seen, as in another PID
+/// namespace.
 const SETTLING: Duration = Duration::from_secs(3);
-/// How long to wait at most. A warden gives up after some seconds, but its last request to a container engine may take a minute.
+/// How long to wait at most. A warden gives up after some seconds, but its last request to a container engine
+/// may take a minute.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Checks that killed runs have left nothing behind. `left` lists what is left. A killed run is cleaned up by another process,
-/// its warden, so the check waits until the list is empty, or no such warden is running any more, but not forever. `doing`
-/// completes the error message: "cannot …".
+/// Checks that killed runs have left nothing behind. `left` lists what is left. A killed run is cleaned up by
+/// another process, its warden, so the check waits until the list is empty, or no such warden is running any
+/// more, but not forever. `doing` completes the error message: "cannot …".
 ///
 /// # Errors
 /// If something is left: what, and how to remove it; or if that cannot be determined.
@@ -27,20 +29,23 @@ pub fn refuse_leftovers(
     refuse_leftovers_after((SETTLING, LIMIT), doing, left)
 }
 
-/// Like [`refuse_leftovers`], but waits at least for the time `settling`, and with a warden at most for the time `limit`.
+/// Like [`refuse_leftovers`], but waits at least for the time `settling`, and with a warden at most for the
+/// time `limit`.
 fn refuse_leftovers_after(
     (settling, limit): (Duration, Duration),
     doing: &str,
     left: impl Fn() -> Result<Vec<String>, String>,
 ) -> Result<(), HarnessError> {
     let begun = Instant::now();
-    let (mut may_be_removed, mut is_announced) = (true, false);
+    let mut may_be_removed = true;
+    let mut is_announced = false;
     loop {
         let left = left().map_err(|why| HarnessError::new(doing, why))?;
         if left.is_empty() {
             return Ok(());
         }
-        let (left, waited) = (left.join(", "), begun.elapsed());
+        let left = left.join(", ");
+        let waited = begun.elapsed();
         let is_late = waited >= settling;
         if is_late && (!may_be_removed || waited >= limit) {
             let why = format!("a run that was killed has left {left} behind");
@@ -70,14 +75,15 @@ fn is_warden_cleaning_up() -> bool {
     })
 }
 
-/// Whether a process is in the PID namespace of this one, given its `/proc/PID/status`. Others have several PIDs.
+/// Whether a process is in the PID namespace of this one, given its `/proc/PID/status`. Others have several
+/// PIDs.
 fn is_in_this_namespace(status: &str) -> bool {
     let pids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
     pids.is_none_or(|pids| pids.split_whitespace().count() == 1)
 }
 
-/// Returns the PID of the controller in the command line of a warden, as `/proc/PID/cmdline` has it; `None` if that is the
-/// command line of another program.
+/// Returns the PID of the controller in the command line of a warden, as `/proc/PID/cmdline` has it; `None`
+/// if that is the command line of another program.
 fn controller_in(command_line: &str) -> Option<u32> {
     match command_line.split('\0').collect::<Vec<&str>>().as_slice() {
         [_, "warden", "--controller", controller, ..] => controller.parse().ok(),
@@ -85,13 +91,14 @@ fn controller_in(command_line: &str) -> Option<u32> {
     }
 }
 
-/// Removes the mounts and control groups of runs that have provably ended. What stays, such as that of another user, is not in
-/// the way: each run has its own directory and its own names.
+/// Removes the mounts and control groups of runs that have provably ended. What stays, such as that of
+/// another user, is not in the way: each run has its own directory and its own names.
 pub fn remove_leftovers() {
     let _not_in_the_way = (linux::disk::remove_leftovers(), clean_groups());
 }
 
-/// Removes the control groups by which ended runs limited their nodes, for `tribunal clean`. Returns their paths.
+/// Removes the control groups by which ended runs limited their nodes, for `tribunal clean`. Returns their
+/// paths.
 ///
 /// # Errors
 /// If one cannot be removed.
@@ -120,7 +127,8 @@ mod tests {
     use std::path::Path;
     use std::process::{Child, Command, Stdio};
 
-    /// Starts a shell script in this directory with the arguments of a warden whose controller does not exist.
+    /// Starts a shell script in this directory with the arguments of a warden whose controller does not
+    /// exist.
     fn start_warden(directory: &Path, script: &str) -> Child {
         fs::write(directory.join("warden"), format!("echo\n{script}")).unwrap();
         let mut command = Command::new("sh");
@@ -142,7 +150,8 @@ mod tests {
     #[test]
     fn a_warden_that_does_not_end_is_not_awaited_forever() {
         let place = tempfile::tempdir().unwrap();
-        let (mut warden, looks) = (start_warden(place.path(), "read line"), Cell::new(0));
+        let mut warden = start_warden(place.path(), "read line");
+        let looks = Cell::new(0);
         let left = || {
             looks.set(looks.get() + 1);
             Ok(vec!["a mount".to_owned()])
@@ -160,7 +169,8 @@ mod tests {
         let [mount, go] = ["mount", "go"].map(|name| place.path().join(name));
         fs::write(&mount, "").unwrap();
         let script = "until test -e go; do sleep 0.01; done; rm mount";
-        let (mut warden, looks) = (start_warden(place.path(), script), Cell::new(0));
+        let mut warden = start_warden(place.path(), script);
+        let looks = Cell::new(0);
         let left = || {
             looks.set(looks.get() + 1);
             if looks.get() == 4 {

@@ -2,7 +2,8 @@
 
 use history::LinkFault;
 
-/// The current faults of a link, which is one direction between two nodes. A link without faults has the default values.
+/// The current faults of a link, which is one direction between two nodes. A link without faults has the
+/// default values.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LinkCondition {
     /// Whether the link is cut: it carries nothing.
@@ -11,5 +12,6 @@ pub struct LinkCondition {
     pub impairment: LinkFault,
 }
 
-/// What a link has carried, dropped and impaired so far, as evidence of its faults: messages, packets, or chunks of a stream.
+/// What a link has carried, dropped and impaired so far, as evidence of its faults: messages, packets, or
+/// chunks of a stream.
 pub type LinkCounts = linux::net::FrameCounts;

@@ -41,8 +41,8 @@ const NO_UNITS: &str =
 const CLEAN: &str = "once this program has ended, `tribunal clean` removes what remains; give it the same \
                      --hosts or --docker-command";
 
-/// The system under test as a cluster of real processes, one per node. The platform `G` determines where they run: on
-/// this machine, in containers or on other hosts.
+/// The system under test as a cluster of real processes, one per node. The platform `G` determines where they
+/// run: on this machine, in containers or on other hosts.
 pub struct LiveCluster<G> {
     platform: G,
     system: Arc<dyn System>,
@@ -81,17 +81,18 @@ struct Running {
 }
 
 impl<G: Platform + Default> LiveCluster<G> {
-    /// Creates a cluster of `nodes` nodes of this system without starting them. Their data and logs will be in
-    /// `directory`, and `seed` is the random seed of nodes and faults. The cluster's clock ([`Cluster::now`]) starts at zero.
+    /// Creates a cluster of `nodes` nodes of this system without starting them. Their data and logs will be
+    /// in `directory`, and `seed` is the random seed of nodes and faults. The cluster's clock
+    /// ([`Cluster::now`]) starts at zero.
     pub fn new(system: Arc<dyn System>, nodes: u16, directory: PathBuf, seed: u64) -> LiveCluster<G> {
         LiveCluster::with_platform(G::default(), system, nodes, directory, seed)
     }
 }
 
 impl<G> LiveCluster<G> {
-    /// Creates a cluster of `nodes` nodes of this system on `platform` without starting them. Their data and logs will
-    /// be in `directory`, and `seed` is the random seed of nodes and faults. The cluster's clock ([`Cluster::now`]) starts at
-    /// zero.
+    /// Creates a cluster of `nodes` nodes of this system on `platform` without starting them. Their data and
+    /// logs will be in `directory`, and `seed` is the random seed of nodes and faults. The cluster's clock
+    /// ([`Cluster::now`]) starts at zero.
     pub fn with_platform(
         platform: G,
         system: Arc<dyn System>,
@@ -99,7 +100,8 @@ impl<G> LiveCluster<G> {
         directory: PathBuf,
         seed: u64,
     ) -> LiveCluster<G> {
-        let (nodes, clock) = (NodeId::all(nodes), Instant::now());
+        let nodes = NodeId::all(nodes);
+        let clock = Instant::now();
         let spares = Vec::new();
         LiveCluster {
             platform,
@@ -122,9 +124,9 @@ impl<G> LiveCluster<G> {
         }
     }
 
-    /// Gives every node a lossy disk: it loses unsynced data when its power is cut, and can inject I/O errors. Without these
-    /// disks, power cuts ([`FaultKind::Crash`]) and disk faults are skipped. They slow down every sync, so they are not the
-    /// default.
+    /// Gives every node a lossy disk: it loses unsynced data when its power is cut, and can inject I/O
+    /// errors. Without these disks, power cuts ([`FaultKind::Crash`]) and disk faults are skipped. They slow
+    /// down every sync, so they are not the default.
     #[must_use]
     pub fn with_lossy_disks(mut self) -> LiveCluster<G> {
         self.lossy_disks = true;
@@ -147,8 +149,8 @@ impl<G> LiveCluster<G> {
         self
     }
 
-    /// Makes the cluster report that it supports all faults, without trying which of them this host permits. For virtual
-    /// machines, in which all are possible.
+    /// Makes the cluster report that it supports all faults, without trying which of them this host permits.
+    /// For virtual machines, in which all are possible.
     #[must_use]
     pub fn without_fault_checks(mut self) -> LiveCluster<G> {
         self.checks_faults = false;
@@ -162,7 +164,8 @@ impl<G> LiveCluster<G> {
         self
     }
 
-    /// Adds `spares` nodes that are not started with the others. A membership change can add them to the cluster later.
+    /// Adds `spares` nodes that are not started with the others. A membership change can add them to the
+    /// cluster later.
     #[must_use]
     pub fn with_spares(mut self, spares: u16) -> LiveCluster<G> {
         let members = self.nodes.len();
@@ -213,7 +216,9 @@ impl<G: Platform> LiveCluster<G> {
             ClusterState::set_up(system, hosts, nodes, &self.directory, rng, self.records_messages, sender)?;
         let cluster = Arc::new(cluster);
         if self.measures_resources {
-            cluster.nodes.values().for_each(|node| node.count_syncs());
+            for node in cluster.nodes.values() {
+                node.count_syncs();
+            }
         }
 
         let injector = Arc::new(Injector::new(Arc::clone(&cluster), rng));
@@ -246,11 +251,14 @@ impl<G: Platform> LiveCluster<G> {
     fn start_nodes(&mut self, rng: &Rng) -> Result<(), HarnessError> {
         // A platform without lossy disks reports crash and disk faults as unavailable.
         let has_lossy_disks = self.lossy_disks && self.platform.check_fault(FaultKind::Disk).is_ok();
-        let (disk_model, first_start, thread_delays) =
-            (self.disk_model, self.first_start, self.thread_delays);
-        let (first_read, clients) = (self.first_read.take(), self.clients);
+        let disk_model = self.disk_model;
+        let first_start = self.first_start;
+        let thread_delays = self.thread_delays;
+        let first_read = self.first_read.take();
+        let clients = self.clients;
         let running = self.running("start the cluster")?;
-        let (cluster, injector) = (Arc::clone(&running.cluster), &running.injector);
+        let cluster = Arc::clone(&running.cluster);
+        let injector = &running.injector;
 
         let mounted = if has_lossy_disks { injector.mount_disks() } else { Ok(()) };
         let mounted = mounted.and_then(|()| injector.lossy_disks.set_model(disk_model));
@@ -514,10 +522,14 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn reseed(&mut self, rng: &Rng) {
         let delays = self.running.as_ref().and_then(|running| running.thread_delays.as_ref());
-        delays.into_iter().for_each(|delays| delays.reseed(rng.split("delays")));
+        for delays in delays {
+            delays.reseed(rng.split("delays"));
+        }
 
         let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
-        simulation.into_iter().for_each(|simulation| simulation.reseed(rng.split("world")));
+        for simulation in simulation {
+            simulation.reseed(rng.split("world"));
+        }
     }
 
     fn record_messages(&mut self) {
@@ -620,17 +632,23 @@ impl Running {
         if cluster.hosts.are_external() {
             // Cut links are repaired when the packet filters are removed.
             left.extend(runtime.block_on(faults::repair_all(&injector)));
-            cluster.nodes.values().for_each(|node| node.detach());
+            for node in cluster.nodes.values() {
+                node.detach();
+            }
         } else {
             // A membership change in progress, or a host that is connected again, could start more nodes.
-            cluster.nodes.values().for_each(|node| node.refuse_starts());
+            for node in cluster.nodes.values() {
+                node.refuse_starts();
+            }
             // A frozen process does not act on signals, so limits are removed first.
             let released = injector.resource_limits.remove_all().into_iter();
             left.extend(released.filter_map(|(_, _, released)| released.err()));
             // Nor does a process that waits for a slow disk.
             drop(injector.lossy_disks.repair());
             // If a signal cannot be sent, the process does not exit in time, which is reported below.
-            cluster.nodes.values().for_each(|node| drop(node.kill()));
+            for node in cluster.nodes.values() {
+                drop(node.kill());
+            }
         }
 
         for node in cluster.nodes.values() {

@@ -1,4 +1,5 @@
-//! Reconnects to hosts after a lost connection, and starts their nodes again with the faults that are in force.
+//! Reconnects to hosts after a lost connection, and starts their nodes again with the faults that are in
+//! force.
 
 use crate::faults::{Injector, processes};
 use crate::node::ProcessState;
@@ -32,8 +33,8 @@ impl LostHosts {
         LostHosts { injector, restoring, harness_error: Mutex::default() }
     }
 
-    /// Reconnects to the host of each node that arrives on `lost`, and starts the node again, until the task is
-    /// cancelled. Nodes that were killed or had exited before stay down.
+    /// Reconnects to the host of each node that arrives on `lost`, and starts the node again, until the task
+    /// is cancelled. Nodes that were killed or had exited before stay down.
     pub async fn reconnect(self: Arc<Self>, mut lost: UnboundedReceiver<NodeId>) {
         let mut restoring = JoinSet::new();
         while let Some(node) = lost.recv().await {
@@ -46,10 +47,12 @@ impl LostHosts {
         }
     }
 
-    /// Reconnects to the host of a node and starts the node again. If the connection is lost meanwhile, this begins again.
+    /// Reconnects to the host of a node and starts the node again. If the connection is lost meanwhile, this
+    /// begins again.
     ///
     /// # Errors
-    /// If the host cannot be reached, the connection does not last, or the node does not start although it lasts.
+    /// If the host cannot be reached, the connection does not last, or the node does not start although it
+    /// lasts.
     async fn restore(&self, id: NodeId) -> Result<(), HarnessError> {
         let cluster = &self.injector.cluster;
         let Some(restoring) = self.restoring.get(&id) else { return Ok(()) };
@@ -59,7 +62,8 @@ impl LostHosts {
             return Ok(());
         }
 
-        let (begin, doing) = (Instant::now(), format!("restart {id} after a lost connection"));
+        let begin = Instant::now();
+        let doing = format!("restart {id} after a lost connection");
         while !cluster.hosts.is_connected(id) {
             if begin.elapsed() > RESTORE_TIMEOUT {
                 let limit = RESTORE_TIMEOUT.as_secs();
@@ -88,8 +92,8 @@ impl LostHosts {
         Ok(())
     }
 
-    /// Removes and returns the error because of which a node could not be restarted after the connection to its host was lost;
-    /// `None` if there is none.
+    /// Removes and returns the error because of which a node could not be restarted after the connection to
+    /// its host was lost; `None` if there is none.
     pub fn harness_error(&self) -> Option<HarnessError> {
         self.harness_error.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
@@ -172,16 +176,20 @@ mod tests {
         }
     }
 
-    /// Creates a cluster of one node that sleeps for this number of seconds, and passes it with its events and its hosts to
-    /// `test`.
+    /// Creates a cluster of one node that sleeps for this number of seconds, and passes it with its events
+    /// and its hosts to `test`.
     fn with_flapping_hosts(
         seconds: u32,
         test: impl FnOnce(&Runtime, &Arc<ClusterState>, &mpsc::Receiver<Reported>, &FlappingHosts),
     ) {
-        let (directory, rng, id) = (tempfile::tempdir().unwrap(), Rng::new(1), NodeId(1));
-        let (system, place) = (Arc::new(Sleeper(seconds)), directory.path());
+        let directory = tempfile::tempdir().unwrap();
+        let rng = Rng::new(1);
+        let id = NodeId(1);
+        let system = Arc::new(Sleeper(seconds));
+        let place = directory.path();
         let (runtime, hosts) = LocalPlatform.set_up(&[id], Framing::Opaque, &rng).unwrap();
-        let (reconnects, busy) = (AtomicU32::new(0), AtomicU32::new(0));
+        let reconnects = AtomicU32::new(0);
+        let busy = AtomicU32::new(0);
         let hosts = Arc::new(FlappingHosts { hosts, reconnects, busy });
         let (events, receiver) = mpsc::channel();
         let shared = Arc::clone(&hosts);
@@ -225,7 +233,8 @@ mod tests {
     #[test]
     fn a_node_may_exit_late_while_its_host_is_busy() {
         with_flapping_hosts(60, |runtime, cluster, _, hosts| {
-            let (node, limit) = (&cluster.nodes[&NodeId(1)], Duration::from_millis(10));
+            let node = &cluster.nodes[&NodeId(1)];
+            let limit = Duration::from_millis(10);
             hosts.reconnects.store(2, Ordering::SeqCst);
             runtime.block_on(node.start(cluster.members.joined_cluster(NodeId(1)))).unwrap();
             hosts.busy.store(5, Ordering::SeqCst);

@@ -27,7 +27,8 @@ pub struct Members {
 }
 
 impl Members {
-    /// Creates the state of a cluster in which all of `nodes` are members, except `spares`, which may join later.
+    /// Creates the state of a cluster in which all of `nodes` are members, except `spares`, which may join
+    /// later.
     pub fn new(nodes: &[NodeId], spares: &[NodeId]) -> Members {
         let initial_members: Vec<NodeId> =
             nodes.iter().copied().filter(|node| !spares.contains(node)).collect();
@@ -55,7 +56,8 @@ impl Members {
         })
     }
 
-    /// Starts a membership change and returns its number. An earlier change that is still in progress is abandoned.
+    /// Starts a membership change and returns its number. An earlier change that is still in progress is
+    /// abandoned.
     pub fn start_change(&self) -> u64 {
         self.changes.fetch_add(1, Ordering::SeqCst) + 1
     }

@@ -19,9 +19,9 @@ pub const TRACE_FILE: &str = "trace";
 /// Sender, receiver and time of sending, which identify a message.
 type Id = (i64, NodeId, NodeId);
 
-/// Reads the message logs of these nodes in the run directory `run`, and renames the files. Returns the messages in the
-/// order in which they were sent. `epoch_ns` is the time at which the clock of the history was at zero, in nanoseconds
-/// since 1970. A node without a readable log is skipped.
+/// Reads the message logs of these nodes in the run directory `run`, and renames the files. Returns the
+/// messages in the order in which they were sent. `epoch_ns` is the time at which the clock of the history
+/// was at zero, in nanoseconds since 1970. A node without a readable log is skipped.
 pub fn take(run: &Path, nodes: &[NodeId], epoch_ns: i64) -> Vec<SentMessage> {
     let mut messages = BTreeMap::new();
     for node in nodes {
@@ -43,12 +43,15 @@ fn add(messages: &mut BTreeMap<Id, SentMessage>, node: NodeId, line: &str, epoch
     let words: Vec<&str> = line.splitn(5, ' ').collect();
     let (id, message) = match words[..] {
         ["sent", to, at, kind, ..] => {
-            let (from, to) = (node, to.parse().ok()?);
+            let from = node;
+            let to = to.parse().ok()?;
             let message = SentMessage { sent: time(at)?, arrives: None, from, to, kind: kind.parse().ok()? };
             ((at.parse().ok()?, from, to), message)
         }
         ["received", from, sent, at, kind] => {
-            let (from, to, arrives) = (from.parse().ok()?, node, time(at));
+            let from = from.parse().ok()?;
+            let to = node;
+            let arrives = time(at);
             let message = SentMessage { sent: time(sent)?, arrives, from, to, kind: kind.parse().ok()? };
             ((sent.parse().ok()?, from, to), message)
         }
@@ -59,7 +62,8 @@ fn add(messages: &mut BTreeMap<Id, SentMessage>, node: NodeId, line: &str, epoch
     Some(())
 }
 
-/// Returns what the nodes have done, in the order of time. Each node comes with the text of its [`TRACE_FILE`].
+/// Returns what the nodes have done, in the order of time. Each node comes with the text of its
+/// [`TRACE_FILE`].
 pub fn read_traces(logs: &[(NodeId, String)], epoch_ns: i64) -> Vec<Traced> {
     let mut messages = BTreeMap::new();
     for (node, log) in logs {

@@ -1,4 +1,5 @@
-//! The interface that cuts and impairs the links between nodes. Platforms implement it with proxies or packet filters.
+//! The interface that cuts and impairs the links between nodes. Platforms implement it with proxies or packet
+//! filters.
 
 use crate::link::{LinkCondition, LinkCounts};
 use history::Link;
@@ -6,8 +7,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 
-/// Cuts and impairs the links between nodes, and counts their traffic. Platforms implement it with proxies or packet
-/// filters.
+/// Cuts and impairs the links between nodes, and counts their traffic. Platforms implement it with proxies or
+/// packet filters.
 pub trait Network: Send + Sync {
     /// Returns what the links carry and count: messages, chunks or packets.
     fn traffic_unit(&self) -> TrafficUnit;
@@ -21,7 +22,8 @@ pub trait Network: Send + Sync {
     /// Returns the links for which `which` returns true when it is called with their current faults.
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link>;
 
-    /// Calls `change` to modify the faults of each of these links. The new faults are in effect when this returns.
+    /// Calls `change` to modify the faults of each of these links. The new faults are in effect when this
+    /// returns.
     ///
     /// # Errors
     /// If a link cannot be changed: why.

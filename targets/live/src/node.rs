@@ -46,14 +46,15 @@ const DISTANT_STATUS_INTERVAL: Duration = Duration::from_millis(300);
 const DISTANT_STATUS_DELAY: Duration = Duration::from_secs(1);
 /// How much of the end of a log is searched for the message of a panic.
 const TRACE_BYTES: u64 = 1 << 20;
-/// How long a container engine may take to report that a container has exited, after its process has ended. It may take as long
-/// again to report the exit status, or to remove the container.
+/// How long a container engine may take to report that a container has exited, after its process has ended.
+/// It may take as long again to report the exit status, or to remove the container.
 pub const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a node's process may take to exit after it was killed or terminated. In a container, this includes twice
-/// [`REPORT_TIMEOUT`].
+/// How long a node's process may take to exit after it was killed or terminated. In a container, this
+/// includes twice [`REPORT_TIMEOUT`].
 pub const EXIT_TIMEOUT: Duration = Duration::from_secs(2 * REPORT_TIMEOUT.as_secs() + 4);
 
-/// One node of the cluster. It starts, signals and reaps the node's process, which may be killed and started many times.
+/// One node of the cluster. It starts, signals and reaps the node's process, which may be killed and started
+/// many times.
 pub struct Node {
     config: NodeConfig,
     log: PathBuf,
@@ -63,7 +64,8 @@ pub struct Node {
     events: mpsc::Sender<Reported>,
     state: watch::Sender<ProcessState>,
     thread_handle: Mutex<Option<JoinHandle<()>>>,
-    /// Locked while a process is being started, because several tasks start nodes, and while the node's files are changed.
+    /// Locked while a process is being started, because several tasks start nodes, and while the node's files
+    /// are changed.
     start_lock: tokio::sync::Mutex<()>,
     transition: Mutex<Transition>,
     syncs: Mutex<SyncCount>,
@@ -71,8 +73,9 @@ pub struct Node {
     log_progress: AtomicU64,
 }
 
-/// Whether a node is joining or leaving the cluster. Many systems end the process of a node that has been removed, or that
-/// cannot join yet. So exits during a transition are only remembered, until it is known whether they are failures.
+/// Whether a node is joining or leaving the cluster. Many systems end the process of a node that has been
+/// removed, or that cannot join yet. So exits during a transition are only remembered, until it is known
+/// whether they are failures.
 #[derive(Debug, Default)]
 struct Transition {
     kind: Option<TransitionKind>,
@@ -96,15 +99,17 @@ pub struct ClockSample {
     pub from: std::time::Instant,
     /// The time just after the node's response.
     pub to: std::time::Instant,
-    /// The wall clock of the node's host just before the request, in nanoseconds since 1970. Clock faults do not change it.
+    /// The wall clock of the node's host just before the request, in nanoseconds since 1970. Clock faults do
+    /// not change it.
     pub host_wall_ns: i64,
     /// The values of the node's clocks in the response.
     pub clock: ClockTimes,
 }
 
 impl Node {
-    /// Creates a node without starting it. `system` provides the command of its processes, `hosts` starts them, and
-    /// `control` signals them. Their output is appended to the file `log`, and unexpected exits are sent to `events`.
+    /// Creates a node without starting it. `system` provides the command of its processes, `hosts` starts
+    /// them, and `control` signals them. Their output is appended to the file `log`, and unexpected exits are
+    /// sent to `events`.
     pub fn new(
         config: NodeConfig,
         log: PathBuf,
@@ -149,14 +154,15 @@ impl Node {
         read(&self.state.borrow())
     }
 
-    /// Returns the node's address for clients and the PID of its process; `None` if the node does not serve clients.
-    /// Connections to a process with another PID cannot be reused.
+    /// Returns the node's address for clients and the PID of its process; `None` if the node does not serve
+    /// clients. Connections to a process with another PID cannot be reused.
     pub fn endpoint(&self) -> Option<(SocketAddr, Pid)> {
         self.state(|state| Some((state.serving.as_ref()?.clients.address, state.process.as_ref()?.pid)))
     }
 
-    /// Waits until the node's previous process, if it was killed, has exited. Then starts a new one, which joins `cluster`,
-    /// and returns its PID; `None` if the node is running already, because another task may have started it.
+    /// Waits until the node's previous process, if it was killed, has exited. Then starts a new one, which
+    /// joins `cluster`, and returns its PID; `None` if the node is running already, because another task may
+    /// have started it.
     ///
     /// # Errors
     /// If the previous process does not exit, the new one cannot be started, or the run is ending.
@@ -187,8 +193,8 @@ impl Node {
         })
     }
 
-    /// Waits until no process is being started, and then blocks starts until the returned guard is dropped. Meanwhile the files
-    /// of a stopped node can be changed.
+    /// Waits until no process is being started, and then blocks starts until the returned guard is dropped.
+    /// Meanwhile the files of a stopped node can be changed.
     pub async fn block_starts(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.start_lock.lock().await
     }
@@ -219,8 +225,8 @@ impl Node {
         Ok(())
     }
 
-    /// Starts a process and waits for its exit. This needs its own thread, because the process is killed when the
-    /// thread that started it ends.
+    /// Starts a process and waits for its exit. This needs its own thread, because the process is killed when
+    /// the thread that started it ends.
     fn run_process(&self, command: Command, sender: oneshot::Sender<io::Result<Pid>>) {
         if self.hosts.starts_children() {
             self.sync_count().add_process();
@@ -234,7 +240,8 @@ impl Node {
                 return;
             }
         };
-        let (pid, (exit_sender, end)) = (process.pid(), watch::channel(None));
+        let pid = process.pid();
+        let (exit_sender, end) = watch::channel(None);
         let mut unwanted = false;
         self.state.send_modify(|state| {
             state.starting = false;
@@ -290,7 +297,8 @@ impl Node {
         if let Some(why) = &lost {
             tracing::warn!("{}, process {pid}: {why}", self.id());
         }
-        let (mut ended, last_line) = (None, self.last_log_line());
+        let mut ended = None;
+        let last_line = self.last_log_line();
         // Reaped under the lock. Signals are sent under the same lock, so the PID cannot have been reused.
         self.state.send_modify(|state| {
             if lost.is_none() {
@@ -299,17 +307,19 @@ impl Node {
                 };
                 ended = process.wait().inspect_err(report).ok();
             }
-            // It may have crashed just before it was killed: then it is an unexpected exit. If the connection to its
-            // host was lost, it ended because of the harness.
+            // It may have crashed just before it was killed: then it is an unexpected exit. If the connection
+            // to its host was lost, it ended because of the harness.
             let by_request = |end| was_killed(end) || state.terminated && exited_on_sigterm(end);
             let expected =
                 lost.is_some() || process.is_replaced() || state.killed && ended.is_none_or(by_request);
             let ProcessState { refuses_starts, killed, .. } = *state;
             *state = ProcessState { refuses_starts, killed, exit_status: ended, ..ProcessState::default() };
             self.hosts.set_peer_address(self.id(), None);
-            // Reported under the lock as well, so that the exit comes before the result of any fault that observes it.
+            // Reported under the lock as well, so that the exit comes before the result of any fault that
+            // observes it.
             if !expected {
-                let (how, mut transition) = (describe_exit(state, &last_line), self.transition());
+                let how = describe_exit(state, &last_line);
+                let mut transition = self.transition();
                 match transition.kind {
                     None if self.hosts.restarts(self.id(), ended.is_none_or(|end| !end.success())) => {
                         tracing::warn!(
@@ -341,7 +351,8 @@ impl Node {
         self.sync_count().enabled = true;
     }
 
-    /// Returns how often the node has synced files to disk so far; `None` if that is not counted, as on other hosts.
+    /// Returns how often the node has synced files to disk so far; `None` if that is not counted, as on other
+    /// hosts.
     pub fn syncs(&self) -> Option<u64> {
         if self.hosts.starts_children() { self.sync_count().read() } else { None }
     }
@@ -355,14 +366,14 @@ impl Node {
         self.transition().kind
     }
 
-    /// Begins a transition, or ends the current one. Returns a description of the node's last exit during the previous
-    /// transition, if there was one.
+    /// Begins a transition, or ends the current one. Returns a description of the node's last exit during the
+    /// previous transition, if there was one.
     pub fn set_transition(&self, kind: Option<TransitionKind>) -> Option<String> {
         std::mem::replace(&mut *self.transition(), Transition { kind, exit: None }).exit
     }
 
-    /// Sends a signal to the node's process, if there is one and `mark` returns true; `mark` also updates the state.
-    /// Returns the process that received the signal, or `None`.
+    /// Sends a signal to the node's process, if there is one and `mark` returns true; `mark` also updates the
+    /// state. Returns the process that received the signal, or `None`.
     ///
     /// # Errors
     /// If the signal cannot be sent: the name of the signal, and why.
@@ -392,8 +403,9 @@ impl Node {
         self.state.send_modify(|state| state.refuses_starts = true);
     }
 
-    /// Kills the node's process and returns it; `None` if there is none, or it was killed before. A process that is just
-    /// being started is killed afterwards. One that has not exited since SIGTERM is killed as well.
+    /// Kills the node's process and returns it; `None` if there is none, or it was killed before. A process
+    /// that is just being started is killed afterwards. One that has not exited since SIGTERM is killed as
+    /// well.
     ///
     /// # Errors
     /// If the signal cannot be sent.
@@ -405,7 +417,8 @@ impl Node {
         self.signal(Signal::SIGKILL, |state| !std::mem::replace(&mut state.killed, true) || state.terminated)
     }
 
-    /// Sends SIGTERM to the node's process and returns it; `None` if there is none, or it is paused or was killed.
+    /// Sends SIGTERM to the node's process and returns it; `None` if there is none, or it is paused or was
+    /// killed.
     ///
     /// # Errors
     /// If the signal cannot be sent.
@@ -423,7 +436,8 @@ impl Node {
         self.state.send_modify(|state| state.start_failed = true);
     }
 
-    /// Records that the node's process with this PID could not be resumed, so that the next repair tries again.
+    /// Records that the node's process with this PID could not be resumed, so that the next repair tries
+    /// again.
     pub fn record_paused(&self, pid: Pid) {
         self.state.send_modify(|state| state.paused |= state.is(pid));
     }
@@ -434,8 +448,8 @@ impl Node {
         let _failed = self.signal(Signal::SIGKILL, |state| state.is(pid));
     }
 
-    /// Stops managing an external node, which this program did not start: its process keeps running, and its exit is no
-    /// longer awaited.
+    /// Stops managing an external node, which this program did not start: its process keeps running, and its
+    /// exit is no longer awaited.
     pub fn detach(&self) {
         // Only the waiting ends now, and that must not count as an unexpected exit.
         self.state.send_modify(|state| state.killed = true);
@@ -445,8 +459,8 @@ impl Node {
     /// Waits until the node has no process, and its log was copied from its host.
     ///
     /// # Errors
-    /// If it still has a process after `limit`, or no more of the log arrives for that time. While its host is busy with other
-    /// requests, the time does not count.
+    /// If it still has a process after `limit`, or no more of the log arrives for that time. While its host
+    /// is busy with other requests, the time does not count.
     pub async fn wait_until_down(&self, limit: Duration) -> io::Result<()> {
         let mut state = self.state.subscribe();
         loop {
@@ -464,8 +478,8 @@ impl Node {
         }
     }
 
-    /// Waits until the thread that ran the node's last process has ended. That process must have exited. When this returns,
-    /// the thread has released everything that belonged to the process, such as its container.
+    /// Waits until the thread that ran the node's last process has ended. That process must have exited. When
+    /// this returns, the thread has released everything that belonged to the process, such as its container.
     pub fn join_thread(&self) {
         // Taken in its own statement, so that the lock is not held while waiting.
         let thread_handle = self.thread_handle().take();
@@ -477,8 +491,8 @@ impl Node {
         self.thread_handle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until the node's process with this PID serves clients, and returns the node's status. From then on
-    /// [`Node::endpoint`] returns the address for clients.
+    /// Waits until the node's process with this PID serves clients, and returns the node's status. From then
+    /// on [`Node::endpoint`] returns the address for clients.
     ///
     /// # Errors
     /// With the reason, if it exits first, announces invalid addresses or takes longer than `limit`.
@@ -533,7 +547,8 @@ impl Node {
         Err(format!("{problem} within {} s{setting}; {}", limit.as_secs(), self.exit_summary()))
     }
 
-    /// Returns how long to wait before a starting node is asked again. Frequent questions would slow down a start that takes long.
+    /// Returns how long to wait before a starting node is asked again. Frequent questions would slow down a
+    /// start that takes long.
     fn start_interval(&self, waited: Duration) -> Duration {
         match self.hosts.simulation() {
             Some(_) => Duration::from_millis(50),
@@ -588,7 +603,8 @@ impl Node {
         }
     }
 
-    /// Whether every thread of the node's process with this PID is stopped; `None` if there is no such process.
+    /// Whether every thread of the node's process with this PID is stopped; `None` if there is no such
+    /// process.
     pub async fn is_stopped(self: &Arc<Self>, pid: Pid) -> Option<bool> {
         self.run_blocking(move |node| node.control.is_stopped(node.config.node, pid)).await
     }
@@ -611,13 +627,14 @@ impl Node {
         self.state(|state| state.serving.as_ref().map(|serving| serving.control))
     }
 
-    /// Returns the members of the cluster according to the node's last status; `None` if that does not contain them.
+    /// Returns the members of the cluster according to the node's last status; `None` if that does not
+    /// contain them.
     pub fn reported_members(&self) -> Option<Membership> {
         self.state(|state| state.serving.as_ref()?.status.as_ref()?.members.clone())
     }
 
-    /// Requests the node's status regularly and records it, and limits the size of its log and of that of its client programs,
-    /// until the task is cancelled.
+    /// Requests the node's status regularly and records it, and limits the size of its log and of that of its
+    /// client programs, until the task is cancelled.
     pub async fn poll_status(self: Arc<Self>, calm: Calm) {
         let mut known = None;
         let logs = [self.log.clone(), self.log.with_file_name(cluster::CLIENT_LOG)];
@@ -671,7 +688,8 @@ impl Node {
         cause_in_log(&self.log)
     }
 
-    /// Returns the last lines of the node's log that are not empty, up to this number. Only the last 4 KiB are searched.
+    /// Returns the last lines of the node's log that are not empty, up to this number. Only the last 4 KiB
+    /// are searched.
     pub fn log_tail(&self, lines: usize) -> Vec<String> {
         last_lines(&self.log, lines)
     }
@@ -701,8 +719,8 @@ pub fn cause_in_log(log: &std::path::Path) -> String {
         .map_or_else(|| last.clone(), |before| format!("{before} ({last})"))
 }
 
-/// Describes the exit of a node's last process, with the last line of its log. The text is written into histories, and checkers
-/// read it.
+/// Describes the exit of a node's last process, with the last line of its log. The text is written into
+/// histories, and checkers read it.
 fn describe_exit(state: &ProcessState, last_line: &str) -> String {
     let end = match (state.exit_status, &state.process) {
         (Some(ended), _) => ended.to_string(),
@@ -712,8 +730,8 @@ fn describe_exit(state: &ProcessState, last_line: &str) -> String {
     format!("{end}; {}{last_line}", history::internal::LAST_LOG_LINE)
 }
 
-/// Whether a process ended by an error of its code, which no change of members explains. `SIGABRT` does not count, because Galera
-/// aborts on purpose when it cannot join.
+/// Whether a process ended by an error of its code, which no change of members explains. `SIGABRT` does not
+/// count, because Galera aborts on purpose when it cannot join.
 fn has_crashed(ended: ExitStatus) -> bool {
     let signal = ended.signal().or_else(|| Some(ended.code()? - 128));
     [Signal::SIGSEGV, Signal::SIGBUS, Signal::SIGILL, Signal::SIGFPE]
@@ -726,8 +744,8 @@ pub fn was_killed(ended: ExitStatus) -> bool {
     ended.signal() == Some(Signal::SIGKILL as i32)
 }
 
-/// Whether a process exited as after SIGTERM: successfully, by that signal, or with the code 143 by which shells and
-/// virtual machines report it.
+/// Whether a process exited as after SIGTERM: successfully, by that signal, or with the code 143 by which
+/// shells and virtual machines report it.
 pub fn exited_on_sigterm(ended: ExitStatus) -> bool {
     let term = Signal::SIGTERM as i32;
     ended.success() || ended.signal() == Some(term) || ended.code() == Some(128 + term)

@@ -27,8 +27,9 @@ pub(crate) const PORTS: Ports = Ports { peers: 7001, clients: 7002, control: 700
 
 /// Where nodes run: as processes of this machine, in network namespaces, in containers, or on hosts over SSH.
 pub trait Platform {
-    /// Sets up the hosts of these nodes, and the asynchronous runtime from which all of them can be reached. Proxies use
-    /// `framing` to split streams into messages; link faults use `rng` to choose the messages that they affect.
+    /// Sets up the hosts of these nodes, and the asynchronous runtime from which all of them can be reached.
+    /// Proxies use `framing` to split streams into messages; link faults use `rng` to choose the messages
+    /// that they affect.
     ///
     /// # Errors
     /// If the operating system refuses.
@@ -47,7 +48,8 @@ pub trait Platform {
         Ok(())
     }
 
-    /// Returns the message why members cannot change if the cluster has no spare node, and what to do about it.
+    /// Returns the message why members cannot change if the cluster has no spare node, and what to do about
+    /// it.
     fn no_spares_advice(&self) -> &'static str {
         "the cluster has no spare node that could join"
     }
@@ -62,7 +64,8 @@ pub trait Platform {
         true
     }
 
-    /// Checks whether faults can act inside a network namespace of each node. Elsewhere nothing proves that a socket is one of the node.
+    /// Checks whether faults can act inside a network namespace of each node. Elsewhere nothing proves that a
+    /// socket is one of the node.
     ///
     /// # Errors
     /// If not: why, and what to do about it.
@@ -95,12 +98,14 @@ pub trait Platform {
     }
 }
 
-/// The hosts of a running cluster, one for each node, and the network between them. They start the nodes' processes.
+/// The hosts of a running cluster, one for each node, and the network between them. They start the nodes'
+/// processes.
 pub trait Hosts: Send + Sync {
     /// Returns the addresses, ports and parent process that a node must be configured with.
     fn placement(&self, node: NodeId) -> Placement;
 
-    /// Returns a node's configuration with the paths on its host, which may differ from those on this machine.
+    /// Returns a node's configuration with the paths on its host, which may differ from those on this
+    /// machine.
     fn config_on_host(&self, config: &NodeConfig) -> NodeConfig {
         config.clone()
     }
@@ -110,7 +115,8 @@ pub trait Hosts: Send + Sync {
         Arc::new(LocalControl::new(self.has_own_cgroups()))
     }
 
-    /// If a node runs on another machine, copies its ready file to this one. In that file the node announces its addresses.
+    /// If a node runs on another machine, copies its ready file to this one. In that file the node announces
+    /// its addresses.
     ///
     /// # Errors
     /// If it cannot be copied.
@@ -118,8 +124,8 @@ pub trait Hosts: Send + Sync {
         Ok(())
     }
 
-    /// From now on, sends the id of each node with a host that this program has lost the connection to. That is an
-    /// error of the harness, not of the system under test.
+    /// From now on, sends the id of each node with a host that this program has lost the connection to. That
+    /// is an error of the harness, not of the system under test.
     fn report_lost_hosts(&self, _: UnboundedSender<NodeId>) {}
 
     /// Whether this program is connected to the host of a node, as far as is known.
@@ -127,7 +133,8 @@ pub trait Hosts: Send + Sync {
         true
     }
 
-    /// Whether the host of a node is still executing earlier requests, so that a signal may reach the node late.
+    /// Whether the host of a node is still executing earlier requests, so that a signal may reach the node
+    /// late.
     fn is_busy(&self, _: NodeId) -> bool {
         false
     }
@@ -140,8 +147,8 @@ pub trait Hosts: Send + Sync {
         Err(HarnessError::new(format!("reach the host of {node}"), "the connection was never lost"))
     }
 
-    /// Adapts `launch`, the command that starts a node, to the node's host. For a container, for example, it becomes the
-    /// argument of `docker run`.
+    /// Adapts `launch`, the command that starts a node, to the node's host. For a container, for example, it
+    /// becomes the argument of `docker run`.
     ///
     /// # Errors
     /// If the operating system does not provide what that needs.
@@ -149,15 +156,15 @@ pub trait Hosts: Send + Sync {
         Ok(launch)
     }
 
-    /// Starts a process on a node's host. The calling thread must do nothing else and live as long as the process,
-    /// which is killed when the thread ends. So no node outlives a controller that was killed.
+    /// Starts a process on a node's host. The calling thread must do nothing else and live as long as the
+    /// process, which is killed when the thread ends. So no node outlives a controller that was killed.
     ///
     /// # Errors
     /// If it cannot be started.
     fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>>;
 
-    /// Whether [`Hosts::spawn`] makes the node's process a descendant of the calling thread, and not of a container engine or
-    /// another machine.
+    /// Whether [`Hosts::spawn`] makes the node's process a descendant of the calling thread, and not of a
+    /// container engine or another machine.
     fn starts_children(&self) -> bool {
         false
     }
@@ -167,12 +174,12 @@ pub trait Hosts: Send + Sync {
         None
     }
 
-    /// Sets the address on which a node listens for its peers, so that proxies forward connections there; `None` if the
-    /// node is down.
+    /// Sets the address on which a node listens for its peers, so that proxies forward connections there;
+    /// `None` if the node is down.
     fn set_peer_address(&self, node: NodeId, peers: Option<SocketAddr>);
 
-    /// Opens the endpoint through which clients reach the node that listens at `clients`. Must be called within the
-    /// asynchronous runtime.
+    /// Opens the endpoint through which clients reach the node that listens at `clients`. Must be called
+    /// within the asynchronous runtime.
     ///
     /// # Errors
     /// If the operating system refuses.
@@ -181,7 +188,8 @@ pub trait Hosts: Send + Sync {
     /// Returns the network between the nodes.
     fn network(&self) -> &dyn Network;
 
-    /// Returns a warning for each running node with a connection to another one that link faults do not affect. May block.
+    /// Returns a warning for each running node with a connection to another one that link faults do not
+    /// affect. May block.
     fn unaffected_connections(&self) -> Vec<String> {
         Vec::new()
     }
@@ -191,13 +199,14 @@ pub trait Hosts: Send + Sync {
         false
     }
 
-    /// Whether the user expects a node to be started again after it has exited by itself, as with `restart` in a Compose file.
-    /// Such an exit is no anomaly.
+    /// Whether the user expects a node to be started again after it has exited by itself, as with `restart`
+    /// in a Compose file. Such an exit is no anomaly.
     fn restarts(&self, _: NodeId, _has_failed: bool) -> bool {
         false
     }
 
-    /// Returns the signal that a node gets in place of SIGTERM, and how long it may take to exit, if its container defines them.
+    /// Returns the signal that a node gets in place of SIGTERM, and how long it may take to exit, if its
+    /// container defines them.
     #[doc(hidden)]
     fn graceful_stop(&self, _: NodeId) -> Option<(nix::sys::signal::Signal, Duration)> {
         None
@@ -244,7 +253,8 @@ pub trait Hosts: Send + Sync {
         false
     }
 
-    /// Executes a request inside the network namespaces of the nodes; `None` if the caller is to open them by their processes.
+    /// Executes a request inside the network namespaces of the nodes; `None` if the caller is to open them by
+    /// their processes.
     #[doc(hidden)]
     fn in_namespaces(&self, _: &NamespaceRequest) -> Option<Result<serde_json::Value, String>> {
         None
@@ -256,24 +266,28 @@ pub trait Hosts: Send + Sync {
         false
     }
 
-    /// Returns what the clocks of a node's processes show, if the hosts observe that in place of the node. May block.
+    /// Returns what the clocks of a node's processes show, if the hosts observe that in place of the node.
+    /// May block.
     #[doc(hidden)]
     fn observe_clocks(&self, _: NodeId) -> Option<ClockTimes> {
         None
     }
 
-    /// Returns the address at which commands of the user reach all ports of a node, if that is not the one of its endpoint.
+    /// Returns the address at which commands of the user reach all ports of a node, if that is not the one of
+    /// its endpoint.
     #[doc(hidden)]
     fn address_for_commands(&self, _: NodeId) -> Option<IpAddr> {
         None
     }
 
-    /// Whether the nodes are external: they ran before the cluster was started and keep running when it is stopped.
+    /// Whether the nodes are external: they ran before the cluster was started and keep running when it is
+    /// stopped.
     fn are_external(&self) -> bool {
         false
     }
 
-    /// Returns what the user must do so that a reference node starts on these hosts. The end of the node's log follows it.
+    /// Returns what the user must do so that a reference node starts on these hosts. The end of the node's
+    /// log follows it.
     #[doc(hidden)]
     fn reference_node_advice(&self) -> &'static str {
         ""
@@ -293,7 +307,8 @@ pub trait Hosts: Send + Sync {
 
 /// What a simulator does itself, and real hosts need mechanisms for or cannot do.
 pub trait Simulation {
-    /// Resets the connections of a node with these ends: all, or those that it has accepted, at any port or at one. Returns their number.
+    /// Resets the connections of a node with these ends: all, or those that it has accepted, at any port or
+    /// at one. Returns their number.
     fn reset_connections(
         &self,
         node: NodeId,
@@ -338,12 +353,14 @@ pub trait Simulation {
     fn take_reached(&self) -> Vec<Reached>;
 }
 
-/// What starts and replaces the processes of nodes by itself, on other machines. [`Hosts::spawn`] only takes such a process over.
+/// What starts and replaces the processes of nodes by itself, on other machines. [`Hosts::spawn`] only takes
+/// such a process over.
 pub trait Orchestrator {
     /// Returns whether a node has a process that was not taken over yet.
     fn has_new_process(&self, node: NodeId) -> bool;
 
-    /// Returns whether a connection to the endpoint of a node would arrive. The endpoint itself accepts all. May block.
+    /// Returns whether a connection to the endpoint of a node would arrive. The endpoint itself accepts all.
+    /// May block.
     fn accepts_clients(&self, node: NodeId) -> bool;
 
     /// Returns how long it may take to start a node.
@@ -355,7 +372,8 @@ pub trait Orchestrator {
     /// Disrupts these nodes, and waits until that shows.
     fn disrupt(&self, kind: Disruption, nodes: &[NodeId]) -> FaultResult;
 
-    /// Ends all disruptions, and waits until the nodes are replaced. Returns the replacements, or why one is missing.
+    /// Ends all disruptions, and waits until the nodes are replaced. Returns the replacements, or why one is
+    /// missing.
     fn settle(&self) -> Result<Vec<Evidence>, String>;
 }
 
@@ -379,17 +397,19 @@ pub struct Placement {
     pub listen: IpAddr,
     /// The ports on which the node listens.
     pub ports: Ports,
-    /// The PID of the process that starts the node, as seen in the node's PID namespace; 0 if the node cannot see it. Nodes
-    /// exit when this process does.
+    /// The PID of the process that starts the node, as seen in the node's PID namespace; 0 if the node cannot
+    /// see it. Nodes exit when this process does.
     pub parent: u32,
 }
 
 /// A process of a node that was started by this program, on this machine or another one.
 pub trait ChildProcess {
-    /// Returns the PID of the process, which is also the id of its process group. Killing that group kills the node.
+    /// Returns the PID of the process, which is also the id of its process group. Killing that group kills
+    /// the node.
     fn pid(&self) -> Pid;
 
-    /// Waits until the process has exited. A child of this process is not reaped, so that its PID is not reused yet.
+    /// Waits until the process has exited. A child of this process is not reaped, so that its PID is not
+    /// reused yet.
     ///
     /// # Errors
     /// If it cannot be waited for.
@@ -397,13 +417,14 @@ pub trait ChildProcess {
         Ok(process::await_exit(self.pid())?)
     }
 
-    /// Returns the exit status if another machine has reported it; otherwise [`ChildProcess::wait`] returns it.
+    /// Returns the exit status if another machine has reported it; otherwise [`ChildProcess::wait`] returns
+    /// it.
     fn reported_exit_status(&self) -> Option<ExitStatus> {
         None
     }
 
-    /// Copies the node's log to this machine, if the node runs on another one. While data arrives, this calls `on_progress`
-    /// again and again.
+    /// Copies the node's log to this machine, if the node runs on another one. While data arrives, this calls
+    /// `on_progress` again and again.
     ///
     /// # Errors
     /// If it cannot be copied.
@@ -411,7 +432,8 @@ pub trait ChildProcess {
         Ok(())
     }
 
-    /// Returns why the exit status is unknown, if the connection to the node's host was lost; otherwise `None`.
+    /// Returns why the exit status is unknown, if the connection to the node's host was lost; otherwise
+    /// `None`.
     fn connection_loss(&self) -> Option<String> {
         None
     }
@@ -434,13 +456,13 @@ pub trait ChildProcess {
 pub struct Endpoint {
     /// The address to connect to.
     pub address: SocketAddr,
-    /// The proxy at this address, which closes when the node's process ends; `None` if clients connect to the node
-    /// directly.
+    /// The proxy at this address, which closes when the node's process ends; `None` if clients connect to the
+    /// node directly.
     pub proxy: Option<Proxy>,
 }
 
-/// A running proxy, which forwards connections to one node and applies the faults of the links. Dropping it closes its port
-/// and all its connections.
+/// A running proxy, which forwards connections to one node and applies the faults of the links. Dropping it
+/// closes its port and all its connections.
 #[derive(Debug)]
 pub struct Proxy {
     /// The address on which the proxy listens.

@@ -54,13 +54,15 @@ pub fn tree(pid: Pid) -> Vec<Pid> {
     std::iter::once(pid).chain(descendants).collect()
 }
 
-/// Whether every thread of a process, its group and its descendants is stopped; `None` if there is no such process.
+/// Whether every thread of a process, its group and its descendants is stopped; `None` if there is no such
+/// process.
 pub fn is_stopped(pid: Pid) -> Option<bool> {
     process::is_stopped(pid.as_raw().cast_unsigned())
 }
 
-/// Raises the limit of open files as far as possible. Every client has a connection to every node, and each of those
-/// takes three file descriptors here. The usual soft limit of 1024 is meant for programs that use `select`.
+/// Raises the limit of open files as far as possible. Every client has a connection to every node, and each
+/// of those takes three file descriptors here. The usual soft limit of 1024 is meant for programs that use
+/// `select`.
 pub fn allow_open_files() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(soft, hard)| {
         if soft < hard { setrlimit(Resource::RLIMIT_NOFILE, hard, hard) } else { Ok(()) }

@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The label of every container, network and image that this program creates in a container engine, and the first part of
-/// their names.
+/// The label of every container, network and image that this program creates in a container engine, and the
+/// first part of their names.
 pub const LABEL: &str = "tribunal";
 
-/// Identifies one cluster of a controller, the process that runs the test, in the names of the cluster's containers, images and
-/// control groups. So these can be removed once the controller has ended. It also identifies the controller's machine, because
-/// several machines may share an engine.
+/// Identifies one cluster of a controller, the process that runs the test, in the names of the cluster's
+/// containers, images and control groups. So these can be removed once the controller has ended. It also
+/// identifies the controller's machine, because several machines may share an engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RunId {
     owner: Process,
@@ -33,7 +33,8 @@ static THIS_MACHINE: LazyLock<u32> = LazyLock::new(|| {
 });
 
 impl RunId {
-    /// Returns a unique name for a new control group. It identifies the run and ends with `of`, such as a node's id.
+    /// Returns a unique name for a new control group. It identifies the run and ends with `of`, such as a
+    /// node's id.
     pub fn group_name(of: impl std::fmt::Display) -> Result<String, String> {
         let run = RunId::new().map_err(|why| format!("cannot choose a name for a cgroup: {why}"))?;
         Ok(run.object_name(of))
@@ -50,20 +51,22 @@ impl RunId {
         Ok(RunId { owner, number: NUMBER.fetch_add(1, Ordering::Relaxed), machine: Some(*THIS_MACHINE) })
     }
 
-    /// Like [`RunId::new`], for a place that many machines share. Copies of one virtual machine may agree in all but their clocks.
+    /// Like [`RunId::new`], for a place that many machines share. Copies of one virtual machine may agree in
+    /// all but their clocks.
     ///
     /// # Errors
     /// The same.
     pub fn shared() -> io::Result<RunId> {
-        let (run, now) = (RunId::new()?, SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+        let run = RunId::new()?;
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Ok(RunId {
             number: run.number.wrapping_mul(100_000).wrapping_add(now.subsec_micros() % 100_000),
             ..run
         })
     }
 
-    /// Parses the name of a container, network, image or control group. Returns the run that created it; `None` if this
-    /// program did not.
+    /// Parses the name of a container, network, image or control group. Returns the run that created it;
+    /// `None` if this program did not.
     pub fn parse(name: &str) -> Option<RunId> {
         // Some engines prefix an image's name with its registry.
         let name = name.rsplit('/').next()?.strip_prefix(LABEL)?.strip_prefix('-')?;
@@ -85,13 +88,14 @@ impl RunId {
         self.machine.is_none_or(|machine| machine == *THIS_MACHINE) && self.owner.is_gone()
     }
 
-    /// Returns a number whose last byte is the first subnet to try for the containers' network, such as 10.78.BYTE.0/24.
-    /// Runs have different numbers, so that they rarely choose the same subnet.
+    /// Returns a number whose last byte is the first subnet to try for the containers' network, such as
+    /// 10.78.BYTE.0/24. Runs have different numbers, so that they rarely choose the same subnet.
     pub fn subnet_start(self) -> u32 {
         self.owner.pid.wrapping_add(self.number)
     }
 
-    /// Returns the name for a container or control group of this run. It ends with `what`, such as a node's id.
+    /// Returns the name for a container or control group of this run. It ends with `what`, such as a node's
+    /// id.
     pub fn object_name(self, what: impl fmt::Display) -> String {
         format!("{self}-{what}")
     }

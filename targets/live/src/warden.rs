@@ -1,14 +1,15 @@
 //! The warden: a process that cleans up if the controller, which runs the test, is killed.
 //!
-//! The kernel removes most parts of a cluster together with its controller: processes, namespaces, packet filters.
-//! Some remain: mounts without a running file system process, objects in a container engine, and faults in containers
-//! that the run did not create. For these, a small process of the same program waits in its own session, at one
-//! end of a pipe. The controller holds the other end, and reports through it when nothing is left to clean up. If the
-//! controller ends without that report, the warden removes what belonged to it.
+//! The kernel removes most parts of a cluster together with its controller: processes, namespaces, packet
+//! filters. Some remain: mounts without a running file system process, objects in a container engine, and
+//! faults in containers that the run did not create. For these, a small process of the same program waits in
+//! its own session, at one end of a pipe. The controller holds the other end, and reports through it when
+//! nothing is left to clean up. If the controller ends without that report, the warden removes what belonged
+//! to it.
 //!
-//! It needs no list of what was created, because names identify the owner: the sources of mounts,
-//! containers and control groups contain the PID and start time of the controller. So do the
-//! undo logs for existing containers (`platforms/docker/undo_log.rs`), and the processes that the command of `up` has started.
+//! It needs no list of what was created, because names identify the owner: the sources of mounts, containers
+//! and control groups contain the PID and start time of the controller. So do the undo logs for existing
+//! containers (`platforms/docker/undo_log.rs`), and the processes that the command of `up` has started.
 
 pub use crate::controller_pipe::Warden;
 
@@ -25,8 +26,8 @@ use std::time::{Duration, Instant};
 
 /// How often the warden checks whether something is left.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Requests of a killed controller may still be in progress, so cleaning continues until nothing was found for this
-/// long.
+/// Requests of a killed controller may still be in progress, so cleaning continues until nothing was found
+/// for this long.
 const QUIET_TIME: Duration = Duration::from_secs(1);
 /// How long containers are kept for the repair commands of a definition, which may need them.
 const REPAIR_TIME: Duration = Duration::from_secs(4);
@@ -54,7 +55,8 @@ pub fn watch(watch: &WatchedRun) -> Result<(), String> {
     watch_and_repair(watch, |_| Vec::new())
 }
 
-/// Like [`watch`], but also calls `repair` with the controller, to repair the faults of its definition. That returns its errors.
+/// Like [`watch`], but also calls `repair` with the controller, to repair the faults of its definition. That
+/// returns its errors.
 ///
 /// # Errors
 /// Those of [`watch`].
@@ -85,21 +87,23 @@ fn clean_up(
         // A repair command cannot reach a container that is paused or down. Errors are found again below.
         let _later = docker::revert_for(|run| run.owner() == owner);
 
-        let (repairing, begin) = (scope.spawn(move || repair(owner)), Instant::now());
+        let repairing = scope.spawn(move || repair(owner));
+        let begin = Instant::now();
         while !repairing.is_finished() && begin.elapsed() < REPAIR_TIME {
             sleep(POLL_INTERVAL);
         }
 
         let left = clear(watch, owner).err();
         let others = [ending, repairing].into_iter().flat_map(|thread| thread.join().unwrap_or_default());
-        Vec::from_iter(others.chain(left))
+        others.chain(left).collect::<Vec<_>>()
     });
     if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
 }
 
 fn clear(watch: &WatchedRun, owner: Process) -> Result<(), String> {
     let begin = Instant::now();
-    let (mut quiet, mut left) = (begin, Ok(()));
+    let mut quiet = begin;
+    let mut left = Ok(());
     while quiet.elapsed() < QUIET_TIME {
         let removed = remove(watch, owner);
         if !matches!(removed, Ok(0)) {
@@ -114,8 +118,8 @@ fn clear(watch: &WatchedRun, owner: Process) -> Result<(), String> {
     left
 }
 
-/// Removes everything that belonged to the owner, and reverts what it did to other containers. Returns how many
-/// things that were.
+/// Removes everything that belonged to the owner, and reverts what it did to other containers. Returns how
+/// many things that were.
 fn remove(watch: &WatchedRun, owner: Process) -> Result<usize, String> {
     let mounts = mounts(&watch.directory, owner);
     // A frozen process does not even react to SIGKILL, so control groups are removed early.
@@ -136,9 +140,12 @@ fn mounts(directory: &Path, owner: Process) -> Result<usize, String> {
         let mounts = mounts.map_err(|why| why.to_string())?;
         Ok(mounts.into_iter().filter(|mount| mount.starts_with(directory)).collect())
     };
-    let (found, left) = (own(disk::leftovers())?, own(disk::remove_leftovers())?);
+    let found = own(disk::leftovers())?;
+    let left = own(disk::remove_leftovers())?;
     // Probes are in the run's directory, and in the store above it.
-    directory.ancestors().take(3).for_each(|directory| disk::remove_probes(directory, owner.pid));
+    for directory in directory.ancestors().take(3) {
+        disk::remove_probes(directory, owner.pid);
+    }
     match left.first() {
         Some(mount) => Err(format!("{} cannot be unmounted", mount.display())),
         None => Ok(found.len()),

@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-/// How long a client waits before it reports that a call was rejected. Without it, clients would send a hundred
-/// thousand requests a second to a cluster without a leader.
+/// How long a client waits before it reports that a call was rejected. Without it, clients would send a
+/// hundred thousand requests a second to a cluster without a leader.
 const REJECTED_DELAY: Duration = Duration::from_millis(10);
 
 /// A call that a client has to make.
@@ -56,8 +56,9 @@ pub async fn start_clients(cluster: &ClusterState, clients: u32) {
     }
 }
 
-/// Runs the client `process`: makes the calls that arrive on `jobs` one after the other, and reports each outcome as an
-/// event of the cluster. It ends when the sender of `jobs` is dropped, which happens after an unknown outcome.
+/// Runs the client `process`: makes the calls that arrive on `jobs` one after the other, and reports each
+/// outcome as an event of the cluster. It ends when the sender of `jobs` is dropped, which happens after an
+/// unknown outcome.
 pub async fn run_client(
     process: ProcessId,
     mut jobs: mpsc::UnboundedReceiver<Job>,
@@ -80,9 +81,11 @@ pub async fn run_client(
 }
 
 impl Connections {
-    /// Sends a call, and follows redirects to the leader; or, if the system requires that, retries it on other members.
+    /// Sends a call, and follows redirects to the leader; or, if the system requires that, retries it on
+    /// other members.
     async fn make_call(&mut self, call_id: CallId, Job { node, call, deadline }: Job) -> Outcome {
-        let (mut redirect, mut node) = (Redirect::new(node), node);
+        let mut redirect = Redirect::new(node);
+        let mut node = node;
         // A call about one node cannot be answered by another.
         if self.cluster.system.retries() && !call.reads_node_state() {
             redirect = redirect.retrying(self.cluster.members.roster(|roster| roster.members()));
@@ -132,7 +135,8 @@ impl Connections {
         outcome
     }
 
-    /// Ensures that the client `process` has a connection to the node's current process. If this fails, nothing was sent.
+    /// Ensures that the client `process` has a connection to the node's current process. If this fails,
+    /// nothing was sent.
     async fn connect(
         &mut self,
         process: ProcessId,

@@ -110,14 +110,15 @@ fn round_trip(bench: &Bench<DockerCluster>, from: u16, to: u16) -> Duration {
             let line = String::from_utf8_lossy(&line).into_owned();
             let args: Vec<String> = line.split('\0').map(str::to_owned).collect();
             let program = args.first().is_some_and(|program| program == "/tribunal");
-            (program && args.get(2) == Some(&ready)).then_some(args)
+            if program && args.get(2) == Some(&ready) { Some(args) } else { None }
         };
         let all = std::fs::read_dir("/proc").unwrap().flatten();
         all.filter_map(|entry| Some((entry.file_name().to_str()?.parse::<u32>().ok()?, ours(&entry)?)))
             .next()
             .unwrap()
     };
-    let ((pid, _), (_, peer_args)) = (args(from), args(to));
+    let (pid, _) = args(from);
+    let (_, peer_args) = args(to);
     let address: std::net::SocketAddr = format!("{}:{}", peer_args[4], peer_args[5]).parse().unwrap();
     let connect = || {
         let begin = Instant::now();
@@ -164,7 +165,8 @@ fn a_cluster_that_is_dropped_during_faults_leaves_nothing_behind() {
     let before = left();
     let mut bench = bench(&options, 2);
     // A cluster that fails to start leaves nothing behind, either.
-    let (during, toy) = (left(), Arc::new(Toy { program: options.program.clone().unwrap() }));
+    let during = left();
+    let toy = Arc::new(Toy { program: options.program.clone().unwrap() });
     let twin =
         DockerCluster::with_platform(DockerPlatform(options), toy, 2, bench.directory.path().join("run"), 7)
             .start();
@@ -195,8 +197,8 @@ fn a_container_is_frozen_and_limited_by_its_own_control_group() {
     assert!(installed(bench.inject(kill(1))).contains("SIGKILL"));
     installed(bench.inject(start(1)));
     assert_eq!(bench.read(1), Outcome::Ok(Reply::Read(Some(Value(0)))));
-    // A toy needs so little processor time that it may not reach the limit. But the limit also applies after a
-    // restart.
+    // A toy needs so little processor time that it may not reach the limit. But the limit also applies after
+    // a restart.
     let _felt = bench.inject(press(2, Pressure::Cpu { permille: 1 }));
     installed(bench.inject(kill(2)));
     let evidence = installed(bench.inject(start(2)));
@@ -220,7 +222,8 @@ fn clean_removes_everything_that_a_killed_controller_leaves() {
     }
     let (_alone, options) = use_engine();
     options.clean().unwrap();
-    let (before, directory) = (left(), TempDir::new().unwrap());
+    let before = left();
+    let directory = TempDir::new().unwrap();
     let mut controller = Command::new(std::env::current_exe().unwrap());
     controller.args(["--include-ignored", "--exact", name]).env(CONTROLLER, directory.path());
     let mut controller = controller.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();

@@ -116,10 +116,12 @@ fn a_start_waits_for_the_kill_before_it() {
     assert_eq!(bench.processes(), 3);
 }
 
-/// Starts a cluster of three nodes. The process of each is a shell that executes these commands and then the toy.
+/// Starts a cluster of three nodes. The process of each is a shell that executes these commands and then the
+/// toy.
 fn start_after(commands: &str) -> Bench<LocalCluster> {
     let directory = TempDir::new().unwrap();
-    let (draft, program) = (directory.path().join("draft"), directory.path().join("toy"));
+    let draft = directory.path().join("draft");
+    let program = directory.path().join("toy");
     std::fs::write(&draft, format!("#!/bin/sh\n{commands}\nexec {} \"$@\"\n", toy().display())).unwrap();
     // Linux starts no program that is open for writing, and processes of other tests may hold the draft open.
     assert!(Command::new("install").args([&draft, &program]).status().unwrap().success());
@@ -143,7 +145,8 @@ fn a_node_that_has_not_exited_since_sigterm_is_killed() {
 
 #[test]
 fn data_is_restored_only_after_a_terminated_node_has_exited() {
-    // With truncated data the node is never ready, and writes once more before it exits. Its second argument is its ready file.
+    // With truncated data the node is never ready, and writes once more before it exits. Its second argument
+    // is its ready file.
     let hang = "home=$(dirname \"$2\")\n\
                 if [ \"$(cat \"$home/data/log\" 2>/dev/null)\" = ol ]; then\n\
                 trap 'trap \"\" TERM; sleep 1; echo late > \"$home/data/log\"; exit 0' TERM\n\
@@ -252,7 +255,8 @@ fn an_unexpected_exit_is_reported_and_not_repaired() {
     let mut bench = Bench::<LocalCluster>::start(3);
     let write = Call::Write { key: Key(0), value: Value(666) };
     bench.cluster.invoke(ProcessId(0), NodeId(1), write, CALL_TIMEOUT).unwrap();
-    let (mut outcome, mut exit) = (None, None);
+    let mut outcome = None;
+    let mut exit = None;
     while outcome.is_none() || exit.is_none() {
         match bench.next_event() {
             ClusterEvent::Completed { outcome: seen, .. } => outcome = Some(seen),

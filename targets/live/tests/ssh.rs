@@ -138,7 +138,8 @@ fn prepare(machines: &Path) -> Bench {
 
 fn prepare_on(hosts: Vec<HostLine>, machines: &Path) -> Bench {
     let directory = TempDir::new().unwrap();
-    let (toy, run) = (Arc::new(Toy { program: toy() }), directory.path().join("run"));
+    let toy = Arc::new(Toy { program: toy() });
+    let run = directory.path().join("run");
     let platform = SshPlatform::new(hosts, options(machines));
     let cluster = LiveCluster::with_platform(platform, toy, 5, run, 7);
     Bench { cluster, directory, process: 0 }
@@ -196,8 +197,8 @@ fn count_processes() -> usize {
     processes(Path::new(REMOTE_DIR))
 }
 
-/// Returns the PID of a host's init process on this machine. Other processes on the host come and go during the
-/// search, and PIDs that wrap around may be smaller; only the init process runs as long as the host.
+/// Returns the PID of a host's init process on this machine. Other processes on the host come and go during
+/// the search, and PIDs that wrap around may be smaller; only the init process runs as long as the host.
 fn on_machine(machine: u16) -> String {
     let network = format!("tribssh{machine}");
     let pids = Command::new("ip").args(["netns", "pids", &network]).output().unwrap();
@@ -261,7 +262,7 @@ fn keys(machines: &Path) {
         assert!(make.args(["-q", "-t", kind, "-N", phrase, "-f"]).arg(&key).status().unwrap().success());
         let public = fs::read_to_string(key.with_extension("pub")).unwrap();
         on(1, &format!("echo '{}' >> /etc/ssh/tribunal_users", public.trim()));
-        let passphrase = (!phrase.is_empty()).then(|| phrase.to_owned());
+        let passphrase = if !phrase.is_empty() { Some(phrase.to_owned()) } else { None };
         let key = SshOptions { key: Some(key), passphrase, ..options(machines) };
         let rows = probe(&hosts(machines)[..1], &key).unwrap();
         assert!(rows.iter().any(|row| row.able.is_ok()), "{kind} {phrase:?}: {rows:?}");
@@ -270,7 +271,8 @@ fn keys(machines: &Path) {
 
 fn other_logins(machines: &Path) {
     let scratch = TempDir::new().unwrap();
-    let (one, usual) = (&hosts(machines)[..1], options(machines));
+    let one = &hosts(machines)[..1];
+    let usual = options(machines);
     let socket = scratch.path().join("agent");
     let mut keeper = Command::new("ssh-agent");
     let mut keeper = keeper.arg("-D").arg("-a").arg(&socket).stdout(Stdio::null()).spawn().unwrap();
@@ -302,7 +304,8 @@ fn other_logins(machines: &Path) {
             row.fault,
             FaultKind::Kill | FaultKind::Pause | FaultKind::Clock | FaultKind::Damage | FaultKind::Members
         );
-        // Faults that need no privileges are available to every user; the others are not available to this one.
+        // Faults that need no privileges are available to every user; the others are not available to this
+        // one.
         assert!(
             row.able.is_ok() == can || row.fault == FaultKind::Disk || row.fault == FaultKind::Crash,
             "{row:?}"
@@ -354,7 +357,8 @@ fn partition(machines: &Path) {
     assert_eq!(bench.write(2, 6), Outcome::Ok(Reply::Done), "clients are not cut off");
     let evidence = installed(bench.inject(Fault::Repair { kind: FaultKind::Partition }));
     assert!(evidence.starts_with("3 links were repaired, and"), "{evidence}");
-    let (mut made, mut repaired) = (Vec::new(), Vec::new());
+    let mut made = Vec::new();
+    let mut repaired = Vec::new();
     let halves: Vec<_> =
         [1, 2].iter().flat_map(|a| [3, 4, 5].map(|b| [link(*a, b), link(b, *a)])).flatten().collect();
     for _ in 0..5 {
@@ -400,8 +404,8 @@ fn killed_and_paused_nodes(machines: &Path) {
     bench.stop();
 }
 
-/// Returns the control groups of agents on the hosts. They are in the same tree as this machine's, but belong to
-/// other PID namespaces.
+/// Returns the control groups of agents on the hosts. They are in the same tree as this machine's, but belong
+/// to other PID namespaces.
 fn groups() -> String {
     let world = fs::read_link("/proc/self/ns/pid").unwrap().display().to_string();
     let here = format!("tribunal-agent-{}-*", world.replace(|letter: char| !letter.is_ascii_digit(), ""));
@@ -477,7 +481,9 @@ fn packets(machines: &Path) {
     let trouble = LinkFault { delay_ms: 50, ..LinkFault::default() };
     let evidence = installed(bench.inject(Fault::Impair { links: vec![link(1, 2)], trouble }));
     assert!(evidence.contains("on 1 of 1 links 0 were lost"), "{evidence}");
-    let (late, other, control) = (round_trip("10.56.0.2"), round_trip("10.56.0.3"), round_trip("10.55.0.2"));
+    let late = round_trip("10.56.0.2");
+    let other = round_trip("10.56.0.3");
+    let control = round_trip("10.55.0.2");
     println!("link with 50 ms delay: {late:?}; another link: {other:?}; control connection: {control:?}");
     assert!(late >= Duration::from_millis(50) && other < late / 2 && control < late / 2);
     assert_eq!(bench.write(2, 4), Outcome::Ok(Reply::Done), "clients are not delayed");

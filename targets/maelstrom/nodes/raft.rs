@@ -1,4 +1,5 @@
-//! A node for the workload lin-kv: Raft without snapshots. It has one bug, which the variable `MENDED` removes.
+//! A node for the workload lin-kv: Raft without snapshots. It has one bug, which the variable `MENDED`
+//! removes.
 
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -89,16 +90,20 @@ impl Node {
         (self.term, self.voted_for, self.leader) = (self.term + 1, Some(self.name.clone()), None);
         self.persist(self.log.len());
         self.postpone_election();
-        let (length, last_term) = (self.log.len(), self.term_at(self.log.len()));
+        let length = self.log.len();
+        let last_term = self.term_at(self.log.len());
         let request =
             json!({"type": "request_vote", "term": self.term, "length": length, "last_term": last_term});
-        self.peers.iter().for_each(|peer| self.send(peer, request.clone()));
+        for peer in self.peers.iter() {
+            self.send(peer, request.clone());
+        }
         self.votes.clear();
         self.count_vote(self.name.clone());
     }
 
     fn vote(&mut self, candidate: &str, request: &Value) {
-        let (theirs, ours) = (number(&request["length"]), self.log.len());
+        let theirs = number(&request["length"]);
+        let ours = self.log.len();
         let is_up_to_date = match std::env::var_os("MENDED") {
             None => theirs >= ours,
             Some(_) => (number(&request["last_term"]), theirs) >= (self.term_at(ours), ours),
@@ -124,14 +129,18 @@ impl Node {
     fn append(&mut self, entry: Value) {
         self.log.push(entry);
         self.persist(self.log.len() - 1);
-        self.peers.clone().iter().for_each(|peer| self.replicate(peer));
+        for peer in self.peers.clone().iter() {
+            self.replicate(peer);
+        }
         self.commit_confirmed();
     }
 
     fn replicate(&mut self, peer: &str) {
         let after =
             std::mem::replace(&mut self.progress.entry(peer.to_owned()).or_default().0, self.log.len());
-        let (term, entries, committed) = (self.term, &self.log[after..], self.committed);
+        let term = self.term;
+        let entries = &self.log[after..];
+        let committed = self.committed;
         let body = json!({"type": "append", "term": term, "after": after, "after_term": self.term_at(after), "entries": entries, "committed": committed});
         self.send(peer, body);
     }
@@ -139,8 +148,8 @@ impl Node {
     fn accept(&mut self, leader: &str, request: &Value) {
         self.leader = Some(leader.to_owned());
         self.postpone_election();
-        let (after, entries) =
-            (number(&request["after"]), request["entries"].as_array().map_or(&[][..], Vec::as_slice));
+        let after = number(&request["after"]);
+        let entries = request["entries"].as_array().map_or(&[][..], Vec::as_slice);
         if after > self.log.len() || self.term_at(after) != number(&request["after_term"]) {
             let length = self.committed.min(after.saturating_sub(1)).min(self.log.len());
             return self.send(leader, json!({"type": "rejected", "term": self.term, "length": length}));
@@ -168,7 +177,8 @@ impl Node {
         while self.committed < length {
             let entry = self.log[self.committed].clone();
             self.committed += 1;
-            let (request, key) = (&entry["request"], entry["request"]["key"].to_string());
+            let request = &entry["request"];
+            let key = entry["request"]["key"].to_string();
             let reply = match (request["type"].as_str(), self.state.get(&key)) {
                 (None, _) => continue,
                 (Some("read" | "cas"), None) => json!({"type": "error", "code": 20}),
@@ -188,7 +198,8 @@ impl Node {
     }
 
     fn receive(&mut self, message: &Value) {
-        let (sender, body) = (message["src"].as_str().unwrap_or_default(), &message["body"]);
+        let sender = message["src"].as_str().unwrap_or_default();
+        let body = &message["body"];
         let term = body["term"].as_u64();
         if term > Some(self.term) {
             (self.term, self.voted_for, self.leader) = (term.unwrap_or(0), None, None);

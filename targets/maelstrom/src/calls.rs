@@ -89,7 +89,8 @@ fn results(mops: &[Mop], reply: &Json, has_lists: bool) -> Result<Vec<MopResult>
         Mop::Read { .. } if has_lists => {
             Option::deserialize(value).ok().map(|list| MopResult::List(list.unwrap_or_default()))
         }
-        // Many nodes read 0 from a key that was never written. Maelstrom accepts that, and 0 is never written.
+        // Many nodes read 0 from a key that was never written. Maelstrom accepts that, and 0 is never
+        // written.
         Mop::Read { .. } => {
             Option::deserialize(value).ok().map(|value| MopResult::Value(value.filter(|it| *it != Value(0))))
         }
@@ -215,8 +216,9 @@ mod tests {
 
     /// Returns the requests of a call that gets these replies, and its outcome or what is wrong with a reply.
     fn converse(session: &mut Session, call: &Call, workload: &str, replies: &[&str]) -> String {
-        let (mut step, mut replies, mut text) =
-            (session.begin(call, workload), replies.iter(), String::new());
+        let mut step = session.begin(call, workload);
+        let mut replies = replies.iter();
+        let mut text = String::new();
         loop {
             let request = match step {
                 Step::Done(outcome) => return format!("{text}{outcome}"),
@@ -237,7 +239,8 @@ mod tests {
 
     #[test]
     fn replies_become_outcomes() {
-        let (key, value) = (Key(1), Value(2));
+        let key = Key(1);
+        let value = Value(2);
         let txn = Call::Txn { mops: vec![Mop::Read { key }, Mop::Append { key, value }] };
         for (call, workload, reply, expected) in [
             (&Call::Read { key }, "lin-kv", r#"{"type":"error","code":20}"#, "ok nil"),
@@ -291,7 +294,8 @@ mod tests {
 
     #[test]
     fn a_consumer_begins_at_the_committed_offset_and_advances_only_after_its_commit() {
-        let (session, poll) = (&mut Session::default(), Call::Txn { mops: vec![Mop::Poll] });
+        let session = &mut Session::default();
+        let poll = Call::Txn { mops: vec![Mop::Poll] };
         let subscribe = Call::Assign { keys: vec![Key(1), Key(2)], shared: true };
         converse(
             session,

@@ -51,14 +51,16 @@ impl Clients {
 
 impl Programs {
     pub(crate) fn begin_call(&mut self, process: ProcessId, node: NodeId, call: Call, timeout: Duration) {
-        let (is_serving, now) = (self.node(node).stage == Stage::Serving, self.now());
+        let is_serving = self.node(node).stage == Stage::Serving;
+        let now = self.now();
         let client = self.clients.all.entry(process).or_default();
         let unreachable = Step::Done(Outcome::Fail(FailReason::Unreachable));
         let step = if is_serving { client.session.begin(&call, &self.config.workload) } else { unreachable };
         let known = if let Step::Done(outcome) = &step { Some(outcome.clone()) } else { None };
-        // Even a call without a request takes a moment, or clients without a limit on their rate would let no time pass.
-        let (number, end) =
-            (self.clients.calls, now + if known.is_some() { Duration::from_millis(1) } else { timeout });
+        // Even a call without a request takes a moment, or clients without a limit on their rate would let no
+        // time pass.
+        let number = self.clients.calls;
+        let end = now + if known.is_some() { Duration::from_millis(1) } else { timeout };
         client.open = Some(OpenCall { number, node, call, request: Value::Null, known });
         self.clients.calls += 1;
         self.events.schedule(end, Event::Timeout(process, number));
@@ -96,7 +98,8 @@ impl Programs {
 
     pub(crate) fn receive_reply(&mut self, client: u32, message: &Message) {
         let reply: Value = serde_json::from_str(&message.body).unwrap_or_default();
-        let (id, process) = (reply["in_reply_to"].as_u64(), ProcessId(client.wrapping_sub(1)));
+        let id = reply["in_reply_to"].as_u64();
+        let process = ProcessId(client.wrapping_sub(1));
         let last_id = self.clients.all.get(&process).map_or(0, |client| client.last_id);
         let is_answer = match (client, message.from) {
             (SETUP, Address::Node(node)) => self.continue_setup(node, &reply, message),

@@ -57,7 +57,8 @@ fn failure(why: String) -> HarnessError {
 
 impl Programs {
     fn disks(&mut self) -> Result<&mut NodeDisks, HarnessError> {
-        let (now, disks) = (self.now(), self.disks.as_mut());
+        let now = self.now();
+        let disks = self.disks.as_mut();
         disks
             .inspect(|disks| disks.lossy.set_time(now.0))
             .ok_or_else(|| failure("the nodes have none".to_owned()))
@@ -65,7 +66,8 @@ impl Programs {
 
     /// Gives a node that is down a disk, on which all its files are durable.
     pub(crate) fn mount_disk(&mut self, node: NodeId) -> Result<(), HarnessError> {
-        let (data, disks) = (self.data_directory(node)?, self.disks()?);
+        let data = self.data_directory(node)?;
+        let disks = self.disks()?;
         disks.lossy.mount(node.0, &data).map_err(failure)?;
         disks.lossy.execute(Request::SetDiskModel(node.0, disks.model)).map(drop).map_err(failure)
     }
@@ -150,8 +152,9 @@ impl Programs {
 
     /// Repairs all disks, and starts the nodes that have exited with a faulty one.
     pub(crate) fn repair_disks(&mut self, repair: Fault) -> Result<(), HarnessError> {
-        // A node may exit because of an error only after the repair of its disk. Then the next repair starts it.
-        let mut faulty = Vec::from_iter(self.disks()?.faulty.iter().copied());
+        // A node may exit because of an error only after the repair of its disk. Then the next repair starts
+        // it.
+        let mut faulty: Vec<_> = self.disks()?.faulty.iter().copied().collect();
         for node in &faulty {
             self.set_disk(*node, Some(DiskFaults::default()))?;
         }
@@ -177,10 +180,12 @@ impl Programs {
 
     /// Kills these nodes, damages their files, and starts them again.
     pub(crate) fn damage(&mut self, nodes: Vec<NodeId>, damage: FileCorruption) -> Result<(), HarnessError> {
-        let (mut seen, mut is_damaged) = (Vec::new(), false);
+        let mut seen = Vec::new();
+        let mut is_damaged = false;
         for node in nodes.iter().copied() {
             self.kill(node);
-            let (data, seed) = (DataDirectory::at(self.data_directory(node)?), self.disks()?.rng.bits());
+            let data = DataDirectory::at(self.data_directory(node)?);
+            let seed = self.disks()?.rng.bits();
             let change = data.corrupt(&damage, seed);
             self.mount_disk(node)?;
 
@@ -199,12 +204,15 @@ impl Programs {
             return self.start_nodes(&nodes, fault, Some(Evidence::join(seen, "; ")));
         }
         self.reported.push_back(Reported::injected(fault, FaultResult::skipped(&seen)));
-        nodes.into_iter().try_for_each(|node| self.start_node(node))
+        for node in nodes {
+            self.start_node(node)?;
+        }
+        Ok(())
     }
 
     /// Restores the files of the nodes that do not start with damaged ones, and starts them.
     pub(crate) fn repair_damage(&mut self, repair: Fault) -> Result<(), HarnessError> {
-        let mut nodes = Vec::from_iter(self.disks()?.damaged.iter().copied());
+        let mut nodes: Vec<_> = self.disks()?.damaged.iter().copied().collect();
         nodes.retain(|node| self.node(*node).stage == Stage::Down);
         for node in nodes.iter().copied() {
             DataDirectory::at(self.data_directory(node)?).restore().map_err(failure)?;

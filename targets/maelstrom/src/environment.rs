@@ -9,7 +9,8 @@ use std::{fs, io};
 /// The file in the run directory with the name and a fingerprint of each inherited variable.
 pub const ENVIRONMENT_FILE: &str = "environment.json";
 
-/// The variables in which a shell keeps its own state. They would be wrong for a node, and differ from one command to the next.
+/// The variables in which a shell keeps its own state. They would be wrong for a node, and differ from one
+/// command to the next.
 const OF_SHELL: [&str; 4] = ["_", "OLDPWD", "PWD", "SHLVL"];
 /// How Tribunal's own variables begin. Some have passwords.
 const OWN_PREFIX: &str = "TRIBUNAL_";
@@ -24,10 +25,12 @@ pub fn inherited() -> BTreeMap<OsString, OsString> {
     DEFAULTS.into_iter().map(|(name, value)| (name.into(), value.into())).chain(passed).collect()
 }
 
-/// Returns one byte for each variable. That shows nearly every change, and is too little to recover even a short password.
+/// Returns one byte for each variable. That shows nearly every change, and is too little to recover even a
+/// short password.
 fn fingerprints(variables: BTreeMap<OsString, OsString>) -> BTreeMap<String, u8> {
     let fingerprint = |(name, value): (OsString, OsString)| {
-        let (name, value) = (name.to_string_lossy().into_owned(), value.to_string_lossy());
+        let name = name.to_string_lossy().into_owned();
+        let value = value.to_string_lossy();
         let byte = Rng::new(0).split(&format!("{name}={value}")).bits().to_le_bytes()[0];
         (name, byte)
     };
@@ -42,15 +45,16 @@ pub fn record(run: &Path, variables: &BTreeMap<OsString, OsString>) -> io::Resul
     fs::write(run.join(ENVIRONMENT_FILE), serde_json::to_vec_pretty(&fingerprints(variables.clone()))?)
 }
 
-/// Describes in which variables the environment of this process differs from that of a recorded run. Returns `None` if it does not,
-/// or the run has no record of it. If its nodes inherited only some variables (`is_partial`), further ones do not count.
+/// Describes in which variables the environment of this process differs from that of a recorded run. Returns
+/// `None` if it does not, or the run has no record of it. If its nodes inherited only some variables
+/// (`is_partial`), further ones do not count.
 pub fn environment_changes(run: &Path, is_partial: bool) -> Option<String> {
     let before: BTreeMap<String, u8> =
         serde_json::from_slice(&fs::read(run.join(ENVIRONMENT_FILE)).ok()?).ok()?;
     let now = fingerprints(inherited());
 
     let mut changes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for name in BTreeSet::from_iter(before.keys().chain(now.keys())) {
+    for name in before.keys().chain(now.keys()).collect::<BTreeSet<_>>() {
         let change = match (before.get(name), now.get(name)) {
             (Some(_), None) => "missing",
             (None, _) if !is_partial => "new",
@@ -60,7 +64,7 @@ pub fn environment_changes(run: &Path, is_partial: bool) -> Option<String> {
         changes.entry(change).or_default().push(name);
     }
 
-    let parts =
-        Vec::from_iter(changes.iter().map(|(change, names)| format!("{change}: {}", names.join(" "))));
-    (!parts.is_empty()).then(|| parts.join("; "))
+    let parts: Vec<_> =
+        changes.iter().map(|(change, names)| format!("{change}: {}", names.join(" "))).collect();
+    if !parts.is_empty() { Some(parts.join("; ")) } else { None }
 }

@@ -62,7 +62,9 @@ impl Programs {
                 })
             }
             Fault::Skew { nodes, jump_ms, rate_ppm } => {
-                nodes.iter().for_each(|node| self.processes.skew(*node, Some((*jump_ms, *rate_ppm))));
+                for node in nodes.iter() {
+                    self.processes.skew(*node, Some((*jump_ms, *rate_ppm)));
+                }
                 let rate = f64::from(*rate_ppm) / 1e6;
                 FaultResult::Installed(fact!(
                     "clock-set",
@@ -72,7 +74,9 @@ impl Programs {
                 ))
             }
             Fault::Repair { kind: FaultKind::Clock } => {
-                all.iter().for_each(|node| self.processes.skew(*node, None));
+                for node in all.iter() {
+                    self.processes.skew(*node, None);
+                }
                 FaultResult::Installed(fact!("repaired", "all clocks are correct"))
             }
             _ => FaultResult::Skipped("these nodes do not support it".to_owned()),
@@ -84,7 +88,9 @@ impl Programs {
     /// Removes all link faults except cuts, and sends the messages that links have held back.
     fn repair_links(&mut self) -> FaultResult {
         let matched = self.routes.network.matched_messages();
-        self.routes.network.clear().into_iter().for_each(|held| self.send(held));
+        for held in self.routes.network.clear() {
+            self.send(held);
+        }
 
         let removed = fact!("repaired", "all link faults are removed");
         FaultResult::Installed(match matched {
@@ -93,7 +99,8 @@ impl Programs {
         })
     }
 
-    /// Injects a fault into each node with `act`, which returns whether it could. `done` and `otherwise` follow the name of a node.
+    /// Injects a fault into each node with `act`, which returns whether it could. `done` and `otherwise`
+    /// follow the name of a node.
     fn for_each(
         &mut self,
         nodes: &[NodeId],
@@ -136,7 +143,8 @@ impl Programs {
 
     fn pause(&mut self, node: NodeId, is_paused: bool) -> bool {
         let state = self.node(node);
-        let (stage, was_paused) = (state.stage.clone(), std::mem::replace(&mut state.is_paused, is_paused));
+        let stage = state.stage.clone();
+        let was_paused = std::mem::replace(&mut state.is_paused, is_paused);
         if let Stage::Preparing(_) = stage {
             // Its time for the reply begins again.
             self.enter(node, stage.clone());
@@ -144,7 +152,8 @@ impl Programs {
         stage != Stage::Down && was_paused != is_paused && self.processes.set_paused(node, is_paused)
     }
 
-    /// Starts those of these nodes that are down, as the end of a fault or repair. `done` is what that has done before.
+    /// Starts those of these nodes that are down, as the end of a fault or repair. `done` is what that has
+    /// done before.
     pub(crate) fn start_nodes(
         &mut self,
         nodes: &[NodeId],
@@ -177,9 +186,8 @@ impl Programs {
             }
 
             let started = fact!("started", "was started with its data directory");
-            let seen = Vec::from_iter(
-                done.into_iter().chain((!nodes.is_empty()).then(|| self.each(&nodes, &started))),
-            );
+            let seen: Vec<_> =
+                done.into_iter().chain((!nodes.is_empty()).then(|| self.each(&nodes, &started))).collect();
             let result = match seen.is_empty() {
                 true => FaultResult::Skipped("no node is down".to_owned()),
                 false => FaultResult::Installed(Evidence::join(seen, "; ")),

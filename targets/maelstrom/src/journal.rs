@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 /// The name of the file with all messages, in the run directory.
 pub const JOURNAL: &str = "messages.jsonl";
 
-/// The time of day at which every run begins, in nanoseconds since 1970: 2030-01-01 in UTC. Logs have such times.
+/// The time of day at which every run begins, in nanoseconds since 1970: 2030-01-01 in UTC. Logs have such
+/// times.
 pub const EPOCH_NS: i64 = 1_893_456_000_000_000_000;
 
 /// The size of each file from which on nothing is added to it.
@@ -33,7 +34,8 @@ pub struct Record<'r> {
     pub body: &'r RawValue,
 }
 
-/// Writes the files, if there is a run directory. They only illustrate the history, so an error does not end the run.
+/// Writes the files, if there is a run directory. They only illustrate the history, so an error does not end
+/// the run.
 #[derive(Debug, Default)]
 pub struct Journal {
     home: Option<PathBuf>,
@@ -62,9 +64,12 @@ impl Journal {
 
     /// Adds a line to the log of a node, after the time of the run.
     pub fn log(&mut self, node: NodeId, now: Time, line: &[u8]) {
-        let (seconds, micros) = (now.0 / 1_000_000_000, now.0 % 1_000_000_000 / 1_000);
-        let (day, hour, minute, second) =
-            (1 + seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
+        let seconds = now.0 / 1_000_000_000;
+        let micros = now.0 % 1_000_000_000 / 1_000;
+        let day = 1 + seconds / 86_400;
+        let hour = seconds / 3600 % 24;
+        let minute = seconds / 60 % 60;
+        let second = seconds % 60;
         self.append(Some(node), || {
             [format!("2030-01-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z ").as_bytes(), line]
                 .concat()

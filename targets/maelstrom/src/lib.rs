@@ -1,8 +1,9 @@
 //! # Programs that speak Maelstrom's protocol
 //!
-//! A node reads messages as lines of JSON from its standard input, and writes them to its standard output. This crate is
-//! everything around such nodes: their network, their clients, and the services that they may use. The same cluster runs them in
-//! virtual time, where a seed repeats a run exactly, or as ordinary processes.
+//! A node reads messages as lines of JSON from its standard input, and writes them to its standard output.
+//! This crate is everything around such nodes: their network, their clients, and the services that they may
+//! use. The same cluster runs them in virtual time, where a seed repeats a run exactly, or as ordinary
+//! processes.
 
 mod calls;
 mod clients;

@@ -131,7 +131,8 @@ impl Message {
         )
     }
 
-    /// Returns the `type` of its body in lower case with hyphens: `request-vote` for `request_vote` and `RequestVote`.
+    /// Returns the `type` of its body in lower case with hyphens: `request-vote` for `request_vote` and
+    /// `RequestVote`.
     pub fn kind(&self) -> MessageKind {
         #[derive(Deserialize)]
         struct Typed {
@@ -140,7 +141,9 @@ impl Message {
         let written = serde_json::from_str(&self.body).map(|Typed { r#type }| r#type).unwrap_or_default();
         let mut name = String::new();
         for (letter, before) in written.chars().zip([' '].into_iter().chain(written.chars())) {
-            name.extend((letter.is_ascii_uppercase() && before.is_ascii_lowercase()).then_some('-'));
+            if letter.is_ascii_uppercase() && before.is_ascii_lowercase() {
+                name.push('-');
+            }
             name.push(if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '-' });
         }
         name.truncate(MessageKind::LONGEST);
@@ -148,7 +151,8 @@ impl Message {
     }
 }
 
-/// Returns the kind of a line of the node `n1`, and the line that its receiver reads; `None` if it is no message. For fuzzing.
+/// Returns the kind of a line of the node `n1`, and the line that its receiver reads; `None` if it is no
+/// message. For fuzzing.
 pub fn relay(line: &[u8]) -> Option<(MessageKind, String)> {
     let nodes = ["n1", "n0"].map(str::to_owned);
     Message::parse(line, NodeId(1), &nodes).ok().map(|message| (message.kind(), message.line(0, &nodes)))

@@ -51,7 +51,8 @@ pub struct Node {
     pub is_paused: bool,
     /// Whether it is down because it has exited by itself.
     pub has_exited: bool,
-    /// The messages of other nodes that wait until it has answered `init`. Many programs could not handle them before.
+    /// The messages of other nodes that wait until it has answered `init`. Many programs could not handle
+    /// them before.
     pub early: Option<Vec<Message>>,
     /// The ends of its output and of its log that are not a whole line yet.
     partial: [Vec<u8>; 2],
@@ -133,7 +134,8 @@ impl Programs {
     /// Changes the stage of a node, and sets the time limit of the new one.
     pub(crate) fn enter(&mut self, node: NodeId, stage: Stage) {
         let limit = if matches!(stage, Stage::Preparing(_)) { SETUP_TIMEOUT } else { EXIT_TIMEOUT };
-        let (end, state) = (self.now() + limit, self.node(node));
+        let end = self.now() + limit;
+        let state = self.node(node);
         (state.stage, state.limits) = (stage, state.limits + 1);
         let number = state.limits;
         self.events.schedule(end, Event::Overdue(node, number));
@@ -158,7 +160,8 @@ impl Programs {
                 Breach { rule, ..breach },
             );
         } else if request["type"] == "init" && self.config.workload == "broadcast" {
-            let (names, topology) = (self.sorted_names(), self.config.options.topology);
+            let names = self.sorted_names();
+            let topology = self.config.options.topology;
             let neighbours = |place| {
                 Value::from_iter(
                     topology.neighbours(place, names.len()).into_iter().map(|it| names[it].clone()),
@@ -177,7 +180,9 @@ impl Programs {
 
     /// Delivers the messages that have waited for the start of a node.
     pub(crate) fn release(&mut self, node: NodeId) {
-        self.node(node).early.take().into_iter().flatten().for_each(|message| self.deliver(message));
+        for message in self.node(node).early.take().into_iter().flatten() {
+            self.deliver(message);
+        }
     }
 
     pub(crate) fn handle_overdue(&mut self, node: NodeId, limit: u32) -> Result<(), HarnessError> {
@@ -201,8 +206,8 @@ impl Programs {
     }
 
     fn report_silence(&mut self, node: NodeId, request: &Value) {
-        let (kind, state) =
-            (request["type"].as_str().unwrap_or_default(), &self.nodes[usize::from(node.0 - 1)]);
+        let kind = request["type"].as_str().unwrap_or_default();
+        let state = &self.nodes[usize::from(node.0 - 1)];
         let written = quote(&String::from_utf8_lossy(&state.partial[0]));
         let (name, why, rule) = match (&state.stage, written.is_empty()) {
             (Stage::Silent(_), false) => (
@@ -231,7 +236,8 @@ impl Programs {
     /// Ends the run, because of something that has `happened`.
     pub(crate) fn violate(&mut self, happened: &str, Breach { name, why, rule }: Breach) {
         if !std::mem::replace(&mut self.is_violated, true) {
-            let (story, source) = (format!("{happened}; {why}"), format!("the rule that {rule}"));
+            let story = format!("{happened}; {why}");
+            let source = format!("the rule that {rule}");
             let violation = InvariantViolation { property: name.to_owned(), source, story };
             self.reported.push_back(ClusterEvent::Violated(violation).into());
         }
@@ -261,7 +267,8 @@ impl Programs {
             match Message::parse(line, node, &self.names) {
                 Ok(message) => self.send(message),
                 Err(breach) => {
-                    let (number, text) = (self.node(node).lines, quote(&String::from_utf8_lossy(line)));
+                    let number = self.node(node).lines;
+                    let text = quote(&String::from_utf8_lossy(line));
                     self.violate(
                         &format!("line {number} of the output of {} is {text:?}", self.name(node)),
                         breach,
@@ -291,9 +298,10 @@ impl Programs {
         mut bytes: Vec<u8>,
         all: bool,
     ) -> Result<Vec<u8>, HarnessError> {
-        let (Time(now), state) = (self.now(), self.node(node));
-        let (second, count) =
-            (now / 1_000_000_000, bytes.iter().filter(|byte| **byte == b'\n').count() as u64);
+        let Time(now) = self.now();
+        let state = self.node(node);
+        let second = now / 1_000_000_000;
+        let count = bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
         let (_, lines, size) = Some(state.written).filter(|it| it.0 == second).unwrap_or_default();
         state.written = (second, lines + count, size + bytes.len() as u64);
         let end = if all {
@@ -301,7 +309,8 @@ impl Programs {
         } else {
             bytes.iter().rposition(|byte| *byte == b'\n').map(|last| last + 1)
         };
-        let (rest, mut whole) = (bytes.split_off(end.unwrap_or(0)), Vec::new());
+        let rest = bytes.split_off(end.unwrap_or(0));
+        let mut whole = Vec::new();
         if end.is_some() {
             whole = [std::mem::take(&mut state.partial[stream]), bytes].concat();
         }

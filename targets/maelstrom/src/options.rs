@@ -96,8 +96,9 @@ impl Options {
         })
     }
 
-    /// Returns the names of `count` nodes in the order of their numbers. They count from `n0`, unless the settings have others. That
-    /// one is the last node, so that every other name means the same node to a program as to plans and options.
+    /// Returns the names of `count` nodes in the order of their numbers. They count from `n0`, unless the
+    /// settings have others. That one is the last node, so that every other name means the same node to a
+    /// program as to plans and options.
     ///
     /// # Errors
     /// If the settings have too few names, or one that cannot be used.

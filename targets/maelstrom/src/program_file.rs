@@ -57,7 +57,8 @@ impl ProgramFile {
 }
 
 fn head_and_mode(path: &str) -> io::Result<(Vec<u8>, u32)> {
-    let (file, mut head) = (File::open(path)?, Vec::new());
+    let file = File::open(path)?;
+    let mut head = Vec::new();
     let mode = file.metadata()?.permissions().mode();
     file.take(HEAD).read_to_end(&mut head)?;
     Ok((head, mode))

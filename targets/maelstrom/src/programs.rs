@@ -66,7 +66,8 @@ pub struct Programs {
     /// The model of the disks if they are to lose data, and those disks while the cluster runs.
     disk_model: Option<DiskModel>,
     pub(crate) disks: Option<NodeDisks>,
-    /// Has the data of the nodes if there is no run directory. Declared after their processes, so that it outlives them.
+    /// Has the data of the nodes if there is no run directory. Declared after their processes, so that it
+    /// outlives them.
     pub(crate) scratch: Option<TempDir>,
 }
 
@@ -170,10 +171,13 @@ impl Programs {
             _ if !self.config.is_simulated => {
                 Some("the disks of such programs have faults only with --on sim")
             }
-            _ => self
-                .disk_model
-                .is_none()
-                .then_some("such programs get it only if it is named, as in --nemesis"),
+            _ => {
+                if self.disk_model.is_none() {
+                    Some("such programs get it only if it is named, as in --nemesis")
+                } else {
+                    None
+                }
+            }
         }
     }
 }
@@ -233,9 +237,13 @@ impl Cluster for Programs {
         }
 
         if self.disks.is_some() {
-            self.nodes().into_iter().try_for_each(|node| self.mount_disk(node))?;
+            for node in self.nodes() {
+                self.mount_disk(node)?;
+            }
         }
-        self.nodes().into_iter().try_for_each(|node| self.start_node(node))?;
+        for node in self.nodes() {
+            self.start_node(node)?;
+        }
         while self.serving().len() < self.nodes.len() {
             self.step(Time::NEVER)?;
             let why = match self.reported.pop_front().map(|reported| reported.event) {

@@ -11,7 +11,8 @@ use sim::{DelaySeed, Environment, Network};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The least and the greatest time that a message takes without any latency. It is fixed for each link, which so keeps the order.
+/// The least and the greatest time that a message takes without any latency. It is fixed for each link, which
+/// so keeps the order.
 const HOP: [Duration; 2] = [Duration::from_micros(100), Duration::from_micros(400)];
 /// The largest number of messages that are recorded for the page.
 const MAX_RECORDED: usize = 1_000_000;
@@ -21,7 +22,8 @@ pub struct Routes {
     pub network: Network<Message>,
     /// The time that each link takes, by sender and receiver; services are node 0.
     hops: Vec<Vec<Duration>>,
-    /// When each of these links was last used. No two messages leave in the same nanosecond, so each has a delay of its own.
+    /// When each of these links was last used. No two messages leave in the same nanosecond, so each has a
+    /// delay of its own.
     last_sent: Vec<Vec<Time>>,
     rng: Rng,
     /// The number and size of the messages that nodes and services have sent to each other.
@@ -38,7 +40,8 @@ pub struct Routes {
 
 impl Routes {
     pub fn new(nodes: u16, rng: &Rng) -> Routes {
-        let (none, loss) = (Duration::ZERO, 0);
+        let none = Duration::ZERO;
+        let loss = 0;
         let perfect = Environment {
             delay_min: none,
             delay_mean: none,
@@ -78,7 +81,8 @@ impl Routes {
 impl Programs {
     /// Sends a message. Only those between two nodes meet faults, and those of clients have no latency.
     pub(crate) fn send(&mut self, message: Message) {
-        let (mut now, routes) = (self.now(), &mut self.routes);
+        let mut now = self.now();
+        let routes = &mut self.routes;
         let ends = [message.from, message.to];
         let [from, to] = ends.map(|end| if let Address::Node(node) = end { node } else { NodeId(0) });
         let mut delay = routes.hops[usize::from(from.0)][usize::from(to.0)];
@@ -105,15 +109,15 @@ impl Programs {
             recorded.push(SentMessage { sent: now, arrives, from, to, kind: message.kind() });
         }
         self.record(&message, arrives);
-        arrivals
-            .into_iter()
-            .flatten()
-            .for_each(|time| self.events.schedule(time, Event::Deliver(message.clone())));
+        for time in arrivals.into_iter().flatten() {
+            self.events.schedule(time, Event::Deliver(message.clone()));
+        }
     }
 
     pub(crate) fn record(&mut self, message: &Message, arrives: Option<Time>) {
         if let Some(Ok(body)) = self.journal.is_kept().then(|| serde_json::from_str(&message.body)) {
-            let (src, dest) = (message.from.name(&self.names), message.to.name(&self.names));
+            let src = message.from.name(&self.names);
+            let dest = message.to.name(&self.names);
             self.journal.record(&Record { sent: self.now(), arrives, src: &src, dest: &dest, body });
         }
     }
@@ -123,7 +127,7 @@ impl Programs {
         let sent: BTreeSet<MessageKind> =
             self.routes.recorded.as_ref()?.iter().map(|message| message.kind).collect();
         let unsent = self.routes.named.difference(&sent).next()?;
-        let known = Vec::from_iter(sent.iter().map(MessageKind::to_string)).join(", ");
+        let known = sent.iter().map(MessageKind::to_string).collect::<Vec<_>>().join(", ");
         Some(format!("a fault names the message {unsent}, but the nodes sent each other only these: {known}"))
     }
 
@@ -157,10 +161,8 @@ impl Programs {
                 self.routes.delivered += 1;
             }
             Address::Service(service) => {
-                let (request, user) = (
-                    serde_json::from_str(&message.body).unwrap_or(Value::Null),
-                    message.reply_address(&self.names),
-                );
+                let request = serde_json::from_str(&message.body).unwrap_or(Value::Null);
+                let user = message.reply_address(&self.names);
                 let reply = self.services.answer(service, user, &request, &mut self.routes.rng);
                 // A service would answer itself for ever.
                 if !matches!(user, Address::Service(_)) {

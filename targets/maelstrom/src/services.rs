@@ -57,7 +57,8 @@ fn execute(request: &Value, old: Option<&Value>) -> (Value, Option<Value>) {
     }
 }
 
-/// Executes a request on the newest state, and gives its write this number. Keeps the values of the last states.
+/// Executes a request on the newest state, and gives its write this number. Keeps the values of the last
+/// states.
 fn apply(store: &mut Versions, request: &Value, number: u64) -> Value {
     let key = request["key"].to_string();
     let (reply, new) = execute(request, value_at(store, &key, u64::MAX));
@@ -100,9 +101,11 @@ impl Services {
         apply(&mut self.sequential, request, self.writes)
     }
 
-    /// A request goes to one of two copies. Half of the time, that has just got the other's value of the key, if it is newer.
+    /// A request goes to one of two copies. Half of the time, that has just got the other's value of the key,
+    /// if it is newer.
     fn eventually(&mut self, request: &Value, rng: &mut Rng) -> Value {
-        let (chosen, key) = (usize::from(rng.coin(0.5)), request["key"].to_string());
+        let chosen = usize::from(rng.coin(0.5));
+        let key = request["key"].to_string();
         let [own, other] =
             [chosen, 1 - chosen].map(|copy| self.copies[copy].get(&key).and_then(|it| it.last()).cloned());
         if let Some(newer) = other.filter(|other| rng.coin(0.5) && own.is_none_or(|own| own.0 < other.0)) {
@@ -117,9 +120,11 @@ impl Services {
 mod tests {
     use super::*;
 
-    /// One client writes 1 to 300, and another reads after each write, and 60 times at the end. Returns what it has read.
+    /// One client writes 1 to 300, and another reads after each write, and 60 times at the end. Returns what
+    /// it has read.
     fn reads(service: &str) -> Vec<i64> {
-        let (mut services, rng) = (Services::default(), &mut Rng::new(1));
+        let mut services = Services::default();
+        let rng = &mut Rng::new(1);
         let step = |number: i64| {
             if number <= 300 {
                 services.answer(
@@ -146,7 +151,8 @@ mod tests {
 
     #[test]
     fn a_compare_and_set_never_succeeds_on_a_stale_state() {
-        let (mut services, rng) = (Services::default(), &mut Rng::new(1));
+        let mut services = Services::default();
+        let rng = &mut Rng::new(1);
         let mut ask = |user, request: Value| services.answer("seq-kv", Address::Client(user), &request, rng);
         assert_eq!(ask(0, json!({"type": "cas", "key": "k", "from": 0, "to": 0}))["code"], 20);
         ask(0, json!({"type": "cas", "key": "k", "from": 9, "to": 0, "create_if_not_exists": true}));

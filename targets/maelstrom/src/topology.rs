@@ -20,7 +20,8 @@ impl Topology {
     pub fn neighbours(self, node: usize, count: usize) -> Vec<usize> {
         let row = (1..=count).find(|side| side * side >= count).unwrap_or(1);
         let are_neighbours = |other: &usize| {
-            let (low, high) = (node.min(*other), node.max(*other));
+            let low = node.min(*other);
+            let high = node.max(*other);
             low != high
                 && match self {
                     Topology::Line => high == low + 1,

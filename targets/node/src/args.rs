@@ -48,14 +48,15 @@ pub struct NodeArgs {
     /// Interval between a leader's heartbeats, in milliseconds; by default 50
     #[cfg_attr(feature = "clap", arg(long))]
     pub heartbeat_ms: Option<u64>,
-    /// Minimum time without a heartbeat before an election, in milliseconds; by default 300. The maximum is twice as long
+    /// Minimum time without a heartbeat before an election, in milliseconds; by default 300. The maximum is
+    /// twice as long
     #[cfg_attr(feature = "clap", arg(long))]
     pub election_ms: Option<u64>,
     /// Process id of the parent; the node exits when the parent does
     #[cfg_attr(feature = "clap", arg(long, value_name = "PID"))]
     pub parent: Option<i32>,
-    /// Exit if nothing connects to the control port for this long, or for a hundred times as long after the start; for nodes
-    /// that cannot observe their parent process
+    /// Exit if nothing connects to the control port for this long, or for a hundred times as long after the
+    /// start; for nodes that cannot observe their parent process
     #[cfg_attr(feature = "clap", arg(long, value_name = "MS", env = "TRIBUNAL_LEASE_MS"))]
     pub lease_ms: Option<u64>,
 }
@@ -108,7 +109,8 @@ impl FromStr for Peer {
 }
 
 impl NodeArgs {
-    /// Returns the initial members of the cluster, sorted by id. Fails if there are none, or if a node is named twice.
+    /// Returns the initial members of the cluster, sorted by id. Fails if there are none, or if a node is
+    /// named twice.
     pub(crate) fn initial_members(&self) -> Result<Vec<NodeId>, NodeError> {
         let mut nodes = self.nodes()?;
         nodes.retain(|node| !self.spares.contains(node));
@@ -120,7 +122,8 @@ impl NodeArgs {
         Ok(nodes)
     }
 
-    /// Returns every node that is or may become a member of the cluster, sorted by id. Fails if a node is named twice.
+    /// Returns every node that is or may become a member of the cluster, sorted by id. Fails if a node is
+    /// named twice.
     pub(crate) fn nodes(&self) -> Result<Vec<NodeId>, NodeError> {
         let mut nodes: Vec<NodeId> = self.peers.iter().map(|peer| peer.node).chain([self.id]).collect();
         nodes.sort_unstable();
@@ -130,7 +133,8 @@ impl NodeArgs {
         Ok(nodes)
     }
 
-    /// Returns the options of the protocol core: its timing and the planted bug. Fails if one of them is invalid.
+    /// Returns the options of the protocol core: its timing and the planted bug. Fails if one of them is
+    /// invalid.
     pub(crate) fn options(&self) -> Result<Options, NodeError> {
         let span = |millis: Option<u64>, otherwise| millis.map_or(otherwise, Duration::from_millis);
         let default = Timing::default();

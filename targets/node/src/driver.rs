@@ -1,4 +1,5 @@
-//! Performs the effects that a protocol core requests (messages, replies, records), strictly in order and without blocking.
+//! Performs the effects that a protocol core requests (messages, replies, records), strictly in order and
+//! without blocking.
 
 use crate::log_writer::{LogWrite, LogWriter};
 use crate::outbox::{Outbox, ReplyTo};
@@ -6,11 +7,12 @@ use history::{Call, CallId, NodeId, Outcome, Time};
 use protocols::{Effect, Input, Protocol, RequestId, wire};
 use std::collections::VecDeque;
 
-/// Runs a protocol core ([`Protocol`]), which is one node as a pure state machine, and performs the effects that it requests:
-/// messages to send, responses and records to write.
+/// Runs a protocol core ([`Protocol`]), which is one node as a pure state machine, and performs the effects
+/// that it requests: messages to send, responses and records to write.
 ///
-/// No effect after a [`Effect::Persist`] is performed before the record is durable. During a sync, all further
-/// effects are queued; after it, all records among them are written and synced together (group commit).
+/// No effect after a [`Effect::Persist`] is performed before the record is durable. During a sync, all
+/// further effects are queued; after it, all records among them are written and synced together (group
+/// commit).
 pub struct Driver<P: Protocol> {
     core: P,
     me: NodeId,
@@ -29,8 +31,8 @@ enum Outgoing<M> {
 }
 
 impl<P: Protocol> Driver<P> {
-    /// Creates the driver of `core` on the node `me`. It sends messages and responses through `outbox`, and records to
-    /// `log_writer`, the queue of the thread that writes the log.
+    /// Creates the driver of `core` on the node `me`. It sends messages and responses through `outbox`, and
+    /// records to `log_writer`, the queue of the thread that writes the log.
     pub fn new(core: P, me: NodeId, outbox: Outbox, log_writer: LogWriter) -> Driver<P> {
         Driver { core, me, outbox, log_writer, queue: VecDeque::new(), awaiting: None }
     }
@@ -40,13 +42,15 @@ impl<P: Protocol> Driver<P> {
         &self.core
     }
 
-    /// Returns whether all effects that the core has requested are performed, and all its records are durable.
+    /// Returns whether all effects that the core has requested are performed, and all its records are
+    /// durable.
     pub fn is_idle(&self) -> bool {
         self.awaiting.is_none() && self.queue.is_empty()
     }
 
-    /// Passes a client's request to the core. `now` is the time on the node's own clock, and `reply_to` is where the response
-    /// is sent later. `call_id` identifies the call, and stays the same if the client sends it again.
+    /// Passes a client's request to the core. `now` is the time on the node's own clock, and `reply_to` is
+    /// where the response is sent later. `call_id` identifies the call, and stays the same if the client
+    /// sends it again.
     pub fn request(&mut self, now: Time, reply_to: ReplyTo, call_id: CallId, call: Call) {
         if let Some(log) = &mut self.outbox.log {
             log.served(call_id.process);
@@ -55,16 +59,16 @@ impl<P: Protocol> Driver<P> {
         self.handle(now, Input::Request { id, call_id, call });
     }
 
-    /// Passes an input to the core at the time `now` of the node's own clock. Its effects are only queued until
-    /// [`Driver::perform`] is called, so that many inputs share one sync.
+    /// Passes an input to the core at the time `now` of the node's own clock. Its effects are only queued
+    /// until [`Driver::perform`] is called, so that many inputs share one sync.
     pub fn handle(&mut self, now: Time, input: Input<P::Message>) {
         let mut effects = Vec::new();
         self.core.handle(now, input, &mut effects);
         self.queue.extend(effects);
     }
 
-    /// Passes a message of the peer `from` to the core at the time `now` of the node's own clock. `sent` is when the peer
-    /// sent it, in nanoseconds since 1970, or zero if the peer keeps no log of its messages.
+    /// Passes a message of the peer `from` to the core at the time `now` of the node's own clock. `sent` is
+    /// when the peer sent it, in nanoseconds since 1970, or zero if the peer keeps no log of its messages.
     pub fn receive(&mut self, now: Time, from: NodeId, sent: i64, message: P::Message) {
         if let Some(log) = &mut self.outbox.log {
             log.received(from, sent, &message);
@@ -72,8 +76,8 @@ impl<P: Protocol> Driver<P> {
         self.handle(now, Input::Message { from, message });
     }
 
-    /// Performs the effects that waited for the last write to the disk, which is complete now. `now` is the time on the
-    /// node's own clock.
+    /// Performs the effects that waited for the last write to the disk, which is complete now. `now` is the
+    /// time on the node's own clock.
     pub fn complete_write(&mut self, now: Time) {
         if let Some(log) = &mut self.outbox.log {
             log.synced();
@@ -83,8 +87,8 @@ impl<P: Protocol> Driver<P> {
         }
     }
 
-    /// Performs the queued effects in order, up to the first that must wait for a write to the disk. `now` is the time on the
-    /// node's own clock.
+    /// Performs the queued effects in order, up to the first that must wait for a write to the disk. `now` is
+    /// the time on the node's own clock.
     pub fn perform(&mut self, now: Time) {
         self.perform_next(now);
         if let Some(log) = &mut self.outbox.log {
@@ -107,7 +111,8 @@ impl<P: Protocol> Driver<P> {
 
     /// Writes `first` and all other records in the queue.
     fn persist(&mut self, first: Effect<P::Message, P::Record>) {
-        let (mut records, mut rewrite) = (Vec::new(), false);
+        let mut records = Vec::new();
+        let mut rewrite = false;
         let mut awaiting = Vec::new();
         for effect in [first].into_iter().chain(self.queue.drain(..)) {
             if let (Some(log), Effect::Persist(record)) = (&mut self.outbox.log, &effect) {
@@ -122,8 +127,8 @@ impl<P: Protocol> Driver<P> {
             }
         }
         self.awaiting = Some(awaiting);
-        // If the disk's thread has ended, its last result contains the error. Until that is read, nothing more is
-        // performed.
+        // If the disk's thread has ended, its last result contains the error. Until that is read, nothing
+        // more is performed.
         let _gone = self.log_writer.send(if rewrite {
             LogWrite::Rewrite(records)
         } else {

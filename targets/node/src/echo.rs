@@ -7,8 +7,8 @@ use protocols::{ClusterInvariants, Effect, Input, Options, Protocol, Role, Statu
 /// The id of every call, because registers do not distinguish the calls of different clients.
 const CALL_ID: CallId = CallId { process: ProcessId(0), number: 0 };
 
-/// The protocol core ([`Protocol`]) with which drivers are tested: a register that sends each write to its peers, which ignore
-/// it.
+/// The protocol core ([`Protocol`]) with which drivers are tested: a register that sends each write to its
+/// peers, which ignore it.
 #[derive(Debug)]
 pub struct Echo {
     me: NodeId,

@@ -25,8 +25,9 @@ pub enum NodeError {
 }
 
 impl NodeError {
-    /// Returns the exit status by which the process reports this error. As in sysexits.h, it is 65 for a log that is damaged or
-    /// has another format, and 74 for a failing disk or a locked log. It is 254 for invalid arguments, and otherwise 1.
+    /// Returns the exit status by which the process reports this error. As in sysexits.h, it is 65 for a log
+    /// that is damaged or has another format, and 74 for a failing disk or a locked log. It is 254 for
+    /// invalid arguments, and otherwise 1.
     pub fn exit_code(&self) -> u8 {
         match self {
             NodeError::Usage(_) => 254,
@@ -36,8 +37,8 @@ impl NodeError {
         }
     }
 
-    /// Returns a function that converts an error of the operating system. `doing` is what the node was doing, in words
-    /// that complete "cannot …".
+    /// Returns a function that converts an error of the operating system. `doing` is what the node was doing,
+    /// in words that complete "cannot …".
     pub(crate) fn system(doing: impl Into<String>) -> impl FnOnce(std::io::Error) -> NodeError {
         let doing = doing.into();
         |source| NodeError::System { doing, source }

@@ -12,6 +12,6 @@ pub enum Event {
     ReportStatus(oneshot::Sender<StatusReport>),
 }
 
-/// The sending end of a node's event queue, into which the tasks of all connections put what they receive. Its length is
-/// limited, so that they wait while the protocol core is busy.
+/// The sending end of a node's event queue, into which the tasks of all connections put what they receive.
+/// Its length is limited, so that they wait while the protocol core is busy.
 pub type EventSender = mpsc::Sender<Event>;

@@ -7,33 +7,34 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// A lease expires after this many rounds without contact. Rounds are counted instead of reading a clock, because a
-/// paused process or a manipulated clock must not make the lease expire.
+/// A lease expires after this many rounds without contact. Rounds are counted instead of reading a clock,
+/// because a paused process or a manipulated clock must not make the lease expire.
 const ROUNDS: u32 = 20;
-/// The first contact may take this many rounds. The harness connects when the node is ready, and some systems take minutes to
-/// start.
+/// The first contact may take this many rounds. The harness connects when the node is ready, and some systems
+/// take minutes to start.
 const FIRST_ROUNDS: u32 = 100 * ROUNDS;
 /// The exit status of a process whose lease has expired.
 const EXPIRED: i32 = 1;
 
-/// A time limit for the harness: if it does not connect to the control port of this process for the length of the lease, the
-/// process exits. So even a node in a container, which cannot observe its parent process, does not outlive the harness. The
-/// first connection may take a hundred times as long.
+/// A time limit for the harness: if it does not connect to the control port of this process for the length of
+/// the lease, the process exits. So even a node in a container, which cannot observe its parent process, does
+/// not outlive the harness. The first connection may take a hundred times as long.
 #[derive(Debug, Clone, Default)]
 pub struct Lease {
     renewed: Arc<AtomicBool>,
 }
 
 impl Lease {
-    /// Starts a lease of this length, and a thread that ends the process when the lease expires. With `None`, it never
-    /// expires.
+    /// Starts a lease of this length, and a thread that ends the process when the lease expires. With `None`,
+    /// it never expires.
     ///
     /// # Errors
     /// If the thread cannot be started.
     pub fn begin(length: Option<Duration>) -> Result<Lease, NodeError> {
         let lease = Lease::default();
         if let Some(length) = length {
-            let (ours, thread) = (lease.clone(), thread::Builder::new().name("lease".to_owned()));
+            let ours = lease.clone();
+            let thread = thread::Builder::new().name("lease".to_owned());
             let watch = move || {
                 let silence = ours.await_end(length / ROUNDS);
                 tracing::error!("no status request for {silence:?}: the harness is gone, so this node exits");
@@ -49,10 +50,11 @@ impl Lease {
         self.renewed.store(true, Ordering::Relaxed);
     }
 
-    /// Blocks until the lease has not been renewed for [`ROUNDS`] rounds of this length; for [`FIRST_ROUNDS`] if it never was.
-    /// Returns that time.
+    /// Blocks until the lease has not been renewed for [`ROUNDS`] rounds of this length; for [`FIRST_ROUNDS`]
+    /// if it never was. Returns that time.
     fn await_end(&self, round: Duration) -> Duration {
-        let (mut limit, mut silent) = (FIRST_ROUNDS, 0);
+        let mut limit = FIRST_ROUNDS;
+        let mut silent = 0;
         while silent < limit {
             thread::sleep(round);
             silent += 1;
@@ -71,7 +73,9 @@ mod tests {
 
     #[test]
     fn a_node_may_take_longer_to_start_than_its_lease() {
-        let (lease, round, begin) = (Lease::default(), Duration::from_micros(10), Instant::now());
+        let lease = Lease::default();
+        let round = Duration::from_micros(10);
+        let begin = Instant::now();
         assert_eq!(lease.await_end(round), 100 * ROUNDS * round);
         assert!(begin.elapsed() >= 100 * ROUNDS * round);
     }
@@ -90,7 +94,8 @@ mod tests {
         let renewals = thread::spawn(move || (0..10).map(renew).collect::<Vec<_>>());
         let length = Duration::from_millis(200);
         assert_eq!(lease.await_end(Duration::from_millis(10)), length);
-        let (end, renewals) = (Instant::now(), renewals.join().unwrap());
+        let end = Instant::now();
+        let renewals = renewals.join().unwrap();
         let was_late = renewals.windows(2).any(|pair| pair[1].1 - pair[0].0 >= length);
         assert!(was_late || end >= renewals[9].0 + length, "it expired at {end:?}, despite {renewals:?}");
     }

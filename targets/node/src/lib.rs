@@ -1,10 +1,10 @@
 //! # The reference node
 //!
-//! Runs a protocol core with real sockets, a log on disk and a real clock. To the harness it is a system under test
-//! like any other, and it does not depend on the harness.
+//! Runs a protocol core with real sockets, a log on disk and a real clock. To the harness it is a system
+//! under test like any other, and it does not depend on the harness.
 //!
-//! One task owns the core. It waits for events in one function and applies them in another, which never blocks. The
-//! disk has its own thread, so that the core continues to receive messages during a sync.
+//! One task owns the core. It waits for events in one function and applies them in another, which never
+//! blocks. The disk has its own thread, so that the core continues to receive messages during a sync.
 
 mod any_protocol;
 mod args;
@@ -36,7 +36,8 @@ use protocols::catalog::{self, PROTOCOLS, Visitor};
 
 /// Runs a reference node in this process, until it receives SIGTERM, its parent process exits or it fails.
 ///
-/// `clock` returns the time since 1970 in nanoseconds for the log of messages. Clock faults should not affect it.
+/// `clock` returns the time since 1970 in nanoseconds for the log of messages. Clock faults should not affect
+/// it.
 ///
 /// A panic in any thread ends the process with status 101: a node must not continue without one of its parts.
 ///
@@ -48,7 +49,8 @@ pub fn run(args: NodeArgs, clock: WallClock) -> Result<(), NodeError> {
     log_to_stderr();
     let protocol = catalog::visit(&args.protocol, EraseType).ok_or_else(|| {
         let names: Vec<&str> = PROTOCOLS.iter().map(|entry| entry.name).collect();
-        let (other, names) = (&args.protocol, names.join(", "));
+        let other = &args.protocol;
+        let names = names.join(", ");
         NodeError::Usage(format!("there is no protocol {other:?}; available: {names}"))
     })?;
     node::run(protocol, &args, clock)

@@ -5,8 +5,8 @@ use crate::wal::{Wal, WalError};
 use std::sync::mpsc;
 use tokio::sync::mpsc as events;
 
-/// Starts the thread that writes the write-ahead log `wal`. Returns the queue of writes for this thread, and the queue of
-/// their results: one for each write, in order. After an error there are no more results.
+/// Starts the thread that writes the write-ahead log `wal`. Returns the queue of writes for this thread, and
+/// the queue of their results: one for each write, in order. After an error there are no more results.
 ///
 /// # Errors
 /// If the thread cannot be started.
@@ -41,5 +41,6 @@ pub enum LogWrite {
 
 /// The queue of changes for the thread that writes the log.
 pub type LogWriter = mpsc::Sender<LogWrite>;
-/// The queue of results from the thread that writes the log: `Ok` when the records of a [`LogWrite`] are durable.
+/// The queue of results from the thread that writes the log: `Ok` when the records of a [`LogWrite`] are
+/// durable.
 pub type WriteResults = events::UnboundedReceiver<Result<(), WalError>>;

@@ -1,11 +1,14 @@
-//! The log of the messages that a node sends and receives. The report of a run shows them as arrows between nodes.
+//! The log of the messages that a node sends and receives. The report of a run shows them as arrows between
+//! nodes.
 //!
 //! A line is written for each message that the node sends (`sent n2 1798030141148000000 append`) or receives
-//! (`received n1 1798030141148000000 1798030141148090000 append`, with both times). Times are nanoseconds since 1970
-//! by the kernel's clock, which clock faults do not change, so lines of several nodes can be combined.
+//! (`received n1 1798030141148000000 1798030141148090000 append`, with both times). Times are nanoseconds
+//! since 1970 by the kernel's clock, which clock faults do not change, so lines of several nodes can be
+//! combined.
 //!
-//! The first lines of a process are also a trace for sequence diagrams. A sent message is followed by its content there, and further
-//! lines are `booted TIME`, `served TIME CLIENT`, `wrote TIME RECORD` and `synced TIME`.
+//! The first lines of a process are also a trace for sequence diagrams. A sent message is followed by its
+//! content there, and further lines are `booted TIME`, `served TIME CLIENT`, `wrote TIME RECORD` and
+//! `synced TIME`.
 
 use crate::NodeError;
 use history::ProcessId;
@@ -39,7 +42,8 @@ pub struct MessageLog {
 }
 
 impl MessageLog {
-    /// Opens the log at `path` to append lines to it, or creates it. The times in the lines are read from `clock`.
+    /// Opens the log at `path` to append lines to it, or creates it. The times in the lines are read from
+    /// `clock`.
     ///
     /// # Errors
     /// If it cannot be written.
@@ -56,7 +60,8 @@ impl MessageLog {
         })
     }
 
-    /// Logs a message that is sent to the node `to` now, and returns the current time, in nanoseconds since 1970.
+    /// Logs a message that is sent to the node `to` now, and returns the current time, in nanoseconds
+    /// since 1970.
     pub fn sent(&mut self, to: NodeId, message: &(impl Debug + 'static)) -> i64 {
         let now = (self.clock)();
         if self.has_room() {
@@ -66,7 +71,8 @@ impl MessageLog {
         now
     }
 
-    /// Logs a message that was received from the node `from` now. `sent` is when that node sent it, in nanoseconds since 1970.
+    /// Logs a message that was received from the node `from` now. `sent` is when that node sent it, in
+    /// nanoseconds since 1970.
     pub fn received(&mut self, from: NodeId, sent: i64, message: &impl Debug) {
         let now = (self.clock)();
         if self.has_room() {
@@ -87,7 +93,8 @@ impl MessageLog {
 
     /// Logs that all records so far are durable.
     pub(crate) fn synced(&mut self) {
-        // It is written a little longer than records are, or else the last ones would seem to lack their sync.
+        // It is written a little longer than records are, or else the last ones would seem to lack their
+        // sync.
         if self.has_syncs && self.written < 2 * MAX_TRACE {
             let _infallible = writeln!(self.lines, "synced {}", (self.clock)());
         }
@@ -105,7 +112,8 @@ impl MessageLog {
         has_room
     }
 
-    /// Writes the lines that were added since the last call to the file, so that they survive if the node is killed.
+    /// Writes the lines that were added since the last call to the file, so that they survive if the node is
+    /// killed.
     pub fn write(&mut self) {
         if !self.lines.is_empty() {
             // A missing line only removes an arrow from the report.

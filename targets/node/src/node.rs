@@ -24,13 +24,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for sending the last messages.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
-/// The maximum number of events that are applied before their effects are performed: the size of a group commit.
+/// The maximum number of events that are applied before their effects are performed: the size of a group
+/// commit.
 const BATCH: usize = 256;
 /// The name of the write-ahead log in the data directory.
 const WAL_FILE: &str = "wal";
 
-/// Runs a node with this protocol until it has stopped after SIGTERM, or fails. `clock` returns the time since 1970 in
-/// nanoseconds for the log of messages.
+/// Runs a node with this protocol until it has stopped after SIGTERM, or fails. `clock` returns the time
+/// since 1970 in nanoseconds for the log of messages.
 ///
 /// # Errors
 /// If the arguments are invalid, the write-ahead log is damaged, or the disk or the network fails.
@@ -75,14 +76,17 @@ enum WakeReason {
     Durable(Result<(), WalError>),
     /// The process has received SIGTERM.
     Stop,
-    /// The time has come that the protocol core set ([`AnyDriver::alarm`]), or the time limit for a graceful stop has expired.
+    /// The time has come that the protocol core set ([`AnyDriver::alarm`]), or the time limit for a graceful
+    /// stop has expired.
     Alarm,
 }
 
 impl Node {
     /// Recovers the node's state from its log, then starts to listen.
     async fn start(protocol: AnyProtocol, args: &NodeArgs, wall_clock: WallClock) -> Result<Node, NodeError> {
-        let (nodes, options, clock) = (args.nodes()?, args.options()?, Instant::now());
+        let nodes = args.nodes()?;
+        let options = args.options()?;
+        let clock = Instant::now();
         let terminate = signal(SignalKind::terminate());
         let terminate = terminate.map_err(NodeError::system("listen for SIGTERM"))?;
         let (wal, records) = recover(args, options.bug)?;
@@ -166,7 +170,11 @@ impl Node {
     fn apply(&mut self, woken: WakeReason, batch: &mut Vec<Event>) -> Result<(), NodeError> {
         let now = Time(u64::try_from(self.clock.elapsed().as_nanos()).unwrap_or(u64::MAX));
         match woken {
-            WakeReason::Events => batch.drain(..).for_each(|event| self.handle(now, event)),
+            WakeReason::Events => {
+                for event in batch.drain(..) {
+                    self.handle(now, event);
+                }
+            }
             WakeReason::Durable(result) => {
                 result?;
                 self.driver.step(now, Step::CompleteWrite);
@@ -185,7 +193,9 @@ impl Node {
             Event::ReportStatus(answer) => {
                 let Status { role, term, leader, committed, .. } = self.driver.status();
                 let members = self.driver.members();
-                let (leads, wall_ns, monotonic_ns) = (role == Role::Leader, wall_clock(), now.0);
+                let leads = role == Role::Leader;
+                let wall_ns = wall_clock();
+                let monotonic_ns = now.0;
                 let report = StatusReport { leads, term, leader, committed, members, wall_ns, monotonic_ns };
                 let _hung_up = answer.send(report);
             }

@@ -18,8 +18,8 @@ pub struct ReplyTo {
     pub id: u64,
 }
 
-/// Sends the messages and responses of a node through queues, one for each peer and client. Sending never blocks: a message
-/// that cannot be queued is lost, which protocols tolerate.
+/// Sends the messages and responses of a node through queues, one for each peer and client. Sending never
+/// blocks: a message that cannot be queued is lost, which protocols tolerate.
 #[derive(Debug)]
 pub struct Outbox {
     me: NodeId,
@@ -36,7 +36,8 @@ impl Outbox {
         Outbox { me, peers, reply_addresses: BTreeMap::new(), requests: 0, log: None }
     }
 
-    /// Stores where the response to a request is to be sent. Returns the id by which the protocol core refers to the request.
+    /// Stores where the response to a request is to be sent. Returns the id by which the protocol core refers
+    /// to the request.
     pub fn register(&mut self, reply_to: ReplyTo) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
@@ -61,7 +62,8 @@ impl Outbox {
         }
     }
 
-    /// Sends the response to a request: the outcome of the client's call. Does nothing if the client has disconnected.
+    /// Sends the response to a request: the outcome of the client's call. Does nothing if the client has
+    /// disconnected.
     pub fn reply(&mut self, id: RequestId, outcome: Outcome) {
         let Some(reply_to) = self.reply_addresses.remove(&id) else {
             tracing::error!("the protocol responded to request {}, which waits for no response", id.0);

@@ -5,9 +5,9 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::getppid;
 
-/// Makes the kernel kill this process when the thread that started it exits. `parent` is the process ID of the parent; with
-/// `None`, nothing happens. Call this at the start of the process. If the parent exited even earlier, this process already
-/// has another parent, and that is reported as an error.
+/// Makes the kernel kill this process when the thread that started it exits. `parent` is the process ID of
+/// the parent; with `None`, nothing happens. Call this at the start of the process. If the parent exited even
+/// earlier, this process already has another parent, and that is reported as an error.
 ///
 /// # Errors
 /// If the parent has exited, or the kernel does not support parent-death signals.

@@ -5,14 +5,15 @@
 //! entry = length (u32) checksum (u32) payload        checksum = CRC-32 of the length and the payload
 //! payload = { length (u32) record }                  everything big-endian
 //! ```
-//! One entry is one write and one sync: all records that became durable together (group commit). The next entry is
-//! written only when the last one is durable, so a crash leaves at most one damaged entry, and nothing after it. This
-//! is a torn tail: it was never acknowledged, and recovery cuts it off. A damaged entry before an intact one cannot
-//! come from a crash: the disk lost acknowledged data, and the node refuses to start.
+//! One entry is one write and one sync: all records that became durable together (group commit). The next
+//! entry is written only when the last one is durable, so a crash leaves at most one damaged entry, and
+//! nothing after it. This is a torn tail: it was never acknowledged, and recovery cuts it off. A damaged
+//! entry before an intact one cannot come from a crash: the disk lost acknowledged data, and the node refuses
+//! to start.
 //!
-//! A snapshot replaces the log: a new file with all records that are still needed is written beside the log, synced
-//! and renamed over it. It is complete before it gets its name, so it cannot have a torn tail; an empty entry at its
-//! end makes recovery report any damage before it.
+//! A snapshot replaces the log: a new file with all records that are still needed is written beside the log,
+//! synced and renamed over it. It is complete before it gets its name, so it cannot have a torn tail; an
+//! empty entry at its end makes recovery report any damage before it.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -82,8 +83,8 @@ pub struct Recovered {
 }
 
 impl Wal {
-    /// Opens the log at `path`, or creates it, and returns it with its records. A torn tail, which is a write that a crash
-    /// interrupted, is cut off.
+    /// Opens the log at `path`, or creates it, and returns it with its records. A torn tail, which is a write
+    /// that a crash interrupted, is cut off.
     ///
     /// # Errors
     /// If the disk fails, the log is damaged or not a log, or another process has locked it.
@@ -91,8 +92,8 @@ impl Wal {
         Wal::open_as(path, false)
     }
 
-    /// Planted bug rot-taken-for-torn: opens the log at `path` as [`Wal::open`] does, but truncates it wherever it is damaged,
-    /// instead of reporting an error.
+    /// Planted bug rot-taken-for-torn: opens the log at `path` as [`Wal::open`] does, but truncates it
+    /// wherever it is damaged, instead of reporting an error.
     ///
     /// # Errors
     /// If the disk fails, the file is not a log, or another process has locked it.
@@ -147,8 +148,8 @@ impl Wal {
         synced.map_err(|(doing, source)| WalError::Disk { path: self.path.clone(), doing, source })
     }
 
-    /// Replaces the whole content of the log with `records`, atomically: after a crash the log has either its old or
-    /// its new content. The new file is synced before it is renamed over the old one.
+    /// Replaces the whole content of the log with `records`, atomically: after a crash the log has either its
+    /// old or its new content. The new file is synced before it is renamed over the old one.
     ///
     /// # Errors
     /// If the disk fails. Then it is unknown which of the two a reader will find.
@@ -161,7 +162,8 @@ impl Wal {
             let mut file = file.map_err(failed("create its replacement"))?;
             // No other process uses the new file yet, so the lock is free.
             file.try_lock().map_err(|why| ("lock its replacement", why.into()))?;
-            // The new file is synced before it is renamed, so it has no torn tail. The empty entry marks that.
+            // The new file is synced before it is renamed, so it has no torn tail. The empty entry marks
+            // that.
             let bytes = [header().as_slice(), &entry(records), &entry(&[])].concat();
             file.write_all(&bytes).map_err(failed("write its replacement"))?;
             if self.syncs {
@@ -188,7 +190,8 @@ impl Wal {
     }
 }
 
-/// Returns the path of the replacement while it is written. A crash may leave this file behind; it is ignored.
+/// Returns the path of the replacement while it is written. A crash may leave this file behind; it is
+/// ignored.
 fn replacement_path(path: &Path) -> PathBuf {
     path.with_extension("new")
 }
@@ -282,7 +285,7 @@ fn split(mut payload: &[u8]) -> Option<Vec<Vec<u8>>> {
         records.push(record.to_vec());
         payload = rest;
     }
-    payload.is_empty().then_some(records)
+    if payload.is_empty() { Some(records) } else { None }
 }
 
 #[cfg(test)]
@@ -309,7 +312,9 @@ mod tests {
 
     fn sample(seed: u64) -> Sample {
         let mut rng = Rng::new(seed);
-        let (mut bytes, mut records, mut ends) = (header().to_vec(), Vec::new(), vec![(HEADER, 0)]);
+        let mut bytes = header().to_vec();
+        let mut records = Vec::new();
+        let mut ends = vec![(HEADER, 0)];
         for _ in 0..rng.between(2, 6) {
             let some = (0..rng.between(1, 3)).map(|_| {
                 let length = rng.below(9);
@@ -429,7 +434,9 @@ mod tests {
         let path = directory.path().join("wal");
         let (mut wal, _) = Wal::open(&path).unwrap();
         let records = [b"one", b"two", b"six"].map(|word| word.to_vec());
-        records.iter().for_each(|record| wal.append(std::slice::from_ref(record)).unwrap());
+        for record in records.iter() {
+            wal.append(std::slice::from_ref(record)).unwrap();
+        }
         drop(wal);
         let mut bytes = std::fs::read(&path).unwrap();
         let length = entry(&records[..1]).len();

@@ -1,5 +1,5 @@
-//! Tests of the node as a process, with a cluster of one node. The program is `examples/node.rs`, which `cargo test`
-//! builds.
+//! Tests of the node as a process, with a cluster of one node. The program is `examples/node.rs`, which
+//! `cargo test` builds.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 

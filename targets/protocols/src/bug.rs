@@ -1,5 +1,6 @@
-//! Planted bugs: deliberate mistakes that can be switched on (`--bug`) to show that the harness finds them. Each is
-//! one small branch in a protocol core, marked by a comment that begins with `Planted bug` and the name of the bug.
+//! Planted bugs: deliberate mistakes that can be switched on (`--bug`) to show that the harness finds them.
+//! Each is one small branch in a protocol core, marked by a comment that begins with `Planted bug` and the
+//! name of the bug.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,12 +13,13 @@ struct Profile {
     cite: &'static str,
 }
 
-/// Turns the table below into the enum [`Bug`]. Each section begins with the protocols that have its bugs. Each bug has
-/// its name on the command line, its effect in one line, and a source: an issue of real software that had the bug, or
-/// the rule in the protocol's paper that it violates.
+/// Turns the table below into the enum [`Bug`]. Each section begins with the protocols that have its bugs.
+/// Each bug has its name on the command line, its effect in one line, and a source: an issue of real software
+/// that had the bug, or the rule in the protocol's paper that it violates.
 macro_rules! bugs {
     ($($protocols:expr => { $($bug:ident $name:literal $about:literal $cite:literal,)+ })+) => {
-        /// A planted bug: a deliberate mistake in the implementation of a protocol, which `--bug` switches on.
+        /// A planted bug: a deliberate mistake in the implementation of a protocol, which `--bug` switches
+        /// on.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Bug {
             $($(
@@ -568,8 +570,8 @@ impl Bug {
         self.profile().about
     }
 
-    /// Returns the source of the bug: an issue of real software that had it, or the rule in the protocol's paper that
-    /// it violates.
+    /// Returns the source of the bug: an issue of real software that had it, or the rule in the protocol's
+    /// paper that it violates.
     pub fn cite(self) -> &'static str {
         self.profile().cite
     }

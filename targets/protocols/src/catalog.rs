@@ -1,5 +1,5 @@
-//! The list of all protocols, and lookup by name. To add a protocol, add its type to the list at the end of this
-//! file.
+//! The list of all protocols, and lookup by name. To add a protocol, add its type to the list at the end of
+//! this file.
 
 use crate::Protocol;
 use crate::abd::Abd;
@@ -16,7 +16,8 @@ use crate::viewstamped::Viewstamped;
 use crate::zab::Zab;
 use history::CallKind;
 
-/// The description of a protocol that the reference node can run: its name, calls, guarantees and tolerated faults.
+/// The description of a protocol that the reference node can run: its name, calls, guarantees and tolerated
+/// faults.
 #[derive(Debug, Clone, Copy)]
 pub struct ProtocolInfo {
     /// The protocol's name on the command line, such as `raft`.
@@ -28,20 +29,20 @@ pub struct ProtocolInfo {
     /// The guarantees that the protocol documents: names of consistency models, for single objects and for
     /// transactions.
     pub guarantees: &'static [&'static str],
-    /// The faults (names as for `--nemesis`) under which these guarantees hold. They are the default for tests of
-    /// this protocol, except damage to stored data, which has to be requested.
+    /// The faults (names as for `--nemesis`) under which these guarantees hold. They are the default for
+    /// tests of this protocol, except damage to stored data, which has to be requested.
     pub tolerates: &'static [&'static str],
     /// Whether a call that a client sends twice is executed only once, as `--retry` requires.
     pub detects_retries: bool,
 }
 
-/// The faults (names as for `--nemesis`) that a quorum of nodes with persistent logs tolerates, as long as the
-/// membership does not change.
+/// The faults (names as for `--nemesis`) that a quorum of nodes with persistent logs tolerates, as long as
+/// the membership does not change.
 pub const TOLERATED_BY_QUORUMS: &[&str] =
     &["partition", "kill", "crash", "pause", "packets", "clock", "disk", "pressure", "damage:rot"];
 
-/// An operation that is generic over the type of a protocol, for callers that have only the protocol's name. [`visit`]
-/// runs it.
+/// An operation that is generic over the type of a protocol, for callers that have only the protocol's name.
+/// [`visit`] runs it.
 pub trait Visitor {
     /// The result of the operation.
     type Out;
@@ -112,7 +113,8 @@ mod tests {
         type Out = ();
 
         fn visit<P: Protocol>(self) {
-            let (mut now, mut effects) = (Time::from_secs(1), Vec::new());
+            let mut now = Time::from_secs(1);
+            let mut effects = Vec::new();
             let nodes = NodeId::all(3);
             let mut node = P::boot(NodeId(2), &nodes, Vec::new(), Options::default(), now, Rng::new(1));
             node.handle(now, Input::Stop, &mut effects);
@@ -128,7 +130,9 @@ mod tests {
 
     #[test]
     fn a_node_that_shuts_down_is_not_woken_for_ever() {
-        PROTOCOLS.iter().for_each(|entry| visit(entry.name, StoppedNode).unwrap());
+        for entry in PROTOCOLS.iter() {
+            visit(entry.name, StoppedNode).unwrap();
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
-//! Compares the messages and disk writes of one commit with the formulas of Gray and Lamport's *Consensus on Transaction Commit*, for N
-//! participants and F tolerated failures. Their figures for processes that share nodes apply, so a message to oneself is free.
+//! Compares the messages and disk writes of one commit with the formulas of Gray and Lamport's *Consensus on
+//! Transaction Commit*, for N participants and F tolerated failures. Their figures for processes that share
+//! nodes apply, so a message to oneself is free.
 
 use crate::paxos_commit::PaxosCommit;
 use crate::two_phase::TwoPhase;
@@ -18,9 +19,10 @@ struct Costs {
 /// Commits a transaction of the first `participants` nodes on a perfect network.
 fn commit<P: Protocol>(nodes: usize, participants: usize) -> Costs {
     let ids = NodeId::all(nodes as u16);
-    let mut cores = Vec::from_iter(
-        ids.iter().map(|id| P::boot(*id, &ids, Vec::new(), Options::default(), Time::ZERO, Rng::new(1))),
-    );
+    let mut cores: Vec<_> = ids
+        .iter()
+        .map(|id| P::boot(*id, &ids, Vec::new(), Options::default(), Time::ZERO, Rng::new(1)))
+        .collect();
     for core in &mut cores {
         core.handle(Time::ZERO, Input::Wake, &mut Vec::new());
     }
@@ -30,8 +32,9 @@ fn commit<P: Protocol>(nodes: usize, participants: usize) -> Costs {
     };
     let request =
         Input::Request { id: RequestId(1), call_id: CallId { process: ProcessId(0), number: 0 }, call };
-    let (mut inputs, mut costs, mut is_committed) =
-        (VecDeque::from([(ids[0], request)]), Costs::default(), false);
+    let mut inputs = VecDeque::from([(ids[0], request)]);
+    let mut costs = Costs::default();
+    let mut is_committed = false;
     while let Some((from, input)) = inputs.pop_front() {
         let mut effects = Vec::new();
         cores[usize::from(from.0 - 1)].handle(Time::ZERO, input, &mut effects);
@@ -58,7 +61,8 @@ fn two_phase_commit_costs_the_published_amount_and_its_acknowledgements() {
     for n in 2..=7 {
         let Costs { mut messages, mut records } = commit::<TwoPhase>(7, n);
 
-        // The paper stops counting when the participants know the outcome. They then record it, and acknowledge it.
+        // The paper stops counting when the participants know the outcome. They then record it, and
+        // acknowledge it.
         assert_eq!(messages.extract_if(.., |(kind, ..)| kind == "ack").count(), n - 1);
         assert_eq!(
             records
@@ -82,7 +86,8 @@ fn paxos_commit_costs_the_published_amount_once_it_is_counted_with_the_optimisat
             "the figures of the manual"
         );
 
-        // The paper uses only F + 1 acceptors while none fails, returns no values, and does not count the record of the outcome.
+        // The paper uses only F + 1 acceptors while none fails, returns no values, and does not count the
+        // record of the outcome.
         let is_spare = |node: &NodeId| usize::from(node.0) > f + 1;
         messages.retain(|(kind, from, to)| {
             !(kind == "prepared" || kind == "propose" && is_spare(to) || kind == "accepted" && is_spare(from))

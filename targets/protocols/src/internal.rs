@@ -34,7 +34,8 @@ impl Elections {
     /// The protocols that have these settings.
     pub const PROTOCOLS: [&str; 2] = ["raft", "sharded"];
 
-    /// The environment variables that turn them off in a reference node, whose released arguments cannot grow.
+    /// The environment variables that turn them off in a reference node, whose released arguments cannot
+    /// grow.
     const VARIABLES: [&str; 2] = ["TRIBUNAL_NO_PRE_VOTE", "TRIBUNAL_NO_CHECK_QUORUM"];
 
     /// Returns the environment of a reference node with these settings.

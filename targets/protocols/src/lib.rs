@@ -1,8 +1,8 @@
 //! # Sans-IO protocol cores
 //!
-//! A core receives inputs (messages, requests, timer ticks) and returns an ordered list of effects. It uses no clock,
-//! thread, socket, disk or source of randomness except what the caller passes in. So the simulator and the reference
-//! node run the same code, and every run can be reproduced exactly.
+//! A core receives inputs (messages, requests, timer ticks) and returns an ordered list of effects. It uses
+//! no clock, thread, socket, disk or source of randomness except what the caller passes in. So the simulator
+//! and the reference node run the same code, and every run can be reproduced exactly.
 
 pub mod abd;
 mod bug;

@@ -10,11 +10,12 @@ use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 use std::time::Duration;
 
-/// A protocol core: one node of a replicated service as a pure state machine, without threads, network or disk. The
-/// simulator and the reference node run the same cores.
+/// A protocol core: one node of a replicated service as a pure state machine, without threads, network or
+/// disk. The simulator and the reference node run the same cores.
 ///
-/// The argument `now` of the methods is the time on the node's own monotonic clock. This clock never goes back, but it may run
-/// fast or slow and starts at an arbitrary value, so a core may compare its readings only with one another.
+/// The argument `now` of the methods is the time on the node's own monotonic clock. This clock never goes
+/// back, but it may run fast or slow and starts at an arbitrary value, so a core may compare its readings
+/// only with one another.
 pub trait Protocol: Sized + Send + 'static {
     /// The messages between nodes.
     type Message: Clone + Debug + Serialize + DeserializeOwned + Send + 'static;
@@ -26,23 +27,24 @@ pub trait Protocol: Sized + Send + 'static {
     /// The protocol's name, supported calls and guarantees.
     const INFO: ProtocolInfo;
 
-    /// The kinds of messages that had another name in version 0.1, each with its old and its present name. Saved fault
-    /// plans may contain the old ones.
+    /// The kinds of messages that had another name in version 0.1, each with its old and its present name.
+    /// Saved fault plans may contain the old ones.
     const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] = &[];
 
     /// Whether a node loses its state when its process ends, and gets it back from other nodes.
     const STATE_IN_MEMORY: bool = false;
 
-    /// Returns the names of all kinds of messages. A protocol that wraps its messages in a struct names those inside it.
+    /// Returns the names of all kinds of messages. A protocol that wraps its messages in a struct names those
+    /// inside it.
     #[doc(hidden)]
     fn message_names() -> &'static [&'static str] {
         serde_aux::serde_introspection::serde_introspect::<Self::Message>()
     }
 
-    /// Starts the node `me`, for the first time or after a restart. `founders` are the initial members of the cluster,
-    /// the same at every node and every start; a node that joined later is not among them. `disk` holds the records
-    /// that the node has persisted, in order, and `rng` is its only source of randomness. Nothing can be sent here: a
-    /// core that has something to do at once sets its alarm to `now`.
+    /// Starts the node `me`, for the first time or after a restart. `founders` are the initial members of the
+    /// cluster, the same at every node and every start; a node that joined later is not among them. `disk`
+    /// holds the records that the node has persisted, in order, and `rng` is its only source of randomness.
+    /// Nothing can be sent here: a core that has something to do at once sets its alarm to `now`.
     fn boot(
         me: NodeId,
         founders: &[NodeId],
@@ -56,7 +58,8 @@ pub trait Protocol: Sized + Send + 'static {
     #[doc(hidden)]
     fn set_elections(&mut self, _elections: crate::elections::Elections) {}
 
-    /// Processes one input. Appends the resulting effects to `out`, in the order in which they must be performed.
+    /// Processes one input. Appends the resulting effects to `out`, in the order in which they must be
+    /// performed.
     fn handle(
         &mut self,
         now: Time,
@@ -64,18 +67,18 @@ pub trait Protocol: Sized + Send + 'static {
         out: &mut Vec<Effect<Self::Message, Self::Record>>,
     );
 
-    /// Returns when [`Protocol::handle`] must be called with [`Input::Wake`], for example because an election timeout
-    /// expires, on the node's own clock; `None` if never. The call may come late, early or twice.
+    /// Returns when [`Protocol::handle`] must be called with [`Input::Wake`], for example because an election
+    /// timeout expires, on the node's own clock; `None` if never. The call may come late, early or twice.
     fn alarm(&self) -> Option<Time>;
 
-    /// Returns the members according to the latest committed configuration that this node has; `None` if the protocol
-    /// has a fixed membership.
+    /// Returns the members according to the latest committed configuration that this node has; `None` if the
+    /// protocol has a fixed membership.
     fn members(&self) -> Option<Membership> {
         None
     }
 
-    /// Returns whether the node has lost its state in a restart and does not have it back yet; always false unless the protocol
-    /// keeps its [`STATE_IN_MEMORY`](Protocol::STATE_IN_MEMORY).
+    /// Returns whether the node has lost its state in a restart and does not have it back yet; always false
+    /// unless the protocol keeps its [`STATE_IN_MEMORY`](Protocol::STATE_IN_MEMORY).
     fn is_recovering(&self) -> bool {
         false
     }
@@ -84,7 +87,8 @@ pub trait Protocol: Sized + Send + 'static {
     fn status(&self) -> Status;
 }
 
-/// An event that a protocol core handles ([`Protocol::handle`]), such as a message, a client's request or a timer.
+/// An event that a protocol core handles ([`Protocol::handle`]), such as a message, a client's request or a
+/// timer.
 #[derive(Debug, Clone)]
 pub enum Input<M> {
     /// A message from a peer. Messages may be lost, duplicated, reordered and delayed, but never corrupted.
@@ -98,12 +102,14 @@ pub enum Input<M> {
     Request {
         /// Identifies the request in the reply. A node never gets the same id twice between two restarts.
         id: RequestId,
-        /// The client and the number of its call: a client that got no reply may send the call again, to any node.
+        /// The client and the number of its call: a client that got no reply may send the call again, to any
+        /// node.
         call_id: CallId,
         /// The requested operation.
         call: Call,
     },
-    /// The time has come that [`Protocol::alarm`] returned: timeouts may have expired, or heartbeats may be due.
+    /// The time has come that [`Protocol::alarm`] returned: timeouts may have expired, or heartbeats may be
+    /// due.
     Wake,
     /// An administrator requests a membership change. The request gets no reply and may be repeated:
     /// [`Protocol::members`] shows the result.
@@ -113,19 +119,20 @@ pub enum Input<M> {
     Stop,
 }
 
-/// An action that a protocol core requests from its caller ([`Protocol::handle`]), such as a disk write or a message.
-/// Effects are performed strictly in order: nothing after an [`Effect::Persist`] happens before its record is durable.
-/// All "write to disk before responding" rules of the protocols rest on this order.
+/// An action that a protocol core requests from its caller ([`Protocol::handle`]), such as a disk write or a
+/// message. Effects are performed strictly in order: nothing after an [`Effect::Persist`] happens before its
+/// record is durable. All "write to disk before responding" rules of the protocols rest on this order.
 #[derive(Debug, Clone)]
 pub enum Effect<M, R> {
     /// Append this record to the node's disk, durably.
     Persist(R),
-    /// Atomically replace everything that was written before with these records: after a crash the node starts from
-    /// either all the old records or these. Later effects wait for it as they do for [`Effect::Persist`].
+    /// Atomically replace everything that was written before with these records: after a crash the node
+    /// starts from either all the old records or these. Later effects wait for it as they do for
+    /// [`Effect::Persist`].
     Rewrite(Vec<R>),
-    /// Send this message to a peer, if it can be reached. A message to the node itself does not use the network: it
-    /// always comes back as an [`Input::Message`], once all earlier effects are performed. After an
-    /// [`Effect::Persist`], this is how a core learns that the record is durable.
+    /// Send this message to a peer, if it can be reached. A message to the node itself does not use the
+    /// network: it always comes back as an [`Input::Message`], once all earlier effects are performed. After
+    /// an [`Effect::Persist`], this is how a core learns that the record is durable.
     Send {
         /// The receiver.
         to: NodeId,
@@ -172,14 +179,15 @@ impl Default for Timing {
     }
 }
 
-/// When a node replaces old log entries by a snapshot of its state, and how it sends snapshots to other nodes.
+/// When a node replaces old log entries by a snapshot of its state, and how it sends snapshots to other
+/// nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Compaction {
-    /// A snapshot is taken each time that this many entries have been applied. At least 1. ABD and gossip, which have
-    /// no log, replace their records on disk by the current state at the earliest after this many.
+    /// A snapshot is taken each time that this many entries have been applied. At least 1. ABD and gossip,
+    /// which have no log, replace their records on disk by the current state at the earliest after this many.
     pub every: u64,
-    /// The number of entries before the snapshot that stay in the log, for followers that are only a little behind.
-    /// Always less than `every`: larger values are reduced.
+    /// The number of entries before the snapshot that stay in the log, for followers that are only a little
+    /// behind. Always less than `every`: larger values are reduced.
     pub keep: u64,
     /// The size of the chunks in which a snapshot is sent, in bytes. At least 1.
     pub chunk: usize,
@@ -196,8 +204,8 @@ impl Default for Compaction {
 pub struct Status {
     /// Whether the node leads, follows, or is trying to become leader.
     pub role: Role,
-    /// The number by which the protocol orders its leaders: the node's term, epoch, view or ballot. Protocols without
-    /// leaders report how often the node has started, or 0.
+    /// The number by which the protocol orders its leaders: the node's term, epoch, view or ballot. Protocols
+    /// without leaders report how often the node has started, or 0.
     pub term: u64,
     /// The current leader, as this node last observed; `None` if it has observed none.
     pub leader: Option<NodeId>,
@@ -214,8 +222,8 @@ impl Status {
     }
 }
 
-/// A node's role in the protocol. In a protocol without leaders, every node reports [`Role::Leader`], because each
-/// serves clients.
+/// A node's role in the protocol. In a protocol without leaders, every node reports [`Role::Leader`], because
+/// each serves clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// The node acts as leader, perhaps after others have elected a new one.
@@ -226,9 +234,11 @@ pub enum Role {
     Follower,
 }
 
-/// The invariants of a cluster that runs the protocol `P`. The simulator checks them after every step of every node.
+/// The invariants of a cluster that runs the protocol `P`. The simulator checks them after every step of
+/// every node.
 pub trait ClusterInvariants<P> {
-    /// Checks the invariants after a step of `node`, which now has this `state`; `None` if it has just crashed.
+    /// Checks the invariants after a step of `node`, which now has this `state`; `None` if it has just
+    /// crashed.
     ///
     /// # Errors
     /// Returns the violated invariant.

@@ -1,6 +1,7 @@
 //! Majority quorums, used by every protocol here that does not wait for all nodes.
 
-/// Returns the smallest number of nodes that is more than half of `nodes`: any two sets of this size share a node.
+/// Returns the smallest number of nodes that is more than half of `nodes`: any two sets of this size share a
+/// node.
 pub const fn majority(nodes: usize) -> usize {
     nodes / 2 + 1
 }

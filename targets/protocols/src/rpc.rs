@@ -1,8 +1,9 @@
 //! The reference node's protocols for peers, clients and control connections.
 //!
-//! Everything is sent in frames: the length of the payload (four bytes, big-endian), then the payload in postcard.
-//! Each frame is self-contained, so that losing, duplicating or reordering whole frames affects no other frame. That
-//! is why each frame from a peer names its sender, instead of a handshake at the start of the connection.
+//! Everything is sent in frames: the length of the payload (four bytes, big-endian), then the payload in
+//! postcard. Each frame is self-contained, so that losing, duplicating or reordering whole frames affects no
+//! other frame. That is why each frame from a peer names its sender, instead of a handshake at the start of
+//! the connection.
 
 use crate::wire;
 use history::{Call, CallId, Membership, NodeId, Outcome};
@@ -11,8 +12,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
-/// The maximum length of the payload of a [`frame`], in bytes. A receiver rejects a greater length, because the sender
-/// must be using another protocol.
+/// The maximum length of the payload of a [`frame`], in bytes. A receiver rejects a greater length, because
+/// the sender must be using another protocol.
 pub const MAX_PAYLOAD: usize = 16 << 20;
 
 /// A protocol message between two nodes, as it is sent over the network.
@@ -52,14 +53,15 @@ pub struct Response {
 pub struct StatusReport {
     /// Whether the node acts as leader, perhaps after others have elected a new one.
     pub leads: bool,
-    /// The node's term, epoch, view or ballot. Protocols without leaders report how often the node has started, or 0.
+    /// The node's term, epoch, view or ballot. Protocols without leaders report how often the node has
+    /// started, or 0.
     pub term: u64,
     /// The current leader, as this node last observed; `None` if it has observed none.
     pub leader: Option<NodeId>,
     /// The node's commit index. A protocol without a log reports the number of its decisions instead, or 0.
     pub committed: u64,
-    /// The members according to the latest committed configuration that this node has; `None` if the protocol has a
-    /// fixed membership.
+    /// The members according to the latest committed configuration that this node has; `None` if the protocol
+    /// has a fixed membership.
     pub members: Option<Membership>,
     /// The node's wall clock: nanoseconds since 1970.
     pub wall_ns: i64,
@@ -67,8 +69,8 @@ pub struct StatusReport {
     pub monotonic_ns: u64,
 }
 
-/// The addresses on which a node listens. As soon as it can serve, the node writes them to its *ready file*, on lines
-/// such as `clients 127.0.0.1:7001`.
+/// The addresses on which a node listens. As soon as it can serve, the node writes them to its *ready file*,
+/// on lines such as `clients 127.0.0.1:7001`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeAddresses {
     /// The address for connections from other nodes, which carry [`Envelope`]s.
@@ -79,8 +81,8 @@ pub struct NodeAddresses {
     pub control: SocketAddr,
 }
 
-/// Encodes a value as a frame, ready to be sent: the length of the payload (four bytes, big-endian), then the payload,
-/// which is the value in postcard format.
+/// Encodes a value as a frame, ready to be sent: the length of the payload (four bytes, big-endian), then the
+/// payload, which is the value in postcard format.
 ///
 /// # Errors
 /// Returns the payload's length if it is longer than [`MAX_PAYLOAD`].

@@ -31,7 +31,8 @@ mod tests {
     use history::{Call, CallId, Key, NodeId, ProcessId, Time, Value};
 
     fn entries() -> Vec<LogEntry> {
-        let (key, value) = (Key(7), Value(-3));
+        let key = Key(7);
+        let value = Value(-3);
         let call_id = CallId { process: ProcessId(300), number: u64::MAX };
         let at = Some(ClockReading { term: 7, time: Time(u64::MAX) });
         let called = |call| Command::Call { call_id, call, at: None };
@@ -50,7 +51,9 @@ mod tests {
     }
 
     fn messages() -> Vec<Message> {
-        let (term, round, position) = (3, 9, LogPosition { term: 2, index: 300 });
+        let term = 3;
+        let round = 9;
+        let position = LogPosition { term: 2, index: 300 };
         vec![
             Message::PreVote { term, last: position },
             Message::PreVoteReply { term, granted: true },

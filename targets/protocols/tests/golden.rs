@@ -1,9 +1,10 @@
-//! Transcript tests of the protocols: `testscripts/NAME/` has one script for each scenario, with the expected output.
+//! Transcript tests of the protocols: `testscripts/NAME/` has one script for each scenario, with the expected
+//! output.
 //!
-//! A script moves every message, clock and disk itself, and the runner drives the core through the same trait as the
-//! simulator and the reference node. The invariants are checked after every step of every node; a violation fails the
-//! command. `UPDATE_GOLDENFILES=1 cargo test -p tribunal-protocols --test golden` rewrites the transcripts: review the
-//! changes before you commit them.
+//! A script moves every message, clock and disk itself, and the runner drives the core through the same trait
+//! as the simulator and the reference node. The invariants are checked after every step of every node; a
+//! violation fails the command. `UPDATE_GOLDENFILES=1 cargo test -p tribunal-protocols --test golden`
+//! rewrites the transcripts: review the changes before you commit them.
 //!
 //! ```text
 //! cluster 3 [spares=1] [bug=NAME]    starts three nodes with empty disks; a spare is down and no member yet
@@ -26,8 +27,8 @@
 //! invariants                 prints after how many steps the invariants held
 //! ```
 //!
-//! In transcripts, `7@2` is the entry at index 7 of term 2, and `n2 ← n1 …` is a step of n2. Its effects follow: `→`
-//! is a message, `…` waits for the disk, and `*` is a change of the node's status.
+//! In transcripts, `7@2` is the entry at index 7 of term 2, and `n2 ← n1 …` is a step of n2. Its effects
+//! follow: `→` is a message, `…` waits for the disk, and `*` is a change of the node's status.
 
 #[path = "golden/cluster.rs"]
 mod cluster;
@@ -115,7 +116,9 @@ impl<P: Protocol> Runner for ScriptRunner<P> {
             "disk" if command.args.len() > 1 => set_disk(cluster, command)?,
             "log" | "status" | "disk" | "members" => {
                 let nodes = nodes_or_all(cluster, command)?;
-                nodes.iter().for_each(|&node| cluster.print_state(name, node));
+                for &node in nodes.iter() {
+                    cluster.print_state(name, node);
+                }
             }
             "boot" => each(command, |node| cluster.boot(node))?,
             "crash" => each(command, |node| cluster.crash(node))?,
@@ -129,7 +132,9 @@ impl<P: Protocol> Runner for ScriptRunner<P> {
             "pass" => {
                 let nodes = nodes_or_all(cluster, command)?;
                 let ms = command.consume_args().take_key("ms").ok_or("missing duration: ms=")?.parse()?;
-                nodes.iter().for_each(|&node| cluster.pass(node, ms));
+                for &node in nodes.iter() {
+                    cluster.pass(node, ms);
+                }
             }
             "deliver" => cluster.deliver(&filter(command)?)?,
             "drop" | "repeat" | "reverse" => cluster.disturb(name, &filter(command)?),

@@ -1,8 +1,8 @@
-//! Raft under random faults: a small cluster in virtual time. The network loses, duplicates, reorders and delays
-//! messages, disks are slow and lose what was not synced, and nodes crash, pause and are isolated.
+//! Raft under random faults: a small cluster in virtual time. The network loses, duplicates, reorders and
+//! delays messages, disks are slow and lose what was not synced, and nodes crash, pause and are isolated.
 //!
-//! Without a planted bug, the invariants hold and no read is stale, with any seed; each planted bug is found with some
-//! seed. The full simulator is another crate; this test finds errors of the protocol without it.
+//! Without a planted bug, the invariants hold and no read is stale, with any seed; each planted bug is found
+//! with some seed. The full simulator is another crate; this test finds errors of the protocol without it.
 
 use history::{Call, CallId, Key, NodeId, Outcome, ProcessId, Reply, Rng, Time, Value};
 use std::collections::{BTreeMap, VecDeque};
@@ -18,13 +18,14 @@ const BUG_SEEDS: u64 = 400;
 const LENGTH: Time = Time::from_secs(20);
 const KEY: Key = Key(0);
 
-/// Bugs that need faults which this test does not have. Clocks are exact here, so leases are safe, persisted records are
-/// durable even without a sync, no message is delayed for longer than an election takes, and few messages arrive twice.
+/// Bugs that need faults which this test does not have. Clocks are exact here, so leases are safe, persisted
+/// records are durable even without a sync, no message is delayed for longer than an election takes, and few
+/// messages arrive twice.
 const NEED_OTHER_FAULTS: &[Bug] =
     &[Bug::LeaseReads, Bug::NoSync, Bug::LateReplyConfirmsRead, Bug::VotesCountedTwice];
 
-/// Bugs that need other calls than reads and writes of registers, or retries, or clients that notice whether a write has
-/// failed.
+/// Bugs that need other calls than reads and writes of registers, or retries, or clients that notice whether
+/// a write has failed.
 const NEED_OTHER_CLIENTS: &[Bug] = &[
     Bug::RetryAppliedTwice,
     Bug::SnapshotForgetsSessions,
@@ -65,7 +66,9 @@ const NEED_OTHER_MEMBERS: &[Bug] =
 
 #[test]
 fn no_violation_without_a_planted_bug() {
-    let (mut writes, mut reads, mut leaders) = (0, 0, 0);
+    let mut writes = 0;
+    let mut reads = 0;
+    let mut leaders = 0;
     let seeds: u64 = tiers::scaled(8, 200);
     for seed in 0..seeds {
         let mut simulation = Simulation::new(seed, None);
@@ -182,7 +185,8 @@ struct Simulation {
     machines: BTreeMap<NodeId, Machine>,
     options: Options,
     invariants: Invariants,
-    /// The maximum pause between two writes, in milliseconds. Frequent writes hide some bugs, rare writes others.
+    /// The maximum pause between two writes, in milliseconds. Frequent writes hide some bugs, rare writes
+    /// others.
     write_interval: u64,
     /// The maximum delay of most messages, in milliseconds.
     latency: u64,
@@ -240,7 +244,8 @@ enum Event {
     InjectFault,
 }
 
-/// A third of the seeds takes no snapshots, a third takes many, and the others also keep some entries in the log.
+/// A third of the seeds takes no snapshots, a third takes many, and the others also keep some entries in the
+/// log.
 fn compaction(seed: u64) -> Compaction {
     match seed % 6 {
         0 | 3 => Compaction::default(),
@@ -362,7 +367,9 @@ impl Simulation {
 
     fn boot(&mut self, node: NodeId) {
         let rng = self.rng.split("node").split(&format!("{node} {}", self.now.0));
-        let (nodes, options, now) = (self.nodes.clone(), self.options, self.now);
+        let nodes = self.nodes.clone();
+        let options = self.options;
+        let now = self.now;
         let machine = self.machine(node);
         if machine.core.is_none() {
             let disk = machine.disk.clone();
@@ -552,7 +559,11 @@ impl Simulation {
         let node = *self.rng.pick(&nodes).expect("there are nodes");
         match self.rng.below(10) {
             0 | 1 => self.crash(node),
-            2 => nodes.iter().for_each(|&node| self.crash(node)),
+            2 => {
+                for &node in nodes.iter() {
+                    self.crash(node);
+                }
+            }
             3 => {
                 let millis = self.rng.below(900);
                 let until = self.now + Duration::from_millis(millis);

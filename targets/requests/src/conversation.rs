@@ -13,7 +13,8 @@ pub(super) struct Conversation {
     log: Log,
     /// The requests without an outcome.
     open: BTreeMap<Id, Asked>,
-    /// Whether the reader may have missed requests, and whether the caller has sent some without waiting for the open ones.
+    /// Whether the reader may have missed requests, and whether the caller has sent some without waiting for
+    /// the open ones.
     pub is_joined: bool,
     has_overlap: bool,
     has_begun: bool,
@@ -63,14 +64,28 @@ impl Conversation {
     pub fn read(&mut self, data: &[u8], is_of_caller: bool) -> Vec<Found> {
         let is_first = !std::mem::replace(&mut self.has_begun, true);
         let detected = match is_of_caller {
-            true => self.reader.is_guess().then(|| protocols::detect(data)),
-            false => is_first.then(|| protocols::detect_greeting(data)),
+            true => {
+                if self.reader.is_guess() {
+                    Some(protocols::detect(data))
+                } else {
+                    None
+                }
+            }
+            false => {
+                if is_first {
+                    Some(protocols::detect_greeting(data))
+                } else {
+                    None
+                }
+            }
         };
         if let Some(reader) = detected.flatten() {
             self.reader = reader;
         }
 
-        let (mut found, mut rest, earlier) = (Vec::new(), data, self.last_open().map(|asked| asked.id));
+        let mut found = Vec::new();
+        let mut rest = data;
+        let earlier = self.last_open().map(|asked| asked.id);
         while !rest.is_empty() {
             let start = data.len() - rest.len();
             let read = match is_of_caller {
@@ -81,10 +96,13 @@ impl Conversation {
             self.collect(&mut found, (start, data.len() - rest.len()), earlier);
 
             let Err(switch) = read else { continue };
-            // Data of the server that is not understood may be a reply. That of the caller is a request of another kind.
+            // Data of the server that is not understood may be a reply. That of the caller is a request of
+            // another kind.
             let outcome =
                 if is_of_caller { Outcome::Untracked } else { Outcome::Unknown(Doubt::UnknownProtocol) };
-            self.open.keys().for_each(|id| self.log.answer(*id, outcome));
+            for id in self.open.keys() {
+                self.log.answer(*id, outcome);
+            }
             self.collect(&mut found, (start, data.len()), None);
             match switch {
                 Switch::To(reader) => self.reader = reader,
@@ -96,7 +114,8 @@ impl Conversation {
         found
     }
 
-    /// Moves the events of the reader to `found`. `earlier` is the last request that was open before this data.
+    /// Moves the events of the reader to `found`. `earlier` is the last request that was open before this
+    /// data.
     fn collect(&mut self, found: &mut Vec<Found>, (start, end): (usize, usize), earlier: Option<Id>) {
         for mut event in self.log.events.drain(..) {
             match &mut event {
@@ -119,8 +138,8 @@ impl Conversation {
     }
 }
 
-/// Returns the requests in a connection on which the caller and the server send these bytes in turns, which the byte 0xf5 ends.
-/// It exists for the fuzzer.
+/// Returns the requests in a connection on which the caller and the server send these bytes in turns, which
+/// the byte 0xf5 ends. It exists for the fuzzer.
 pub fn recognise(turns: &[u8]) -> Vec<Request> {
     let mut conversation = Conversation::new(false);
     let found = turns

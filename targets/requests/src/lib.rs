@@ -1,11 +1,12 @@
 //! Faults of single requests and connections.
 //!
-//! No proxy stands between the programs. While a fault lasts, a [`Tamperer`] sees each TCP segment of the servers, and decides what
-//! becomes of it. So it also reaches connections that were opened before, and costs nothing at other times. The crate `linux` feeds
-//! it from the kernel, or from the network of the simulator.
+//! No proxy stands between the programs. While a fault lasts, a [`Tamperer`] sees each TCP segment of the
+//! servers, and decides what becomes of it. So it also reaches connections that were opened before, and costs
+//! nothing at other times. The crate `linux` feeds it from the kernel, or from the network of the simulator.
 //!
-//! For each connection, `stream.rs` puts the bytes in order, and `conversation.rs` passes them to the module in `protocols/` that
-//! understands them. That module reports where requests are, and which data shows that one was executed.
+//! For each connection, `stream.rs` puts the bytes in order, and `conversation.rs` passes them to the module
+//! in `protocols/` that understands them. That module reports where requests are, and which data shows that
+//! one was executed.
 
 mod conversation;
 mod protocols;

@@ -42,7 +42,8 @@ pub struct Request {
 /// What a request is for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// It logs in, prepares a later request, or keeps the connection alive. Only in Redis can a fault name it, and so hit it.
+    /// It logs in, prepares a later request, or keeps the connection alive. Only in Redis can a fault name
+    /// it, and so hit it.
     Session,
     Read,
     Write,

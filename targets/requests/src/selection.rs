@@ -37,7 +37,8 @@ impl Selection {
         self.counted < rule.nth
     }
 
-    /// Returns how likely a request is among the share. Each kind gets about as many hits, since the rare ones often matter most.
+    /// Returns how likely a request is among the share. Each kind gets about as many hits, since the rare
+    /// ones often matter most.
     fn probability(&mut self, rule: &Rule, request: &Request, port: u16) -> f64 {
         let is_fixed = |part: &&str| !part.contains(|letter: char| letter.is_ascii_digit());
         let subject = request.subject.split('/').filter(is_fixed).take(2);

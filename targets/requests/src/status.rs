@@ -43,7 +43,8 @@ impl Status {
             Form::Http1 { has_body } => {
                 let headers: String =
                     self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-                let (length, body) = (self.body.len(), body(has_body));
+                let length = self.body.len();
+                let body = body(has_body);
                 format!("HTTP/1.1 {code} {REASON}\r\n{headers}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}").into_bytes()
             }
             Form::Http2 { stream, has_body } => {
@@ -80,9 +81,10 @@ impl Status {
             block.extend([vec![0], text(&name.to_lowercase()), text(value)].concat());
         }
 
-        // SETTINGS must be the first frame of a server. GOAWAY sends retries to a new connection, and promises nothing about other streams.
-        let (settings, go_away) =
-            (frame(4, 0, 0, &[]), frame(7, 0, 0, &[0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0]));
+        // SETTINGS must be the first frame of a server. GOAWAY sends retries to a new connection, and
+        // promises nothing about other streams.
+        let settings = frame(4, 0, 0, &[]);
+        let go_away = frame(7, 0, 0, &[0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0]);
         let headers = frame(1, 4 | u8::from(body.is_empty()), stream, &block);
         let data = if body.is_empty() { Vec::new() } else { frame(0, 1, stream, body.as_bytes()) };
         [settings, go_away, headers, data].concat()

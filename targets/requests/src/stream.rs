@@ -29,7 +29,8 @@ impl Stream {
         !self.early.is_empty()
     }
 
-    /// Takes a segment. Returns the bytes that follow those of earlier calls, and the sequence number of the first.
+    /// Takes a segment. Returns the bytes that follow those of earlier calls, and the sequence number of the
+    /// first.
     pub fn take<'d>(&mut self, position: u32, data: &'d [u8]) -> (u32, Cow<'d, [u8]>) {
         let start = *self.next.get_or_insert(position);
         let Ok(known) = usize::try_from(distance(position, start)) else {
@@ -60,7 +61,9 @@ mod tests {
     fn each_byte_comes_once_although_segments_overlap_repeat_and_overtake() {
         let whole = Vec::from_iter(0..=255_u8);
         for seed in 0..200 {
-            let (mut rng, mut stream, mut read) = (Rng::new(seed), Stream::default(), Vec::new());
+            let mut rng = Rng::new(seed);
+            let mut stream = Stream::default();
+            let mut read = Vec::new();
             let origin = u32::MAX - 100;
             stream.take(origin, &[]);
 

@@ -14,10 +14,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
-/// The delays of replies unless one is given: just below and just beyond timeouts of half a second, and of one, two and three.
+/// The delays of replies unless one is given: just below and just beyond timeouts of half a second, and of
+/// one, two and three.
 const USUAL_DELAYS_MS: [u64; 8] = [450, 600, 900, 1_200, 1_800, 2_200, 2_800, 3_300];
-/// How long a request is withheld whose reply could be mistaken. TCP sends it again after 200 ms.
-/// In TLS 1.3, a session ticket looks like a reply, so the first request of a connection waits until the tickets have passed.
+/// How long a request is withheld whose reply could be mistaken. TCP sends it again after 200 ms. In TLS 1.3,
+/// a session ticket looks like a reply, so the first request of a connection waits until the tickets have
+/// passed.
 const WITHHOLDING: Duration = Duration::from_millis(150);
 /// How many connections are followed at a time. Beyond that, those without a fault are forgotten.
 const MAX_CONNECTIONS: usize = 50_000;
@@ -71,8 +73,8 @@ pub enum Verdict {
     Shorten(usize),
     /// The server gets a reset instead, and the caller an acknowledgement.
     Absorb,
-    /// The server gets a reset instead, and the caller these bytes and the end of the stream. They have this sequence number, or else the one
-    /// that the caller expects.
+    /// The server gets a reset instead, and the caller these bytes and the end of the stream. They have this
+    /// sequence number, or else the one that the caller expects.
     Answer(Option<u32>, Vec<u8>),
     /// The caller gets these bytes instead, and the end of the stream. The server gets a reset.
     Replace(Vec<u8>),
@@ -93,7 +95,8 @@ pub struct Hit {
     pub request: Option<Request>,
     /// Its place among the requests that fit the rule, from 1.
     pub number: u32,
-    /// For [`Tampering::List`], the number of the first request with the same content. A digest could betray the values.
+    /// For [`Tampering::List`], the number of the first request with the same content. A digest could betray
+    /// the values.
     pub same_as: Option<u32>,
     /// Its bytes, for [`Tampering::Copy`].
     pub copy: Vec<u8>,
@@ -185,7 +188,8 @@ impl Tamperer {
         }
     }
 
-    /// Lets it begin with what is known of the open connections. If it lists requests, these `failures` happen to them.
+    /// Lets it begin with what is known of the open connections. If it lists requests, these `failures`
+    /// happen to them.
     #[must_use]
     pub fn knowing(self, witness: Option<&Witness>, failures: Failures) -> Tamperer {
         let open =
@@ -199,7 +203,8 @@ impl Tamperer {
     }
 
     fn hit(&self, Segment { caller, server, .. }: Segment<'_>, request: Option<Request>) -> Hit {
-        let (tampering, number) = (self.rule.tampering, self.selection.counted);
+        let tampering = self.rule.tampering;
+        let number = self.selection.counted;
         Hit {
             tampering,
             grpc: None,
@@ -275,7 +280,8 @@ impl Tamperer {
             // Many callers read the answer only when they have sent their whole body.
             (_, Stage::Answered, _) if has_content && segment.is_for_server => Verdict::Absorb,
             (_, Stage::Answered, SegmentKind::Reset) if !segment.is_for_server => Verdict::Drop,
-            // In the kernel, the answer itself passes here. It ends the stream, unlike what the server has still sent.
+            // In the kernel, the answer itself passes here. It ends the stream, unlike what the server has
+            // still sent.
             (_, Stage::Answered, SegmentKind::Other) if has_content => Verdict::Drop,
             (_, Stage::Answered, _) => Verdict::Pass,
 
@@ -299,7 +305,8 @@ impl Tamperer {
         }
 
         // A limit of bytes can be reached in the middle of a request.
-        let (limit, before) = (self.rule.filter.after_bytes, connection.sent);
+        let limit = self.rule.filter.after_bytes;
+        let before = connection.sent;
         connection.sent += length as u64;
         let is_midway = (1..=limit).contains(&before) && connection.sent > limit && found.is_empty();
         let begun = connection.followed.conversation.last_open().filter(|_| is_midway).cloned();
@@ -332,8 +339,8 @@ impl Tamperer {
         connection.withholding(segment, now)
     }
 
-    /// Handles a request that fits the rule, and whose last part begins at the sequence number `from`. Returns the verdict if the
-    /// request is not to arrive.
+    /// Handles a request that fits the rule, and whose last part begins at the sequence number `from`.
+    /// Returns the verdict if the request is not to arrive.
     fn of_request(
         &mut self,
         connection: &mut Connection,
@@ -341,11 +348,12 @@ impl Tamperer {
         (Asked { id, request, digest, races }, form): (Asked, Option<Form>),
         (from, now): (u32, Duration),
     ) -> Option<Verdict> {
-        let (is_listing, is_counting) =
-            (self.rule.tampering == Tampering::List, self.selection.is_counting(&self.rule));
+        let is_listing = self.rule.tampering == Tampering::List;
+        let is_counting = self.selection.is_counting(&self.rule);
         let chosen = if is_listing || self.rule.tampering == Tampering::Copy {
             self.selection.counted = self.selection.counted.saturating_add(is_listing.into());
-            let (is_whole, hit) = (request.protocol != Protocol::Http, self.hit(segment, Some(request)));
+            let is_whole = request.protocol != Protocol::Http;
+            let hit = self.hit(segment, Some(request));
             let failure = self
                 .failures
                 .get(&hit.number)
@@ -380,7 +388,8 @@ impl Tamperer {
             other => connection.chosen.extend(other.map(|hit| (id, hit))),
         }
 
-        // Other data that is taken for the reply would be hit in its place, or would make the request count twice.
+        // Other data that is taken for the reply would be hit in its place, or would make the request count
+        // twice.
         if races && (is_counting || is_listing || connection.chosen.contains_key(&id)) {
             connection.withheld = Some((from, now + WITHHOLDING));
             connection.followed.conversation.withhold(true);
@@ -412,9 +421,13 @@ impl Tamperer {
 
     /// Counts a request, and returns the hit if it is chosen.
     fn choose(&mut self, segment: Segment<'_>, request: Request) -> Option<Hit> {
-        let doubt = (self.rule.filter.only_writes && request.is_opaque()).then_some(Doubt::MayBeRead);
+        let doubt =
+            if self.rule.filter.only_writes && request.is_opaque() { Some(Doubt::MayBeRead) } else { None };
         let is_chosen = self.selection.chooses(&self.rule, &request, segment.server.port(), &mut self.rng);
-        is_chosen.then(|| Hit { doubt, ..self.hit(segment, Some(request)) })
+        if !is_chosen {
+            return None;
+        }
+        Some(Hit { doubt, ..self.hit(segment, Some(request)) })
     }
 
     /// Lists or copies the unfinished request. One that is too long for a copy leaves its turn to the next.
@@ -452,7 +465,8 @@ impl Tamperer {
         }
     }
 
-    /// Returns the hit if the reply with this outcome is to be hit. A chosen request that was not executed leaves its turn to the next.
+    /// Returns the hit if the reply with this outcome is to be hit. A chosen request that was not executed
+    /// leaves its turn to the next.
     fn settle(&mut self, connection: &mut Connection, answered: Answered) -> Option<Hit> {
         let hit = connection.chosen.remove(&answered.id)?;
         // A delay holds back all that follows, and keeps nothing from being executed.
@@ -475,7 +489,8 @@ impl Tamperer {
         (position, found): (u32, Vec<Found>),
         now: Duration,
     ) -> Verdict {
-        let (mut first, mut replaceable) = (None, None);
+        let mut first = None;
+        let mut replaceable = None;
         for Found { event, end, .. } in found {
             let (before, hit) = match event {
                 Event::Replaceable(form, length) => (replaceable.replace((form, length)), None),

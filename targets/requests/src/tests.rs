@@ -29,7 +29,8 @@ fn server(parts: &[&[u8]]) -> Turn {
 }
 
 fn rule(tampering: Tampering) -> Rule {
-    let (flows, filter) = ([(CALLER, SERVER)].into(), Filter::default());
+    let flows = [(CALLER, SERVER)].into();
+    let filter = Filter::default();
     Rule {
         tampering,
         status: Status::default(),
@@ -53,10 +54,13 @@ fn command(name: &str) -> Rule {
     }
 }
 
-/// Plays the turns on a connection from this port, which is new if the port is even. Returns the verdict on each.
+/// Plays the turns on a connection from this port, which is new if the port is even. Returns the verdict on
+/// each.
 fn play(tamperer: &mut Tamperer, port: u16, turns: &[Turn]) -> Vec<Verdict> {
-    let (caller, server) = (SocketAddrV4::new(CALLER, port), SocketAddrV4::new(SERVER, 80));
-    let (mut positions, mut now) = ([u32::MAX - 9, 7], Duration::ZERO);
+    let caller = SocketAddrV4::new(CALLER, port);
+    let server = SocketAddrV4::new(SERVER, 80);
+    let mut positions = [u32::MAX - 9, 7];
+    let mut now = Duration::ZERO;
     let mut last = Segment {
         caller,
         server,
@@ -91,7 +95,7 @@ fn described(hits: &[Hit]) -> String {
         let remark = hit.doubt.map(|it| format!(" ({it:?})")).or(hit.spared.map(|it| format!(" [{it:?}]")));
         format!("{}{}", hit.request.as_ref().unwrap(), remark.unwrap_or_default())
     };
-    Vec::from_iter(hits.iter().map(describe)).join(", ")
+    hits.iter().map(describe).collect::<Vec<_>>().join(", ")
 }
 
 /// Checks that a rule resets the connection at the last turn and no sooner, and what it reports.
@@ -161,7 +165,8 @@ fn a_ping_in_sql_does_not_count_among_the_statements_with_its_word() {
 
 #[test]
 fn postgres_loses_the_end_of_a_copy() {
-    let (text, sync) = ("COPY t FROM STDIN\0", pg(b'S', ""));
+    let text = "COPY t FROM STDIN\0";
+    let sync = pg(b'S', "");
     let extended = [pg(b'P', &format!("\0{text}\0\0")), pg_execute(""), sync.clone()].concat();
     for (begin, end) in [(pg(b'Q', text), Vec::new()), (extended, sync)] {
         let turns = [
@@ -266,7 +271,7 @@ fn mysql_loses_the_last_result_of_a_call_and_the_end_of_an_upload() {
 }
 
 fn resp(words: &str) -> Vec<u8> {
-    let strings = String::from_iter(words.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())));
+    let strings: String = words.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
     format!("*{}\r\n{strings}", words.split(' ').count()).into_bytes()
 }
 
@@ -382,7 +387,8 @@ fn https_loses_the_response_and_not_the_handshake_a_ticket_or_100_continue() {
 
 #[test]
 fn what_tls_or_an_unknown_protocol_hides_is_doubtful() {
-    let (lose, exchange) = (rule(Tampering::LoseReply), [Caller(sealed(150)), Pause, Server(sealed(90))]);
+    let lose = rule(Tampering::LoseReply);
+    let exchange = [Caller(sealed(150)), Pause, Server(sealed(90))];
     let after = |handshake: &[Turn]| [handshake, &[Caller(sealed(69))], &exchange].concat();
     loses_last(lose.clone(), 2, &after(&hellos(HTTP, true)), "data in TLS (Ticket)");
     loses_last(lose.clone(), 2, &after(&hellos(b"\x02h2\x08http/1.1", true)), "data in TLS (Encrypted)");
@@ -457,8 +463,11 @@ fn grpc_call(stream: u32) -> Vec<Turn> {
 
 /// Returns what a fault hits that begins after the turns `before`, which a witness has seen.
 fn hits_after(rule: Rule, before: &[Turn], turns: &[Turn]) -> String {
-    let (mut witness, mut tamperer, mut positions) = (Witness::default(), None, [0, 0]);
-    let (caller, server) = (SocketAddrV4::new(CALLER, 1), SocketAddrV4::new(SERVER, 80));
+    let mut witness = Witness::default();
+    let mut tamperer = None;
+    let mut positions = [0, 0];
+    let caller = SocketAddrV4::new(CALLER, 1);
+    let server = SocketAddrV4::new(SERVER, 80);
     let first =
         Segment { caller, server, is_for_server: true, kind: SegmentKind::Connect, position: 0, data: &[] };
     witness.observe(first);
@@ -518,7 +527,8 @@ fn a_statement_that_was_prepared_before_the_fault_is_known_by_its_sql() {
 }
 
 fn conversations() -> [Vec<Turn>; 7] {
-    let (postgres, mysql) = ([pg_login(), pg_prepared()].concat(), [my_login(), my_prepared()].concat());
+    let postgres = [pg_login(), pg_prepared()].concat();
+    let mysql = [my_login(), my_prepared()].concat();
     [postgres, mysql, redis_transaction(), amqp_publication(), https(), http_pipeline(), grpc_call(1)]
 }
 
@@ -547,7 +557,8 @@ fn the_same_reply_is_lost_wherever_segments_end() {
 
 #[test]
 fn damaged_conversations_give_short_requests_without_control_characters() {
-    let (conversations, mut rng) = (conversations(), Rng::new(1));
+    let conversations = conversations();
+    let mut rng = Rng::new(1);
     for _ in 0..tiers::scaled(5_000, 500_000) {
         let mut turns = rng.pick(&conversations).unwrap().clone();
         turns.drain(..rng.below(3) as usize);

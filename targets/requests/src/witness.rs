@@ -1,5 +1,5 @@
-//! Follows connections from their beginning, for the faults that come later. Those then know the prepared statements, the compressed
-//! headers and the handshakes of open connections.
+//! Follows connections from their beginning, for the faults that come later. Those then know the prepared
+//! statements, the compressed headers and the handshakes of open connections.
 
 use super::conversation::{Conversation, Found};
 use super::stream::Stream;

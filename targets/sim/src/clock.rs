@@ -4,8 +4,8 @@ use history::Time;
 
 const TRUE_RATE: u64 = 1_000_000;
 
-/// The simulated monotonic clock of a node. It starts at any value, and may run faster or slower than true time, which is
-/// the virtual time of the simulation.
+/// The simulated monotonic clock of a node. It starts at any value, and may run faster or slower than true
+/// time, which is the virtual time of the simulation.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
     // It showed `shown` at the true time `at`, and has run at `rate` parts per million of true time since.
@@ -15,8 +15,8 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Creates a clock that shows `shown` at the beginning of the run. `rate_ppm` is its speed: it advances by this many
-    /// microseconds in a second of true time.
+    /// Creates a clock that shows `shown` at the beginning of the run. `rate_ppm` is its speed: it advances
+    /// by this many microseconds in a second of true time.
     pub fn new(shown: Time, rate_ppm: u32) -> Clock {
         Clock { shown, at: Time::ZERO, rate: u64::from(rate_ppm.max(1)) }
     }
@@ -26,18 +26,19 @@ impl Clock {
         Time(self.shown.0 + scale(now.0 - self.at.0, self.rate, TRUE_RATE))
     }
 
-    /// Returns the true time at which the clock will show `shown`, to schedule an alarm of the node. It is never early, and
-    /// at most 3 ns late.
+    /// Returns the true time at which the clock will show `shown`, to schedule an alarm of the node. It is
+    /// never early, and at most 3 ns late.
     pub fn time_of(&self, shown: Time) -> Time {
         let ahead = shown.0.saturating_sub(self.shown.0);
-        // Rounded up, plus one for the rounding in `read`: an alarm that fires early would be rescheduled for ever.
+        // Rounded up, plus one for the rounding in `read`: an alarm that fires early would be rescheduled for
+        // ever.
         Time(
             self.at.0.saturating_add(scale(ahead, TRUE_RATE, self.rate)).saturating_add(u64::from(ahead > 0)),
         )
     }
 
-    /// Injects a clock fault at the true time `now`: the clock jumps ahead by `jump` nanoseconds, and from then on advances
-    /// by `rate_ppm` microseconds in a second of true time.
+    /// Injects a clock fault at the true time `now`: the clock jumps ahead by `jump` nanoseconds, and from
+    /// then on advances by `rate_ppm` microseconds in a second of true time.
     pub fn skew(&mut self, now: Time, jump: u64, rate_ppm: u32) {
         self.shown = Time(self.read(now).0 + jump);
         self.at = now;

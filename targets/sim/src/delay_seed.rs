@@ -1,15 +1,15 @@
 //! Random delays that depend only on the time and on the nodes involved.
 //!
-//! Usually each delay is the next number of a stream, so one message less changes the delays of all later ones. To
-//! find the smallest run with an anomaly, operations are left out one by one, and the rest of the run should stay as
-//! it was.
+//! Usually each delay is the next number of a stream, so one message less changes the delays of all later
+//! ones. To find the smallest run with an anomaly, operations are left out one by one, and the rest of the
+//! run should stay as it was.
 
 use crate::Simulation;
 use history::{Rng, Time};
 use protocols::Protocol;
 
-/// The seed from which each random delay is derived, together with the nodes and the time. By default there is none: then
-/// each delay is the next number of its generator, so it depends on all earlier messages.
+/// The seed from which each random delay is derived, together with the nodes and the time. By default there
+/// is none: then each delay is the next number of its generator, so it depends on all earlier messages.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct DelaySeed(Option<u64>);
 
@@ -24,9 +24,9 @@ impl DelaySeed {
         self.0.is_some()
     }
 
-    /// Seeds `rng` anew, so that the next delay it draws depends only on `from`, `to` and `now`. These are the numbers of the
-    /// nodes that a message is sent between; both are the same for a sync of a node's disk, and 0 for a message of a client.
-    /// Without a seed, `rng` stays as it is.
+    /// Seeds `rng` anew, so that the next delay it draws depends only on `from`, `to` and `now`. These are
+    /// the numbers of the nodes that a message is sent between; both are the same for a sync of a node's
+    /// disk, and 0 for a message of a client. Without a seed, `rng` stays as it is.
     pub fn reseed(self, rng: &mut Rng, from: u16, to: u16, now: Time) {
         if let Some(seed) = self.0 {
             let place = u64::from(from) << 16 | u64::from(to);
@@ -37,8 +37,9 @@ impl DelaySeed {
 }
 
 impl<P: Protocol> Simulation<P> {
-    /// Makes each random delay depend only on the nodes and the time, not on earlier messages. So a run can be repeated without
-    /// some of its operations, to find the smallest one with an anomaly. The seed of the delays is derived from `rng`.
+    /// Makes each random delay depend only on the nodes and the time, not on earlier messages. So a run can
+    /// be repeated without some of its operations, to find the smallest one with an anomaly. The seed of the
+    /// delays is derived from `rng`.
     #[must_use]
     pub fn with_stable_delays(mut self, rng: &Rng) -> Simulation<P> {
         self.network.delay_seed = DelaySeed::from_rng(rng);

@@ -2,8 +2,8 @@
 
 use history::{Rng, Unsynced};
 
-/// The simulated disk of a node. It holds one log of records, which behaves like a write-ahead log with checksums: recovery
-/// reads up to the first record that is missing or torn, and truncates the log there.
+/// The simulated disk of a node. It holds one log of records, which behaves like a write-ahead log with
+/// checksums: recovery reads up to the first record that is missing or torn, and truncates the log there.
 #[derive(Debug)]
 pub struct Disk<R> {
     durable: Vec<R>,
@@ -23,7 +23,8 @@ pub struct CrashLoss {
     pub lost: usize,
     /// The number of records that were partly written.
     pub torn: usize,
-    /// The number of records that were written, but that recovery cannot read, because a record before them is lost or torn.
+    /// The number of records that were written, but that recovery cannot read, because a record before them
+    /// is lost or torn.
     pub unreadable: usize,
 }
 
@@ -38,8 +39,8 @@ impl<R: Clone> Disk<R> {
         self.unsynced.push(record);
     }
 
-    /// Replaces everything written before with `records`, as if a new file were written and renamed over the old one.
-    /// Not durable before [`Disk::sync`].
+    /// Replaces everything written before with `records`, as if a new file were written and renamed over the
+    /// old one. Not durable before [`Disk::sync`].
     pub fn rewrite(&mut self, records: Vec<R>) {
         (self.unsynced, self.rewriting) = (records, true);
     }
@@ -53,8 +54,8 @@ impl<R: Clone> Disk<R> {
         self.durable.append(&mut self.unsynced);
     }
 
-    /// Simulates that the process is killed, possibly during a write. Of the unsynced records, the first ones become durable
-    /// and the others are lost; `rng` draws how many.
+    /// Simulates that the process is killed, possibly during a write. Of the unsynced records, the first ones
+    /// become durable and the others are lost; `rng` draws how many.
     pub fn kill(&mut self, rng: &mut Rng) {
         if self.rewriting {
             self.finish_or_drop_rewrite(None, rng);
@@ -65,8 +66,9 @@ impl<R: Clone> Disk<R> {
         self.sync();
     }
 
-    /// Simulates a power failure, and returns how many records it destroyed. `rng` draws for each unsynced record whether it
-    /// is written, torn or lost. `unsynced` can demand that all are lost, or that at least one is torn; `None` demands nothing.
+    /// Simulates a power failure, and returns how many records it destroyed. `rng` draws for each unsynced
+    /// record whether it is written, torn or lost. `unsynced` can demand that all are lost, or that at least
+    /// one is torn; `None` demands nothing.
     pub fn crash(&mut self, unsynced: Option<Unsynced>, rng: &mut Rng) -> CrashLoss {
         let mut damage = CrashLoss::default();
         if self.rewriting {
@@ -75,7 +77,7 @@ impl<R: Clone> Disk<R> {
         }
         let mut whole = 0;
         let tears = unsynced == Some(Unsynced::Torn) && !self.unsynced.is_empty();
-        let torn = tears.then(|| rng.below(self.unsynced.len() as u64) as usize);
+        let torn = if tears { Some(rng.below(self.unsynced.len() as u64) as usize) } else { None };
         for at in 0..self.unsynced.len() {
             let fate = match unsynced {
                 Some(Unsynced::Lost) => 0,
@@ -94,8 +96,8 @@ impl<R: Clone> Disk<R> {
         damage
     }
 
-    /// Decides whether a replacement of the log took effect before the crash; returns how many records are lost if
-    /// not.
+    /// Decides whether a replacement of the log took effect before the crash; returns how many records are
+    /// lost if not.
     fn finish_or_drop_rewrite(&mut self, unsynced: Option<Unsynced>, rng: &mut Rng) -> usize {
         if unsynced != Some(Unsynced::Lost) && rng.below(2) == 0 {
             self.sync();
@@ -105,8 +107,9 @@ impl<R: Clone> Disk<R> {
         std::mem::take(&mut self.unsynced).len()
     }
 
-    /// Returns the records that a node finds when it boots. A damaged last record is taken for a torn write, which
-    /// was never acknowledged, and is cut off. A damaged record before intact ones cannot be a torn write.
+    /// Returns the records that a node finds when it boots. A damaged last record is taken for a torn write,
+    /// which was never acknowledged, and is cut off. A damaged record before intact ones cannot be a torn
+    /// write.
     ///
     /// # Errors
     /// If a record before intact ones is damaged: its number, from 0.
@@ -118,16 +121,16 @@ impl<R: Clone> Disk<R> {
         }
     }
 
-    /// Flips a bit of a random durable record, which [`Disk::recover`] then finds damaged. [`Disk::restore_bit`] undoes it.
-    /// Returns the record's number, from 0; `None` if there is no record.
+    /// Flips a bit of a random durable record, which [`Disk::recover`] then finds damaged.
+    /// [`Disk::restore_bit`] undoes it. Returns the record's number, from 0; `None` if there is no record.
     pub fn flip_bit(&mut self, rng: &mut Rng) -> Option<usize> {
         self.flipped = (!self.durable.is_empty()).then(|| rng.below(self.durable.len() as u64) as usize);
         self.flipped
     }
 
-    /// Simulates bit rot: damages a random record other than the last, so that it cannot be taken for a torn write, and
-    /// returns the record's number, from 0. `None` if there is no such record, if one has rotted already, or if the log is
-    /// about to be replaced.
+    /// Simulates bit rot: damages a random record other than the last, so that it cannot be taken for a torn
+    /// write, and returns the record's number, from 0. `None` if there is no such record, if one has rotted
+    /// already, or if the log is about to be replaced.
     pub fn rot(&mut self, rng: &mut Rng) -> Option<usize> {
         let others = self.durable.len().saturating_sub(1) as u64;
         if others == 0 || self.rotten.is_some() || self.rewriting {
@@ -147,7 +150,8 @@ impl<R: Clone> Disk<R> {
         self.durable.clone()
     }
 
-    /// Rolls the disk back to an earlier copy of its durable records, and returns how many records fewer there are now.
+    /// Rolls the disk back to an earlier copy of its durable records, and returns how many records fewer
+    /// there are now.
     pub fn restore(&mut self, copy: Vec<R>) -> usize {
         let before = self.durable.len();
         (self.durable, self.flipped, self.rotten) = (copy, None, None);
@@ -174,9 +178,13 @@ mod tests {
 
     fn written() -> Disk<u32> {
         let mut disk = Disk::new();
-        (0..5).for_each(|record| disk.write(record));
+        for record in 0..5 {
+            disk.write(record);
+        }
         disk.sync();
-        (5..9).for_each(|record| disk.write(record));
+        for record in 5..9 {
+            disk.write(record);
+        }
         disk
     }
 
@@ -223,7 +231,8 @@ mod tests {
 
     #[test]
     fn a_flipped_bit_is_detected_unless_it_looks_like_a_torn_write() {
-        let (mut refused, mut cut) = (0, 0);
+        let mut refused = 0;
+        let mut cut = 0;
         for seed in 0..50 {
             let mut disk = written();
             let at = disk.flip_bit(&mut Rng::new(seed)).unwrap();
@@ -248,7 +257,8 @@ mod tests {
     fn bit_rot_never_looks_like_a_torn_write_and_is_not_repaired() {
         let mut places = std::collections::BTreeSet::new();
         for seed in 0..50 {
-            let (mut disk, mut rng) = (written(), Rng::new(seed));
+            let mut disk = written();
+            let mut rng = Rng::new(seed);
             let at = disk.rot(&mut rng).unwrap();
             disk.kill(&mut rng);
             assert_eq!(disk.recover(), Err(at));

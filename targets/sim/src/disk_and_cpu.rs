@@ -10,15 +10,15 @@ use history::{DiskFault, Fault, FileCorruption, NodeId, Pressure, Time, fact};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {
-    /// Uses processor time for one step of a node. If the node's quota is exhausted, returns when the node can
-    /// continue; otherwise `None`.
+    /// Uses processor time for one step of a node. If the node's quota is exhausted, returns when the node
+    /// can continue; otherwise `None`.
     pub(crate) fn throttled_until(&mut self, node: NodeId) -> Option<Time> {
         let now = self.now;
         self.machine(node).throttle.as_mut()?.step(now).err()
     }
 
-    /// Limits the processor time of a node or freezes its control group. Returns the evidence; `None` if that is
-    /// impossible, as for memory, which is not simulated.
+    /// Limits the processor time of a node or freezes its control group. Returns the evidence; `None` if that
+    /// is impossible, as for memory, which is not simulated.
     pub(crate) fn limit_resource(&mut self, node: NodeId, pressure: Pressure) -> Option<Evidence> {
         if pressure == Pressure::Freeze {
             self.pause(node)?;
@@ -55,8 +55,8 @@ impl<P: Protocol> Simulation<P> {
         FaultResult::Installed(Evidence::join(seen, ", "))
     }
 
-    /// Kills a node, corrupts its log and starts it again. Returns the evidence; `None` if the log has no record that
-    /// can be damaged in this way.
+    /// Kills a node, corrupts its log and starts it again. Returns the evidence; `None` if the log has no
+    /// record that can be damaged in this way.
     pub(crate) fn corrupt(&mut self, node: NodeId, damage: &FileCorruption) -> Option<Evidence> {
         if self.machine(node).disk.len() == 0 {
             return None;
@@ -95,8 +95,8 @@ impl<P: Protocol> Simulation<P> {
         Some(fact!("record-damaged", "bit rot in record {at} of {records}", at, records))
     }
 
-    /// Kills nodes, replaces their disks with these earlier copies and starts them again. Reports the result of
-    /// `fault`.
+    /// Kills nodes, replaces their disks with these earlier copies and starts them again. Reports the result
+    /// of `fault`.
     pub(crate) fn roll_back(&mut self, copies: Vec<(NodeId, Vec<P::Record>)>, fault: Fault) {
         let mut seen = Vec::new();
         for (node, copy) in copies {
@@ -115,8 +115,8 @@ impl<P: Protocol> Simulation<P> {
         self.report(Reported::injected(fault, result));
     }
 
-    /// Ends a node because its disk rejected a write. The reference node exits then, too, because it is unknown which
-    /// records reached the disk.
+    /// Ends a node because its disk rejected a write. The reference node exits then, too, because it is
+    /// unknown which records reached the disk.
     pub(crate) fn exit_on_disk_fault(&mut self, node: NodeId, disk_fault: DiskFault) {
         let machine = &mut self.machines[usize::from(node.0 - 1)];
         machine.disk.kill(&mut self.disk_rng);
@@ -133,8 +133,9 @@ impl<P: Protocol> Simulation<P> {
         self.report(ClusterEvent::Exited { node, how });
     }
 
-    /// Restores the flipped bit in the log of each node that is down, starts these nodes, and returns the result. A
-    /// node that has started without some of its records cannot be repaired: it has acted on that state since.
+    /// Restores the flipped bit in the log of each node that is down, starts these nodes, and returns the
+    /// result. A node that has started without some of its records cannot be repaired: it has acted on that
+    /// state since.
     pub(crate) fn repair_data(&mut self) -> FaultResult {
         let mut seen = Vec::new();
         for node in self.ids.clone() {

@@ -3,13 +3,14 @@
 use history::Rng;
 use std::time::Duration;
 
-/// The environment of one simulated run before any fault is injected: the quality of its network, disks and clocks. Every
-/// seed has its own, so that many seeds cover many environments.
+/// The environment of one simulated run before any fault is injected: the quality of its network, disks and
+/// clocks. Every seed has its own, so that many seeds cover many environments.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Environment {
     /// The minimum latency of a message between nodes.
     pub delay_min: Duration,
-    /// The mean of the additional latency, which is exponentially distributed: messages can overtake one another.
+    /// The mean of the additional latency, which is exponentially distributed: messages can overtake one
+    /// another.
     pub delay_mean: Duration,
     /// How many messages are lost, out of a thousand.
     pub loss: u16,
@@ -27,7 +28,8 @@ pub struct Environment {
 pub struct Conditions {
     /// How many messages arrive up to eight seconds late, out of a thousand.
     pub stragglers: u16,
-    /// How many messages arrive a second time up to eight seconds later, out of a thousand; also if their receiver has restarted.
+    /// How many messages arrive a second time up to eight seconds later, out of a thousand; also if their
+    /// receiver has restarted.
     pub late_duplicates: u16,
 }
 

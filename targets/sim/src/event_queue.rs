@@ -7,7 +7,8 @@ use std::collections::BinaryHeap;
 /// Scheduled events, ordered by time; events at the same time are ordered as they were scheduled.
 pub struct EventQueue<T> {
     heap: BinaryHeap<Reverse<(Time, u64, u32)>>,
-    // The events are kept outside the heap, so that sorting moves only 24 bytes for each, whatever their size.
+    // The events are kept outside the heap, so that sorting moves only 24 bytes for each, whatever their
+    // size.
     slots: Vec<Option<T>>,
     vacant: Vec<u32>,
     scheduled: u64,
@@ -25,7 +26,8 @@ impl<T> EventQueue<T> {
         EventQueue { heap: BinaryHeap::new(), slots: Vec::new(), vacant: Vec::new(), scheduled: 0 }
     }
 
-    /// Adds an event to the queue, so that [`EventQueue::next`] returns it when the simulation reaches `time`.
+    /// Adds an event to the queue, so that [`EventQueue::next`] returns it when the simulation reaches
+    /// `time`.
     pub fn schedule(&mut self, time: Time, event: T) {
         let slot = match self.vacant.pop() {
             Some(slot) => {
@@ -41,7 +43,8 @@ impl<T> EventQueue<T> {
         self.scheduled += 1;
     }
 
-    /// Removes the earliest event and returns it with its time; `None` if no event is scheduled at or before `until`.
+    /// Removes the earliest event and returns it with its time; `None` if no event is scheduled at or before
+    /// `until`.
     pub fn next(&mut self, until: Time) -> Option<(Time, T)> {
         let Reverse((time, _, slot)) = *self.heap.peek().filter(|Reverse((time, ..))| *time <= until)?;
         self.heap.pop();
@@ -54,8 +57,8 @@ impl<T> EventQueue<T> {
         self.heap.peek().map_or(Time::NEVER, |Reverse((time, ..))| *time)
     }
 
-    /// Removes and returns the scheduled events for which `chosen` returns true, in the order in which they would have
-    /// happened.
+    /// Removes and returns the scheduled events for which `chosen` returns true, in the order in which they
+    /// would have happened.
     pub fn remove(&mut self, chosen: impl Fn(&T) -> bool) -> Vec<T> {
         let slots = &mut self.slots;
         let is_chosen = |slot: u32| slots[slot as usize].as_ref().is_some_and(&chosen);
@@ -66,7 +69,8 @@ impl<T> EventQueue<T> {
         out.into_iter().filter_map(|Reverse((_, _, slot))| slots[slot as usize].take()).collect()
     }
 
-    /// Returns how many events were scheduled since the queue was created: a measure of how much the simulation had to do.
+    /// Returns how many events were scheduled since the queue was created: a measure of how much the
+    /// simulation had to do.
     pub fn scheduled(&self) -> u64 {
         self.scheduled
     }

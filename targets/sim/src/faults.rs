@@ -7,8 +7,8 @@ use history::{Fault, FaultKind, LinkFault, MessageKind, NodeId, Unsynced, fact};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {
-    /// Injects or repairs a fault and returns the result. Terminations and membership changes take time, so they are
-    /// not handled here.
+    /// Injects or repairs a fault and returns the result. Terminations and membership changes take time, so
+    /// they are not handled here.
     pub(crate) fn apply(&mut self, fault: &Fault) -> FaultResult {
         match fault {
             Fault::Cut { links, .. } => {
@@ -39,8 +39,10 @@ impl<P: Protocol> Simulation<P> {
                 self.inject_into_each(nodes, "is not paused", |sim, node| sim.resume_unless_frozen(node))
             }
             Fault::Skew { nodes, jump_ms, rate_ppm } => {
-                // Protocols read a monotonic clock, which does not jump with the wall clock (clock_gettime(2)).
-                let (jump, rate) = (*jump_ms as f64 / 1e3, f64::from(*rate_ppm) / 1e6);
+                // Protocols read a monotonic clock, which does not jump with the wall clock
+                // (clock_gettime(2)).
+                let jump = *jump_ms as f64 / 1e3;
+                let rate = f64::from(*rate_ppm) / 1e6;
                 let jumped = match jump_ms {
                     0 => String::new(),
                     _ => format!("; its wall clock, which protocols do not read, jumped by {jump:+.3} s"),
@@ -78,8 +80,8 @@ impl<P: Protocol> Simulation<P> {
         }
     }
 
-    /// Injects a fault into each node with `act`, which returns the evidence, or `None` if it could not inject the fault.
-    /// `otherwise` is the reason for that, in words that follow the node's name.
+    /// Injects a fault into each node with `act`, which returns the evidence, or `None` if it could not
+    /// inject the fault. `otherwise` is the reason for that, in words that follow the node's name.
     fn inject_into_each(
         &mut self,
         nodes: &[NodeId],
@@ -123,7 +125,8 @@ impl<P: Protocol> Simulation<P> {
         ))
     }
 
-    /// Starts a node; one that is terminating starts afterwards. Returns the evidence; `None` if the node runs already.
+    /// Starts a node; one that is terminating starts afterwards. Returns the evidence; `None` if the node
+    /// runs already.
     pub(crate) fn start_if_down(&mut self, node: NodeId) -> Option<Evidence> {
         let machine = self.machine(node);
         let records = machine.disk.len();
@@ -200,13 +203,15 @@ impl<P: Protocol> Simulation<P> {
     }
 }
 
-/// The part of [`Simulation::inject_into_each`] that is the same for all protocols and faults, so that it is compiled once.
+/// The part of [`Simulation::inject_into_each`] that is the same for all protocols and faults, so that it is
+/// compiled once.
 fn inject_into_each(
     nodes: &[NodeId],
     otherwise: &str,
     act: &mut dyn FnMut(NodeId) -> Option<Evidence>,
 ) -> FaultResult {
-    let (mut done, mut left) = (Vec::new(), Vec::new());
+    let mut done = Vec::new();
+    let mut left = Vec::new();
     for node in nodes {
         match act(*node) {
             Some(seen) => done.push(seen.of_node(*node)),

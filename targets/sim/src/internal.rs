@@ -1,6 +1,7 @@
 //! The simulations of the built-in protocols. It may change in any version.
 //!
-//! They are instantiated here, so that the optimisation of this crate decides their speed, and not that of its users.
+//! They are instantiated here, so that the optimisation of this crate decides their speed, and not that of
+//! its users.
 
 use crate::{Conditions, Simulation};
 use cluster::Cluster;

@@ -9,7 +9,8 @@ use std::collections::VecDeque;
 #[derive(Default)]
 pub struct UnconfirmedFaults {
     waiting: Vec<(Fault, FaultResult)>,
-    /// Results that are reported when the harness wakes anyway. Waking it for them would change the times of its later faults.
+    /// Results that are reported when the harness wakes anyway. Waking it for them would change the times of
+    /// its later faults.
     pub confirmed: VecDeque<Reported>,
 }
 

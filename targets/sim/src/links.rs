@@ -7,15 +7,16 @@ use history::{Link, fact};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {
-    /// Removes all link faults except cuts, and returns the result of this repair. Messages that a link held back, or
-    /// that waited because of its limited rate, are sent now: draining such a queue could take longer than the rest of
-    /// the run.
+    /// Removes all link faults except cuts, and returns the result of this repair. Messages that a link held
+    /// back, or that waited because of its limited rate, are sent now: draining such a queue could take
+    /// longer than the rest of the run.
     pub(crate) fn repair_links(&mut self) -> FaultResult {
         let matched = self
             .network
             .matched_messages()
             .map(|count| fact!("matched", "{count} messages matched them", count));
-        let (now, network) = (self.now, &self.network);
+        let now = self.now;
+        let network = &self.network;
         let queued = self.events.remove(|event| match event {
             Event::Deliver { to, from, .. } => {
                 from != to && network.is_busy(now, Link { from: *from, to: *to })
@@ -68,7 +69,8 @@ mod tests {
             advance(&mut sim, Duration::from_secs(1));
             sim.events.remove(|event| matches!(event, Event::Deliver { .. })).len()
         };
-        let (limited, repaired) = (waiting_after(false), waiting_after(true));
+        let limited = waiting_after(false);
+        let repaired = waiting_after(true);
         assert!(
             repaired < 20 && limited > 2 * repaired,
             "{limited} messages wait, {repaired} after a repair"

@@ -8,15 +8,16 @@ use history::{DiskFault, Fault, NodeId, Outcome, Time};
 use protocols::{Bug, Effect, Protocol, RequestId, Role};
 use std::collections::BTreeSet;
 
-/// A simulated machine: the protocol core of a node ([`Protocol`]), while its process runs, and what survives a restart, such
-/// as the disk.
+/// A simulated machine: the protocol core of a node ([`Protocol`]), while its process runs, and what survives
+/// a restart, such as the disk.
 pub struct Machine<P: Protocol> {
     /// The node's id.
     pub id: NodeId,
-    /// The protocol core: the state machine that runs the protocol on this node. `None` while the process is down.
+    /// The protocol core: the state machine that runs the protocol on this node. `None` while the process is
+    /// down.
     pub core: Option<P>,
-    /// The number of starts and stops of the process so far. Events that were scheduled for an earlier incarnation of the
-    /// process are ignored.
+    /// The number of starts and stops of the process so far. Events that were scheduled for an earlier
+    /// incarnation of the process are ignored.
     pub incarnation: u32,
     /// The node's clock, which runs even while the process is down.
     pub clock: Clock,
@@ -36,11 +37,13 @@ pub struct Machine<P: Protocol> {
     pub terminating: bool,
     /// Whether the node is to be started again as soon as it has terminated.
     pub restart: bool,
-    /// The events that arrived while the node is paused, which it handles when it is resumed. `None` if it is not paused.
+    /// The events that arrived while the node is paused, which it handles when it is resumed. `None` if it is
+    /// not paused.
     pub paused: Option<Vec<Event<P>>>,
     /// The client requests that the node has received and not answered.
     pub open_requests: BTreeSet<RequestId>,
-    /// The virtual time at which the core's alarm will next be checked ([`Event::Wake`]); `None` if no check is scheduled.
+    /// The virtual time at which the core's alarm will next be checked ([`Event::Wake`]); `None` if no check
+    /// is scheduled.
     pub wake: Option<Time>,
     /// The effects that the core requested while a sync was in progress.
     outbox: Vec<Effect<P::Message, P::Record>>,
@@ -92,14 +95,16 @@ pub enum Event<P: Protocol> {
     Synced {
         /// The node with this disk.
         node: NodeId,
-        /// The incarnation of the node's process that requested the sync. If it has ended, the event is ignored.
+        /// The incarnation of the node's process that requested the sync. If it has ended, the event is
+        /// ignored.
         incarnation: u32,
     },
     /// The simulation checks whether the nodes that have received SIGTERM have finished their work.
     Terminate(Box<Termination>),
     /// The membership controller, which adds and removes nodes, takes its next steps.
     ChangeMembers {
-        /// The number of the membership change that these steps belong to. If a later one has begun, the event is ignored.
+        /// The number of the membership change that these steps belong to. If a later one has begun, the
+        /// event is ignored.
         change_number: u64,
     },
     /// A process that was started reads its disk and begins to run the protocol.
@@ -148,8 +153,8 @@ impl<P: Protocol> Machine<P> {
         self.paused.is_none() && self.core.as_ref().is_some_and(|core| core.status().role == Role::Leader)
     }
 
-    /// Returns whether a node that has received SIGTERM may exit: the protocol core has stopped, and everything that it
-    /// requested, such as disk writes and messages, is done.
+    /// Returns whether a node that has received SIGTERM may exit: the protocol core has stopped, and
+    /// everything that it requested, such as disk writes and messages, is done.
     pub fn has_stopped(&self) -> bool {
         let stopped = self.paused.is_none() && self.core.as_ref().is_some_and(|core| core.status().stopped);
         stopped && !self.syncing && self.outbox.is_empty()
@@ -174,11 +179,13 @@ impl<P: Protocol> Machine<P> {
         self.syncing = false;
     }
 
-    /// Takes the new `effects` of the core, the disk writes, messages and replies that it requests. Writes the records to the
-    /// disk, and moves to `ready` the messages and replies that need not wait for a sync, because no record comes before them.
-    /// Returns whether a sync has to start now. `bug` is the planted bug of this run; `None` if there is none.
+    /// Takes the new `effects` of the core, the disk writes, messages and replies that it requests. Writes
+    /// the records to the disk, and moves to `ready` the messages and replies that need not wait for a sync,
+    /// because no record comes before them. Returns whether a sync has to start now. `bug` is the planted bug
+    /// of this run; `None` if there is none.
     ///
-    /// This is group commit: one sync covers all records that are waiting, and everything requested after them waits for it.
+    /// This is group commit: one sync covers all records that are waiting, and everything requested after
+    /// them waits for it.
     pub fn accept_effects(
         &mut self,
         effects: &mut Vec<Effect<P::Message, P::Record>>,
@@ -220,7 +227,8 @@ impl<P: Protocol> Machine<P> {
         })
     }
 
-    /// Completes a sync: the written records are durable now, and the effects that waited for them are moved to `ready`.
+    /// Completes a sync: the written records are durable now, and the effects that waited for them are moved
+    /// to `ready`.
     pub fn complete_sync(&mut self, ready: &mut Vec<Effect<P::Message, P::Record>>) {
         self.disk.sync();
         self.syncing = false;

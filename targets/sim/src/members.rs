@@ -26,7 +26,8 @@ impl<P: Protocol> Simulation<P> {
         Ok(())
     }
 
-    /// Starts a membership change or its repair. If another one is still in progress, it ends with the result that it has now.
+    /// Starts a membership change or its repair. If another one is still in progress, it ends with the result
+    /// that it has now.
     pub(crate) fn start_membership_change(&mut self, fault: &Fault) {
         self.read_members();
         if let Some(before) = self.controller.take() {
@@ -71,6 +72,8 @@ impl<P: Protocol> Simulation<P> {
     fn read_members(&mut self) {
         let reported = self.machines.iter().filter(|machine| machine.paused.is_none());
         let reported: Vec<_> = reported.filter_map(|machine| machine.core.as_ref()?.members()).collect();
-        reported.into_iter().for_each(|reported| self.roster.observe(reported));
+        for reported in reported {
+            self.roster.observe(reported);
+        }
     }
 }

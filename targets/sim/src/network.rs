@@ -8,27 +8,31 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-/// The largest number of late duplicates that are under way. Each gets a reply that is duplicated too, so their number would explode.
+/// The largest number of late duplicates that are under way. Each gets a reply that is duplicated too, so
+/// their number would explode.
 const MAX_LATE_COPIES: usize = 1000;
 
 /// The largest number of messages that are recorded.
 const MAX_RECORDED: usize = 1_000_000;
 
-/// The simulated network: all directed links between nodes, with their faults. `M` is what the network keeps of a message
-/// that a link holds back.
+/// The simulated network: all directed links between nodes, with their faults. `M` is what the network keeps
+/// of a message that a link holds back.
 pub struct Network<M> {
     nodes: usize,
     links: Vec<LinkState<M>>,
     environment: Environment,
     pub(crate) conditions: Conditions,
     rng: Rng,
-    /// Makes random delays depend only on the nodes and the time, and on no earlier message, if it has a seed.
+    /// Makes random delays depend only on the nodes and the time, and on no earlier message, if it has a
+    /// seed.
     pub delay_seed: DelaySeed,
     /// The number of messages that nodes have sent, including lost ones.
     pub sent: u64,
-    /// The size of the sent messages as the reference node encodes them, in bytes; counted only if messages are recorded.
+    /// The size of the sent messages as the reference node encodes them, in bytes; counted only if messages
+    /// are recorded.
     pub bytes_sent: u64,
-    /// The messages recorded since they were last taken, up to a maximum number; `None` if messages are not recorded.
+    /// The messages recorded since they were last taken, up to a maximum number; `None` if messages are not
+    /// recorded.
     pub recorded: Option<Vec<SentMessage>>,
     /// Whether each of them has reached a running node.
     pub(crate) is_received: Vec<bool>,
@@ -52,8 +56,8 @@ struct LinkState<M> {
 pub type ArrivalTimes = [Option<Time>; 2];
 
 impl<M> Network<M> {
-    /// Creates a network without injected faults that connects `nodes` nodes. `environment` sets the latencies and the
-    /// usual losses; `rng` draws them for each message.
+    /// Creates a network without injected faults that connects `nodes` nodes. `environment` sets the
+    /// latencies and the usual losses; `rng` draws them for each message.
     pub fn new(nodes: usize, environment: Environment, rng: Rng) -> Network<M> {
         let healthy = || LinkState {
             cut: false,
@@ -86,9 +90,9 @@ impl<M> Network<M> {
         }
     }
 
-    /// Sends a message at `now` and returns its arrival times. `kind` returns the kind of the message; it is called only if
-    /// messages are recorded or a fault is limited to one kind. `hold` returns what the network keeps of the message; it is
-    /// called only if the link holds the message back.
+    /// Sends a message at `now` and returns its arrival times. `kind` returns the kind of the message; it is
+    /// called only if messages are recorded or a fault is limited to one kind. `hold` returns what the
+    /// network keeps of the message; it is called only if the link holds the message back.
     pub fn send(
         &mut self,
         now: Time,
@@ -112,7 +116,8 @@ impl<M> Network<M> {
         self.recorded.as_ref().map(Vec::len).filter(|number| *number < MAX_RECORDED)
     }
 
-    /// Corrects the planned arrival of a recorded message: its receiver has got a copy at this time, or was down.
+    /// Corrects the planned arrival of a recorded message: its receiver has got a copy at this time, or was
+    /// down.
     pub(crate) fn record_arrival(&mut self, number: Option<usize>, time: Option<Time>) {
         let Some((number, recorded)) = number.zip(self.recorded.as_mut()) else { return };
         self.is_received.resize(recorded.len(), false);
@@ -156,7 +161,7 @@ impl<M> Network<M> {
         let leaves = if bytes_per_second > 0 { self.queue(at, now, bytes_per_second) } else { now };
         let twice = self.rng.permille(self.environment.duplicate) || self.affects(duplicate);
         let first = self.arrival_time(fault, leaves);
-        let second = twice.then(|| self.arrival_time(fault, leaves));
+        let second = if twice { Some(self.arrival_time(fault, leaves)) } else { None };
         let Conditions { stragglers, late_duplicates } = self.conditions;
         let late_copy = self.long_delay(late_duplicates).map(|delay| first + delay);
         let late_copy = late_copy.filter(|arrival| self.admit_late_copy(now, *arrival));
@@ -182,16 +187,19 @@ impl<M> Network<M> {
         has_room
     }
 
-    /// Draws a delay for `permille` of a thousand messages: 1 ms to 8 s, each power of two as likely as the others.
+    /// Draws a delay for `permille` of a thousand messages: 1 ms to 8 s, each power of two as likely as the
+    /// others.
     fn long_delay(&mut self, permille: u16) -> Option<Duration> {
-        (permille > 0 && self.rng.permille(permille)).then(|| {
+        if permille > 0 && self.rng.permille(permille) {
             let low = Duration::from_millis(1 << self.rng.below(13));
-            self.rng.span(low, 2 * low)
-        })
+            Some(self.rng.span(low, 2 * low))
+        } else {
+            None
+        }
     }
 
-    /// Sends a client's request or a response at `now`, and returns its arrival time. This path is short and never
-    /// impaired: slow clients would only hide anomalies behind longer intervals.
+    /// Sends a client's request or a response at `now`, and returns its arrival time. This path is short and
+    /// never impaired: slow clients would only hide anomalies behind longer intervals.
     pub fn send_client(&mut self, now: Time) -> Time {
         self.delay_seed.reseed(&mut self.rng, 0, 0, now);
         now + self.rng.span(Duration::from_micros(20), Duration::from_micros(200))
@@ -207,7 +215,9 @@ impl<M> Network<M> {
 
     /// Restores all links that were cut.
     pub fn heal(&mut self) {
-        self.links.iter_mut().for_each(|link| link.cut = false);
+        for link in self.links.iter_mut() {
+            link.cut = false;
+        }
     }
 
     /// Impairs these links, for example by delays or random losses. The fault replaces an earlier one.
@@ -218,10 +228,13 @@ impl<M> Network<M> {
         }
     }
 
-    /// Returns how many messages were of the kind that a link fault is limited to, since the last [`Network::clear`]; `None` if
-    /// no fault is limited to one kind of message.
+    /// Returns how many messages were of the kind that a link fault is limited to, since the last
+    /// [`Network::clear`]; `None` if no fault is limited to one kind of message.
     pub fn matched_messages(&self) -> Option<u64> {
-        self.links.iter().any(|link| link.fault.only.is_some()).then_some(self.matched)
+        if !self.links.iter().any(|link| link.fault.only.is_some()) {
+            return None;
+        }
+        Some(self.matched)
     }
 
     /// Returns whether messages wait at `now` to be sent on this link, because its rate is limited.

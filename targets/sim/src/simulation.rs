@@ -82,11 +82,12 @@ struct OpenCall {
 }
 
 impl<P: Protocol> Simulation<P> {
-    /// Creates a cluster of `nodes` nodes, all down, and `spares` more that may join it later. `options` configure the
-    /// protocol and may plant a bug. All randomness comes from `rng`.
+    /// Creates a cluster of `nodes` nodes, all down, and `spares` more that may join it later. `options`
+    /// configure the protocol and may plant a bug. All randomness comes from `rng`.
     pub fn new(nodes: u16, spares: u16, options: Options, rng: &Rng) -> Simulation<P> {
         let environment = Environment::draw(&mut rng.split("world"));
-        let (ids, initial_members) = (NodeId::all(nodes + spares), NodeId::all(nodes));
+        let ids = NodeId::all(nodes + spares);
+        let initial_members = NodeId::all(nodes);
         let mut clocks = rng.split("clocks");
         let mut clock = || {
             let shown = Time(clocks.below(3_600_000_000_000));
@@ -156,7 +157,8 @@ impl<P: Protocol> Simulation<P> {
         self.network.sent
     }
 
-    /// Returns how many events were scheduled, such as messages and timeouts: a measure of how much was simulated.
+    /// Returns how many events were scheduled, such as messages and timeouts: a measure of how much was
+    /// simulated.
     pub fn events_scheduled(&self) -> u64 {
         self.events.scheduled()
     }
@@ -182,7 +184,8 @@ impl<P: Protocol> Simulation<P> {
         }
     }
 
-    /// Lets an event happen, unless its node is paused or has to wait for processor time. Then it happens later.
+    /// Lets an event happen, unless its node is paused or has to wait for processor time. Then it happens
+    /// later.
     fn handle(&mut self, event: Event<P>) {
         let node = match &event {
             Event::Deliver { to, .. } | Event::Request { to, .. } => Some(*to),
@@ -200,7 +203,7 @@ impl<P: Protocol> Simulation<P> {
         }
         match event {
             Event::Deliver { to, from, message, number } => {
-                let arrival = self.machine(to).core.is_some().then_some(self.now);
+                let arrival = if self.machine(to).core.is_some() { Some(self.now) } else { None };
                 self.network.record_arrival(number, arrival);
                 self.observe_arrival(from, to, &message);
                 self.drive(to, Input::Message { from, message });
@@ -228,7 +231,8 @@ impl<P: Protocol> Simulation<P> {
         }
     }
 
-    /// Passes an input to the protocol core of `node` and performs the effects. Does nothing if the node is down.
+    /// Passes an input to the protocol core of `node` and performs the effects. Does nothing if the node is
+    /// down.
     pub(crate) fn drive(&mut self, node: NodeId, input: Input<P::Message>) {
         let now = self.now;
         let mut effects = std::mem::take(&mut self.effects);
@@ -256,7 +260,7 @@ impl<P: Protocol> Simulation<P> {
         let incarnation = machine.incarnation;
         let was_syncing = machine.is_syncing();
         let syncs = machine.accept_effects(&mut effects, &mut ready, bug);
-        let disk_fault = machine.disk_fault.filter(|_| syncs && !was_syncing);
+        let disk_fault = if syncs && !was_syncing { machine.disk_fault } else { None };
         self.effects = effects;
         if syncs && !was_syncing {
             let slowness = match disk_fault {
@@ -309,7 +313,8 @@ impl<P: Protocol> Simulation<P> {
             tracer.sent(self.now, [from, to], number, label(&message));
         }
 
-        let (kind, hold) = (|| MessageKind::of(&message), || (from, to, message.clone()));
+        let kind = || MessageKind::of(&message);
+        let hold = || (from, to, message.clone());
         let arrivals = self.network.send(self.now, Link { from, to }, kind, hold);
         if let Some(kind) = self.network.last_effect {
             self.unconfirmed.confirm(kind, Link { from, to });
@@ -326,8 +331,8 @@ impl<P: Protocol> Simulation<P> {
         }
     }
 
-    /// Schedules a wake for the core's alarm. If the alarm has moved further away, as it does most of the time,
-    /// nothing is scheduled: the wake that is already scheduled will see that.
+    /// Schedules a wake for the core's alarm. If the alarm has moved further away, as it does most of the
+    /// time, nothing is scheduled: the wake that is already scheduled will see that.
     pub(crate) fn schedule_wake(&mut self, node: NodeId) {
         let now = self.now;
         let machine = self.machine(node);
@@ -389,7 +394,9 @@ impl<P: Protocol> Simulation<P> {
     }
 
     fn boot(&mut self, node: NodeId, incarnation: u32) {
-        let (now, options, initial_members) = (self.now, self.options, self.initial_members.clone());
+        let now = self.now;
+        let options = self.options;
+        let initial_members = self.initial_members.clone();
         let rng = Rng::new(self.boot_rng.bits());
         let machine = self.machine(node);
         if machine.incarnation != incarnation || machine.core.is_some() {
@@ -398,8 +405,8 @@ impl<P: Protocol> Simulation<P> {
         machine.starting = false;
         let disk = match machine.disk.recover() {
             Ok(disk) => disk,
-            // Planted bug rot-taken-for-torn: the log is truncated at the damage, although the records after it were
-            // acknowledged.
+            // Planted bug rot-taken-for-torn: the log is truncated at the damage, although the records after
+            // it were acknowledged.
             Err(record) if options.bug == Some(Bug::RotTakenForTorn) => machine.disk.truncate(record),
             Err(record) => return self.exit_on_damaged_log(node, record),
         };
@@ -415,7 +422,8 @@ impl<P: Protocol> Simulation<P> {
         let number = id.0 / MAX_ATTEMPTS;
         let Some(open) = self.calls.get_mut(&number) else { return };
         open.refused = None;
-        let (call, call_id) = (open.call.clone(), CallId { process: open.process, number });
+        let call = open.call.clone();
+        let call_id = CallId { process: open.process, number };
         if self.machine(to).core.is_none() {
             let at = self.network.send_client(self.now);
             let outcome = Outcome::Fail(FailReason::Unreachable);
@@ -445,11 +453,11 @@ impl<P: Protocol> Simulation<P> {
         self.events.schedule(at, Event::Request { to, id });
     }
 
-    /// The client's call times out. If the last attempt was refused and the next one not yet sent, that attempt
-    /// leaves no doubt.
+    /// The client's call times out. If the last attempt was refused and the next one not yet sent, that
+    /// attempt leaves no doubt.
     fn time_out(&mut self, call: u64) {
         let Some(open) = self.calls.get(&call) else { return };
-        let refused = open.refused.clone().filter(|_| self.retries);
+        let refused = if self.retries { open.refused.clone() } else { None };
         let last = refused.unwrap_or(Outcome::Unknown(UnknownReason::Timeout));
         let outcome = open.redirect.conclude(last);
         self.complete(call, outcome);
@@ -594,7 +602,9 @@ impl<P: Protocol> Cluster for Simulation<P> {
     }
 
     fn start(&mut self) -> Result<(), HarnessError> {
-        self.initial_members.clone().into_iter().for_each(|node| self.start_node(node));
+        for node in self.initial_members.clone() {
+            self.start_node(node);
+        }
         let limit = Time::from_secs(60);
         while self.primaries().is_empty() && !self.violated {
             let Some((time, event)) = self.events.next(limit) else {

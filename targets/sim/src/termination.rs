@@ -8,7 +8,8 @@ use history::{Fault, NodeId, Time, fact};
 use protocols::{Input, Protocol};
 use std::time::Duration;
 
-/// How long a node may take to stop; then it exits with unfinished work. The reference node has the same limit.
+/// How long a node may take to stop; then it exits with unfinished work. The reference node has the same
+/// limit.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often the simulation checks whether the nodes have stopped.
 const INTERVAL: Duration = Duration::from_millis(1);
@@ -27,9 +28,12 @@ pub struct Termination {
 }
 
 impl<P: Protocol> Simulation<P> {
-    /// Sends SIGTERM to `nodes`, as `fault` demands. The result of the fault is reported once all of them have exited.
+    /// Sends SIGTERM to `nodes`, as `fault` demands. The result of the fault is reported once all of them
+    /// have exited.
     pub(crate) fn terminate(&mut self, nodes: &[NodeId], fault: Fault) {
-        let (mut remaining, mut seen, requested_at) = (Vec::new(), Vec::new(), self.now);
+        let mut remaining = Vec::new();
+        let mut seen = Vec::new();
+        let requested_at = self.now;
         for node in nodes.iter().copied() {
             let machine = self.machine(node);
             if std::mem::take(&mut machine.frozen) {
@@ -50,8 +54,8 @@ impl<P: Protocol> Simulation<P> {
         self.check_termination(Termination { fault, requested_at, remaining, seen, doubts: Vec::new() });
     }
 
-    /// Ends the nodes that have finished their work or exceeded the time limit. Reports the result of the fault when no
-    /// node remains.
+    /// Ends the nodes that have finished their work or exceeded the time limit. Reports the result of the
+    /// fault when no node remains.
     pub(crate) fn check_termination(&mut self, mut termination: Termination) {
         let took = self.now.since(termination.requested_at);
         let after_ms = took.as_millis();

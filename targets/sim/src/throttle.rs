@@ -4,11 +4,12 @@ use history::Time;
 
 /// The period in which a quota is renewed, in nanoseconds: the default of the kernel's CPU bandwidth control.
 const PERIOD: u64 = 100_000_000;
-/// The processor time that a core needs for one event, in nanoseconds. Without it a limit would have no effect.
+/// The processor time that a core needs for one event, in nanoseconds. Without it a limit would have no
+/// effect.
 const STEP: u64 = 100_000;
 
-/// A limit of a node's processor time, like that of a control group: there is a quota for each period, and when it is
-/// exhausted, the process waits for the next period.
+/// A limit of a node's processor time, like that of a control group: there is a quota for each period, and
+/// when it is exhausted, the process waits for the next period.
 #[derive(Debug, Clone, Copy)]
 pub struct Throttle {
     quota: u64,
@@ -19,8 +20,8 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Creates a limit of `permille` thousandths of one processor. The node can always handle at least one event in each period
-    /// of 100 ms.
+    /// Creates a limit of `permille` thousandths of one processor. The node can always handle at least one
+    /// event in each period of 100 ms.
     pub fn new(permille: u16) -> Throttle {
         let quota = (PERIOD / 1000 * u64::from(permille)).max(STEP);
         Throttle { quota, period: 0, used: 0, waited: 0 }

@@ -1,4 +1,5 @@
-//! What follows from a definition for each node: its role, its processes, its turn to start, and whether clients use it.
+//! What follows from a definition for each node: its role, its processes, its turn to start, and whether
+//! clients use it.
 
 use crate::description::Description;
 use crate::description::sections::{Files, Process};
@@ -48,7 +49,8 @@ pub struct Application {
     /// The services that run, with their dependencies; empty for all.
     #[doc(hidden)]
     pub services: Vec<String>,
-    /// The manifests of Kubernetes whose workloads are the roles, if they have no processes; empty if they are deployed already.
+    /// The manifests of Kubernetes whose workloads are the roles, if they have no processes; empty if they
+    /// are deployed already.
     #[doc(hidden)]
     pub manifests: Option<Vec<PathBuf>>,
     /// The Service of Kubernetes through which clients connect.
@@ -106,7 +108,8 @@ impl Placement {
 }
 
 impl Application {
-    /// Derives the application from the other fields of a description. Its settings may change the numbers of nodes.
+    /// Derives the application from the other fields of a description. Its settings may change the numbers of
+    /// nodes.
     pub(crate) fn of(definition: &Description) -> Result<Application, String> {
         let Description { processes, cluster, client, compose, manifests, home, .. } = definition;
 
@@ -158,7 +161,8 @@ impl Application {
         application.check(definition).map(|()| application)
     }
 
-    /// Returns the roles with the port of clients. Processes of shipped definitions count only if no other has it.
+    /// Returns the roles with the port of clients. Processes of shipped definitions count only if no other
+    /// has it.
     fn roles_with_port(&self, definition: &Description) -> Vec<String> {
         let with_port = |is_shipped: bool| -> Vec<String> {
             let processes = definition.processes.iter().zip(&self.placements);
@@ -244,8 +248,9 @@ impl Application {
         name == "init" && self.roles.iter().all(|(role, _)| role != name)
     }
 
-    /// Returns the length of the longest chain of roles for which a node waits, up to the number of roles. A node that
-    /// waits for the command `init`, also through other roles, gets a stage after those of all others.
+    /// Returns the length of the longest chain of roles for which a node waits, up to the number of roles. A
+    /// node that waits for the command `init`, also through other roles, gets a stage after those of all
+    /// others.
     pub fn start_stage(&self, node: NodeId) -> usize {
         let mut roles: BTreeSet<&str> = self.roles.of(node).into_iter().collect();
         let mut first = 0;
@@ -342,7 +347,8 @@ mod tests {
     #[test]
     fn each_node_has_the_processes_of_its_role() {
         let definition = Description::parse(SHOP, None).unwrap();
-        let (application, nodes) = (definition.application(), NodeId::all(definition.nodes));
+        let application = definition.application();
+        let nodes = NodeId::all(definition.nodes);
         assert_eq!(application.roles.names(), ["front", "db1", "db2", "app1", "app2"]);
         let first = |node: &NodeId| definition.processes_of(*node)[0].name.clone();
         assert_eq!(

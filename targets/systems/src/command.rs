@@ -52,8 +52,8 @@ pub(crate) fn has_crlf(file: &Path) -> bool {
         .is_some_and(|line| line.starts_with(b"#!") && line.ends_with(b"\r"))
 }
 
-/// Runs a command for at most `limit`. With `stop`, it runs for the harness: it ends when that becomes true, and leaves no process
-/// behind. Without, it is part of a node.
+/// Runs a command for at most `limit`. With `stop`, it runs for the harness: it ends when that becomes true,
+/// and leaves no process behind. Without, it is part of a node.
 ///
 /// # Errors
 /// If it cannot be started, or was ended.
@@ -64,13 +64,16 @@ pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> 
         let is_crlf = error.kind() == io::ErrorKind::NotFound && has_crlf(&script);
         format!("{program}: {error}{}", if is_crlf { CRLF } else { "" })
     };
-    // Unlike a pipe, a file does not have to be read meanwhile, and processes that the command leaves behind do not matter.
+    // Unlike a pipe, a file does not have to be read meanwhile, and processes that the command leaves behind
+    // do not matter.
     let file = || -> io::Result<File> { Ok(memfd_create("output", MFdFlags::MFD_CLOEXEC)?.into()) };
-    let (output, errors) = (file().map_err(failed)?, file().map_err(failed)?);
+    let output = file().map_err(failed)?;
+    let errors = file().map_err(failed)?;
     command.stdout(output.try_clone().map_err(failed)?).stderr(errors.try_clone().map_err(failed)?);
     let spawned =
         if stop.is_some() { Tether::spawn(&mut command) } else { command.spawn().map(|child| (child, None)) };
-    let ((mut child, _tether), begin) = (spawned.map_err(failed)?, Instant::now());
+    let (mut child, _tether) = spawned.map_err(failed)?;
+    let begin = Instant::now();
     let is_too_long = |file: &File| file.metadata().is_ok_and(|file| file.len() > MAX_OUTPUT);
     loop {
         let status = child.try_wait().map_err(failed)?;
@@ -119,7 +122,8 @@ impl Finished {
     }
 }
 
-/// Returns why a program has failed, from its error output: the last two lines, unless a stack trace follows the error.
+/// Returns why a program has failed, from its error output: the last two lines, unless a stack trace follows
+/// the error.
 pub fn cause(text: &str) -> String {
     let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(2));

@@ -1,5 +1,5 @@
-//! The offered types that cannot grow, [`Definition`] and [`SystemSpec`], and the functions that take them. Each converts to a
-//! [`Description`] and calls that.
+//! The offered types that cannot grow, [`Definition`] and [`SystemSpec`], and the functions that take them.
+//! Each converts to a [`Description`] and calls that.
 
 use crate::description::sections::{
     ClientDefinition, ClusterDefinition, Guarantees, MembersDefinition, Process,
@@ -16,8 +16,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The definition of a system under test: a TOML file that says how to run its nodes, how clients use it and what it
-/// guarantees.
+/// The definition of a system under test: a TOML file that says how to run its nodes, how clients use it and
+/// what it guarantees.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Definition {
@@ -29,10 +29,11 @@ pub struct Definition {
     /// The number of nodes in a test, unless the command line sets another one.
     #[serde(default = "three", deserialize_with = "typed::number")]
     pub nodes: u16,
-    /// The container image with the system's programs, unless `--image` names another one; `None` if there is no default.
+    /// The container image with the system's programs, unless `--image` names another one; `None` if there is
+    /// no default.
     pub image: Option<String>,
-    /// The settings of the system, by name, with their default values. The texts of the definition use them as variables, and
-    /// the command line can change them.
+    /// The settings of the system, by name, with their default values. The texts of the definition use them
+    /// as variables, and the command line can change them.
     #[serde(default)]
     pub settings: BTreeMap<String, serde_json::Value>,
     /// The processes of each node, in the order in which they are started.
@@ -47,7 +48,8 @@ pub struct Definition {
     pub client: ClientDefinition,
     /// The consistency that the system's documentation guarantees, and under which faults.
     pub guarantees: Guarantees,
-    /// The directory of the definition's file, in which commands are run; `None` for definitions that are part of the program.
+    /// The directory of the definition's file, in which commands are run; `None` for definitions that are
+    /// part of the program.
     #[serde(skip)]
     pub home: Option<PathBuf>,
     /// The text of the definition, as it was written.
@@ -89,7 +91,8 @@ impl From<Description> for Definition {
     }
 }
 
-/// A user may have built or changed a definition, so its fields count. Keys for which it has no field come from its text.
+/// A user may have built or changed a definition, so its fields count. Keys for which it has no field come
+/// from its text.
 impl From<&Definition> for Description {
     fn from(definition: &Definition) -> Description {
         let Definition {
@@ -143,12 +146,14 @@ impl Definition {
     /// Reads a definition from a file. A program stands for one whose nodes speak Maelstrom's protocol.
     ///
     /// # Errors
-    /// If the file cannot be read, or is not a valid definition. The error says where the mistake is and what is expected.
+    /// If the file cannot be read, or is not a valid definition. The error says where the mistake is and what
+    /// is expected.
     pub fn read(path: &Path) -> Result<Definition, HarnessError> {
         Description::read(path).map(Definition::from)
     }
 
-    /// Parses the text of a definition. `home` is the directory of its file; `None` if it is part of the program.
+    /// Parses the text of a definition. `home` is the directory of its file; `None` if it is part of the
+    /// program.
     ///
     /// # Errors
     /// If the text is not a valid definition. The error says where the mistake is and what is expected.
@@ -171,9 +176,9 @@ impl Definition {
         Description::from(self).uses_systemd()
     }
 
-    /// Returns the commands of all processes, probes, client programs and checks, each as a program and its arguments. They show which
-    /// programs a virtual machine needs. A shell script among the files of a process counts as the command `sh` with the text
-    /// of the script. Every text may contain variables.
+    /// Returns the commands of all processes, probes, client programs and checks, each as a program and its
+    /// arguments. They show which programs a virtual machine needs. A shell script among the files of a
+    /// process counts as the command `sh` with the text of the script. Every text may contain variables.
     pub fn commands(&self) -> Vec<Vec<String>> {
         Description::from(self).commands()
     }
@@ -227,28 +232,31 @@ impl SystemSpec {
         system_spec::SystemSpec::from(self).application().clone()
     }
 
-    /// Returns the kinds of faults under which the system's guarantees hold, separated by commas as for `--nemesis`.
+    /// Returns the kinds of faults under which the system's guarantees hold, separated by commas as for
+    /// `--nemesis`.
     pub fn survives(&self) -> String {
         system_spec::SystemSpec::from(self).survives()
     }
 
-    /// Changes the system's definition. `settings` are values for its templates, and `client` are options of its
-    /// `[client]` section; each is written as `KEY=VALUE`.
+    /// Changes the system's definition. `settings` are values for its templates, and `client` are options of
+    /// its `[client]` section; each is written as `KEY=VALUE`.
     ///
     /// # Errors
-    /// If an option is not written as `KEY=VALUE`, the system has no setting with this name, or it has no definition.
+    /// If an option is not written as `KEY=VALUE`, the system has no setting with this name, or it has no
+    /// definition.
     pub fn with_options(self, settings: &[String], client: &[String]) -> Result<SystemSpec, HarnessError> {
         system_spec::SystemSpec::from(&self).with_options(settings, client).map(SystemSpec::from)
     }
 
-    /// Returns whether clients translate even unusual calls correctly, such as a transaction without operations or the
-    /// release of a lock that another client holds. Programs of the user may not, and NATS stores an element as often as it
-    /// is added.
+    /// Returns whether clients translate even unusual calls correctly, such as a transaction without
+    /// operations or the release of a lock that another client holds. Programs of the user may not, and NATS
+    /// stores an element as often as it is added.
     pub fn supports_all_edges(&self) -> bool {
         system_spec::SystemSpec::from(self).supports_all_edges()
     }
 
-    /// Returns whether nodes can report which of them is the leader. Those of a definition need a probe for it.
+    /// Returns whether nodes can report which of them is the leader. Those of a definition need a probe for
+    /// it.
     pub fn reports_leader(&self) -> bool {
         system_spec::SystemSpec::from(self).reports_leader()
     }
@@ -267,7 +275,8 @@ pub fn shipped_definitions() -> impl Iterator<Item = Definition> {
     system_spec::shipped_definitions().map(Definition::from)
 }
 
-/// Returns the system with this name, in any case, or the one that a file defines ([`names_file`](crate::names_file)).
+/// Returns the system with this name, in any case, or the one that a file defines
+/// ([`names_file`](crate::names_file)).
 ///
 /// # Errors
 /// If there is none, or its definition is invalid.
@@ -275,9 +284,9 @@ pub fn find(name: &str) -> Result<SystemSpec, HarnessError> {
     system_spec::find(name).map(SystemSpec::from)
 }
 
-/// Returns the adapter of the system with this name, by which the harness starts its nodes and connects clients.
-/// `program` is the path of this program. A protocol can have a known `bug`, and with `retry` its clients send a call
-/// again if no response arrived.
+/// Returns the adapter of the system with this name, by which the harness starts its nodes and connects
+/// clients. `program` is the path of this program. A protocol can have a known `bug`, and with `retry` its
+/// clients send a call again if no response arrived.
 ///
 /// # Errors
 /// If there is no system with this name, or its definition is invalid.
@@ -290,9 +299,10 @@ pub fn adapter_by_name(
     adapter(&find(name)?, program, bug, (retry, false))
 }
 
-/// Returns the adapter of a system, by which the harness starts its nodes and connects clients. `program` is the path
-/// of this program. A protocol can have a known `bug`, and with `retry` its clients send a call again if no response
-/// arrived. `external` is true if the nodes were started by the user, not by this program.
+/// Returns the adapter of a system, by which the harness starts its nodes and connects clients. `program` is
+/// the path of this program. A protocol can have a known `bug`, and with `retry` its clients send a call
+/// again if no response arrived. `external` is true if the nodes were started by the user, not by this
+/// program.
 ///
 /// # Errors
 /// If the definition describes no valid client.
@@ -324,8 +334,8 @@ pub fn driver_of(definition: &Definition, program: &Path, run: &RunFacts) -> Res
 }
 
 impl DefinedSystem {
-    /// Creates the system from its definition. `program` is the path of this program, which runs the processes of each node
-    /// with its command `supervise`.
+    /// Creates the system from its definition. `program` is the path of this program, which runs the
+    /// processes of each node with its command `supervise`.
     ///
     /// # Errors
     /// If the definition describes no valid client.
@@ -354,8 +364,8 @@ impl Application {
 }
 
 impl NodeVariables {
-    /// Returns the variables of all nodes that the node with this configuration can reach, and its own, in the order of their
-    /// numbers. Not all of them have to be members.
+    /// Returns the variables of all nodes that the node with this configuration can reach, and its own, in
+    /// the order of their numbers. Not all of them have to be members.
     pub fn of_all(definition: &Definition, config: &NodeConfig) -> Vec<NodeVariables> {
         Description::from(definition).reachable_nodes(config)
     }
@@ -367,13 +377,14 @@ impl Variables {
         Description::from(definition).variables(config)
     }
 
-    /// Returns the values for each node of a cluster with these addresses, as commands see them that run where clients run.
-    /// `dir` is a directory for their files.
+    /// Returns the values for each node of a cluster with these addresses, as commands see them that run
+    /// where clients run. `dir` is a directory for their files.
     pub fn of_cluster(definition: &Definition, addresses: &[(NodeId, IpAddr)], dir: &Path) -> Vec<Variables> {
         Description::from(definition).cluster_variables(addresses, dir)
     }
 
-    /// Returns the values for each node of an imaginary cluster, with which texts are checked before anything is started.
+    /// Returns the values for each node of an imaginary cluster, with which texts are checked before anything
+    /// is started.
     pub fn imaginary(definition: &Definition) -> Vec<Variables> {
         Description::from(definition).imaginary_variables()
     }

@@ -69,8 +69,8 @@ struct StartedNode {
 }
 
 impl DefinedSystem {
-    /// Creates the system for one cluster. `program` is the path of this program, which runs the processes of each node with its
-    /// command `supervise`, and `run` is what client programs learn about the run.
+    /// Creates the system for one cluster. `program` is the path of this program, which runs the processes of
+    /// each node with its command `supervise`, and `run` is what client programs learn about the run.
     ///
     /// # Errors
     /// If the definition describes no valid client.
@@ -102,8 +102,8 @@ impl DefinedSystem {
         })
     }
 
-    /// Sets whether the nodes were started by the user, not by this program. If so, this process checks itself which of them
-    /// are ready and which one is the leader.
+    /// Sets whether the nodes were started by the user, not by this program. If so, this process checks
+    /// itself which of them are ready and which one is the leader.
     #[must_use]
     pub fn external(self, external: bool) -> DefinedSystem {
         DefinedSystem { external, ..self }
@@ -116,7 +116,8 @@ impl DefinedSystem {
         DefinedSystem { is_observed: self.is_observed || is_observed, ..self }
     }
 
-    /// Sets whether the nodes prepare for clock faults, which makes their waits for a time of day a little slower.
+    /// Sets whether the nodes prepare for clock faults, which makes their waits for a time of day a little
+    /// slower.
     #[doc(hidden)]
     #[must_use]
     pub fn expecting_clock_faults(self, has_clock_faults: bool) -> DefinedSystem {
@@ -136,8 +137,8 @@ impl DefinedSystem {
         let node = variables.find(is_it).cloned();
         let may_lead =
             node.as_ref().is_some_and(|it| self.definition.application.may_lead(NodeId(it.node.id)));
-        let (ready, leader) =
-            (Probe::port(port), self.definition.cluster.leader.clone().filter(|_| may_lead));
+        let ready = Probe::port(port);
+        let leader = if may_lead { self.definition.cluster.leader.clone() } else { None };
         let check = move || {
             let variables = node.filter(|variables| is_service || ready.check(variables).is_ok())?;
             let primary = leader.is_some_and(|leader| leader.check(&variables).is_ok());
@@ -167,14 +168,16 @@ impl DefinedSystem {
     fn endpoint(&self, node: NodeId, address: SocketAddr) -> Option<ClientEndpoint> {
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let StartedNode { variables, directory } = nodes.get(&node)?;
-        let (variables, directory) = (Arc::clone(variables), directory.clone());
+        let variables = Arc::clone(variables);
+        let directory = directory.clone();
         Some(ClientEndpoint { process: None, node, address, variables, directory })
     }
 }
 
 /// Repeats the command `init` until it succeeds, for at most `limit`.
 fn run_init(init: &[String], variables: &Variables, limit: Duration) -> Result<(), String> {
-    let (words, begin) = (variables.render_all(init)?, Instant::now());
+    let words = variables.render_all(init)?;
+    let begin = Instant::now();
     loop {
         let finished =
             command::run(command::prepare(&words, &variables.home)?, limit, Some(&AtomicBool::new(false)));
@@ -195,7 +198,8 @@ fn run_init(init: &[String], variables: &Variables, limit: Duration) -> Result<(
 async fn administer<T: DeserializeOwned>(address: SocketAddr, request: MembersRequest) -> Result<T, String> {
     let exchange = async {
         let mut stream = BufReader::new(TcpStream::connect(address).await?);
-        let (mut status, mut response) = (String::new(), String::new());
+        let mut status = String::new();
+        let mut response = String::new();
         stream.read_line(&mut status).await?;
         stream.write_all((serde_json::to_string(&request)? + "\n").as_bytes()).await?;
         if stream.read_line(&mut response).await? == 0 {
@@ -260,7 +264,9 @@ impl System for DefinedSystem {
         let spec = serde_json::to_string(&spec).expect("a specification consists of texts and numbers");
 
         let mut args = vec!["supervise".to_owned(), "--parent".to_owned(), config.parent.to_string()];
-        args.extend(self.has_clock_faults.then(|| "--clock-faults".to_owned()));
+        if self.has_clock_faults {
+            args.push("--clock-faults".to_owned());
+        }
         args.push(spec);
         NodeCommand { program: self.program.clone(), args, env: Vec::new() }
     }
@@ -297,7 +303,8 @@ impl System for DefinedSystem {
     }
 
     fn initialize(&self) -> BoxFuture<Result<(), String>> {
-        let (init, limit) = (self.definition.application.init.clone(), self.start_timeout());
+        let init = self.definition.application.init.clone();
+        let limit = self.start_timeout();
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         // The nodes that serve clients may wait for the command.
         let first =
@@ -362,8 +369,8 @@ impl System for DefinedSystem {
     }
 
     fn own_restart(&self, name: &str) -> Option<OwnRestart> {
-        let (fault, roles) =
-            (self.definition.application.own.find(name)?, &self.definition.application.roles);
+        let fault = self.definition.application.own.find(name)?;
+        let roles = &self.definition.application.roles;
         if fault.restore.is_empty() {
             return fault.restart_with.as_ref().map(|_| OwnRestart::Rolling);
         }

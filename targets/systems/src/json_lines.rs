@@ -1,5 +1,5 @@
-//! Operations and their results as lines of JSON, in the terms of Jepsen: how a client program in any language
-//! communicates with Tribunal. `docs/reference/client-protocol.md` describes them.
+//! Operations and their results as lines of JSON, in the terms of Jepsen: how a client program in any
+//! language communicates with Tribunal. `docs/reference/client-protocol.md` describes them.
 
 use crate::drivers::excerpt;
 use crate::variables::NodeVariables;
@@ -58,8 +58,8 @@ enum Kind {
     Info,
 }
 
-/// Returns the line by which a client program is requested to execute a call; `None` if client programs do not support this
-/// kind of call. The program's response repeats `id`.
+/// Returns the line by which a client program is requested to execute a call; `None` if client programs do
+/// not support this kind of call. The program's response repeats `id`.
 pub fn request(id: u64, call: &Call) -> Option<String> {
     if let Some((name, arguments)) = call.own_text() {
         return Some(format!("{{\"f\":{},\"id\":{id},\"value\":{arguments}}}\n", Json::from(name)));
@@ -69,7 +69,8 @@ pub fn request(id: u64, call: &Call) -> Option<String> {
     Some(line.to_string() + "\n")
 }
 
-/// Returns an operation for checks: `f`, `value` and `key` as client programs get them, `type`, and `result` or `error`.
+/// Returns an operation for checks: `f`, `value` and `key` as client programs get them, `type`, and `result`
+/// or `error`.
 pub fn operation_as_json(call: &Call, outcome: &Outcome) -> Json {
     let mut line = call_as_json(call).unwrap_or_else(|| json!({"f": call.kind().name(), "value": null}));
     let (kind, field, value) = match outcome {
@@ -149,8 +150,8 @@ fn mop(mop: &Mop) -> Option<Json> {
     })
 }
 
-/// Returns the outcome of the call with this id, which a client program has reported in `line`. If the line is invalid, the
-/// outcome is unknown.
+/// Returns the outcome of the call with this id, which a client program has reported in `line`. If the line
+/// is invalid, the outcome is unknown.
 pub fn outcome(id: u64, call: &Call, line: &str) -> Outcome {
     let unknown = |why: String| Outcome::Unknown(UnknownReason::Other(why));
     let expected = format!("expected JSON such as {{\"id\":{id},\"type\":\"ok\"}}");
@@ -181,7 +182,8 @@ pub fn outcome(id: u64, call: &Call, line: &str) -> Outcome {
     }
 }
 
-/// Returns the outcome of a call that has failed with this line, if the line names another of the `nodes` to try.
+/// Returns the outcome of a call that has failed with this line, if the line names another of the `nodes` to
+/// try.
 pub fn redirect(line: &str, nodes: &[NodeVariables]) -> Option<Outcome> {
     #[derive(Deserialize)]
     struct Redirected {
@@ -208,8 +210,8 @@ pub fn answers(id: u64, line: &str) -> bool {
     serde_json::from_str::<Numbered>(line).is_ok_and(|response| response.id == id)
 }
 
-/// Returns the outcome of a call that was executed successfully with the result `value`. It is unknown if this kind of call
-/// cannot have such a result.
+/// Returns the outcome of a call that was executed successfully with the result `value`. It is unknown if
+/// this kind of call cannot have such a result.
 fn success_outcome(call: &Call, value: &Json) -> Outcome {
     let hint = match call {
         Call::Acquire { .. } => ": expected a fencing token, which is an integer from 0, or null",
@@ -283,8 +285,8 @@ fn register(value: &Json) -> Option<Option<Value>> {
     if value.is_null() { Some(None) } else { Some(Some(Value(value.as_i64()?))) }
 }
 
-/// Reads the result of the acquisition of a lock: a fencing token, which may be a string of digits, or nothing. The outer
-/// `None` means that it is neither.
+/// Reads the result of the acquisition of a lock: a fencing token, which may be a string of digits, or
+/// nothing. The outer `None` means that it is neither.
 fn fencing_token(value: &Json) -> Option<Option<u64>> {
     if value.is_null() || *value == no_value() {
         return Some(None);
@@ -437,8 +439,8 @@ mod tests {
 
     #[test]
     fn garbled_lines_leave_the_outcome_unknown() {
-        let (mut rng, line) =
-            (history::Rng::new(1), r#"{"id":1,"type":"ok","value":[["r",3,[1,2]],["append",3,5]]}"#);
+        let mut rng = history::Rng::new(1);
+        let line = r#"{"id":1,"type":"ok","value":[["r",3,[1,2]],["append",3,5]]}"#;
         let right = outcome(1, &txn(), line);
         for _ in 0..50_000 {
             let mut bytes = line.as_bytes().to_vec();

@@ -1,8 +1,8 @@
 //! # How to start each system and how to communicate with it
 //!
-//! The reference node, which is Tribunal's own implementation of the protocols, has its own adapter. Every other system
-//! has a definition in TOML. Its clients use one of the drivers, or a program in any language. Nothing here depends on
-//! hosts or faults.
+//! The reference node, which is Tribunal's own implementation of the protocols, has its own adapter. Every
+//! other system has a definition in TOML. Its clients use one of the drivers, or a program in any language.
+//! Nothing here depends on hosts or faults.
 
 mod application;
 #[doc(hidden)]

@@ -1,7 +1,8 @@
-//! Which line breaks of a template stay: all, except those of lines that have only tags such as `{% endif %}`.
+//! Which line breaks of a template stay: all, except those of lines that have only tags such as
+//! `{% endif %}`.
 //!
-//! Jinja drops either the break after each such tag or none. The first would join two lines of a script or configuration, and the
-//! second would end a command that goes on after `\`.
+//! Jinja drops either the break after each such tag or none. The first would join two lines of a script or
+//! configuration, and the second would end a command that goes on after `\`.
 
 use regex::Regex;
 use std::sync::LazyLock;
@@ -12,9 +13,12 @@ static TAG: LazyLock<Regex> = LazyLock::new(|| {
         .expect("the pattern is valid")
 });
 
-/// Returns the template with `+` in each tag that ends a line with other text, by which Jinja keeps the line break.
+/// Returns the template with `+` in each tag that ends a line with other text, by which Jinja keeps the line
+/// break.
 pub(crate) fn kept(template: &str) -> String {
-    let (mut marked, mut copied, mut line_has_text) = (String::new(), 0, false);
+    let mut marked = String::new();
+    let mut copied = 0;
+    let mut line_has_text = false;
     for found in TAG.captures_iter(template) {
         let tag = found.get_match();
         let before = &template[copied..tag.start()];

@@ -49,7 +49,8 @@ pub(crate) struct OwnFault {
     pub scenarios: Vec<String>,
 }
 
-/// The state of a fault on each node of one cluster. It is locked during a step, so that no repair overtakes an injection.
+/// The state of a fault on each node of one cluster. It is locked during a step, so that no repair overtakes
+/// an injection.
 #[derive(Debug, Default)]
 pub(crate) struct FaultState(Mutex<BTreeMap<u16, Progress>>);
 
@@ -160,7 +161,8 @@ impl OwnFaults {
         let mut taken =
             [&FaultKind::ALL.map(FaultKind::name)[..], &["all", "none", "together", "heal"]].concat();
         for fault in &self.faults {
-            let (name, line) = (fault.name.get_ref(), definition.line_of(&fault.name));
+            let name = fault.name.get_ref();
+            let line = definition.line_of(&fault.name);
             let checked = check_name(name, &taken).and_then(|_| fault.check(definition));
             checked.map_err(|why| format!("the fault {name:?} in line {line}: {why}"))?;
             taken.push(name);

@@ -16,11 +16,12 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const KINDS: &str = "a probe in the definition needs either tcp, http or command";
 /// What precedes the statuses at the end of a URL.
 const STATUSES: &str = "#status=";
-/// How long a command may take. On a busy machine, the start of an interpreter alone can take more than a second.
+/// How long a command may take. On a busy machine, the start of an interpreter alone can take more than a
+/// second.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A check of a running node, such as whether it is ready or the leader. It succeeds or fails. Exactly one of `tcp`, `http` and
-/// `command` is set.
+/// A check of a running node, such as whether it is ready or the leader. It succeeds or fails. Exactly one of
+/// `tcp`, `http` and `command` is set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "ProbeSection")]
 pub struct Probe {
@@ -30,8 +31,8 @@ pub struct Probe {
     /// A text to send to the port `tcp`, which must respond; `None` to connect only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send: Option<String>,
-    /// A URL that begins with `http://`. The server must respond with the status 200 or 204, or with one of those that the
-    /// URL names at its end, as in `#status=200,429`.
+    /// A URL that begins with `http://`. The server must respond with the status 200 or 204, or with one of
+    /// those that the URL names at its end, as in `#status=200,429`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
     /// A command that must exit with code 0. It runs in the directory of the definition.
@@ -93,7 +94,9 @@ impl Probe {
     /// If it can never succeed, or has an unknown variable.
     pub fn validate(&self, variables: &Variables) -> Result<(), String> {
         let Probe { tcp, send, http, command, contains } = self;
-        tcp.iter().try_for_each(|port| port_address(port, variables).map(drop))?;
+        for port in tcp.iter() {
+            port_address(port, variables).map(drop)?;
+        }
         let problem = match (tcp, http, command) {
             (Some(_), None, None) if contains.is_some() && send.is_none() => {
                 Some("`contains` also needs `send`, the text to which the port responds".to_owned())
@@ -116,7 +119,10 @@ impl Probe {
             return Err(problem);
         }
         let mut texts = [send, contains].into_iter().flatten().chain(command.iter().flatten());
-        texts.try_for_each(|text| variables.render(text).map(drop))
+        for text in texts {
+            variables.render(text).map(drop)?;
+        }
+        Ok(())
     }
 
     /// Makes the check once. `variables` are those of the node, which also have its address.
@@ -141,8 +147,8 @@ impl Probe {
         Err(format!("the response does not contain {expected:?}: {answer:?}"))
     }
 
-    /// Connects to a port, and sends the text `send`, if there is one. Returns the response, which is complete as soon as
-    /// it contains `expected`; if that is `None`, any response will do.
+    /// Connects to a port, and sends the text `send`, if there is one. Returns the response, which is
+    /// complete as soon as it contains `expected`; if that is `None`, any response will do.
     fn query_port(
         &self,
         port: &str,
@@ -165,14 +171,17 @@ fn connect(address: &SocketAddr) -> Result<TcpStream, String> {
     Ok(stream)
 }
 
-/// Sends a request, and reads until the server closes the connection, the response is complete, or the time is over.
+/// Sends a request, and reads until the server closes the connection, the response is complete, or the time
+/// is over.
 fn exchange(
     mut stream: TcpStream,
     request: &str,
     is_complete: impl Fn(&str) -> bool,
 ) -> Result<String, String> {
     stream.write_all(request.as_bytes()).map_err(|error| error.to_string())?;
-    let (mut answer, mut chunk, deadline) = (Vec::new(), vec![0; 64 << 10], Instant::now() + TIMEOUT);
+    let mut answer = Vec::new();
+    let mut chunk = vec![0; 64 << 10];
+    let deadline = Instant::now() + TIMEOUT;
     while let Some(left) = deadline.checked_duration_since(Instant::now()).filter(|left| !left.is_zero())
         && stream.set_read_timeout(Some(left)).is_ok()
         && let Ok(length @ 1..) = stream.read(&mut chunk)
@@ -208,7 +217,8 @@ fn fetch_page(url: &str) -> Result<String, String> {
     accepted_body(&response, statuses).map_err(|why| format!("http://{host}/{path}: {why}"))
 }
 
-/// Returns the body of a response with one of these statuses. A server may end the connection before it has ended its headers.
+/// Returns the body of a response with one of these statuses. A server may end the connection before it has
+/// ended its headers.
 fn accepted_body(response: &str, statuses: &str) -> Result<String, String> {
     let mut headers = vec![httparse::EMPTY_HEADER; response.lines().count()];
     let mut head = httparse::Response::new(&mut headers);
@@ -432,7 +442,8 @@ mod tests {
 
     #[test]
     fn a_command_that_hangs_is_killed_with_its_children() {
-        let (directory, begin) = (tempfile::tempdir().unwrap(), Instant::now());
+        let directory = tempfile::tempdir().unwrap();
+        let begin = Instant::now();
         let command = ["sh", "-c", "sleep 600 & echo $! > child; wait"].map(str::to_owned);
         let why = run(&command, directory.path(), Duration::from_secs(2)).unwrap_err();
         assert_eq!(why, "sh did not exit within 2 s");

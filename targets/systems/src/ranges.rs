@@ -51,8 +51,8 @@ impl SettingRange {
         }
     }
 
-    /// Draws a value, as `--set` accepts it. Bugs are at the extremes, so each end of a range has a third of the runs. Between them,
-    /// each power of two is as likely as the others.
+    /// Draws a value, as `--set` accepts it. Bugs are at the extremes, so each end of a range has a third of
+    /// the runs. Between them, each power of two is as likely as the others.
     pub fn draw(&self, rng: &mut Rng) -> String {
         match *self {
             SettingRange::Choices(ref choices) => rng.pick(choices).map(Value::to_string).unwrap_or_default(),

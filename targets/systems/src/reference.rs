@@ -1,5 +1,5 @@
-//! The reference node, which is Tribunal's own implementation of the protocols: `tribunal node …`, one process per
-//! member.
+//! The reference node, which is Tribunal's own implementation of the protocols: `tribunal node …`, one
+//! process per member.
 
 use crate::frames;
 use cluster::{
@@ -18,8 +18,8 @@ use std::pin::Pin;
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-/// The system under test that consists of reference nodes, Tribunal's own implementation of the protocols. All run the same
-/// protocol.
+/// The system under test that consists of reference nodes, Tribunal's own implementation of the protocols.
+/// All run the same protocol.
 #[derive(Debug, Clone)]
 pub struct ReferenceSystem {
     program: PathBuf,
@@ -31,8 +31,9 @@ pub struct ReferenceSystem {
 }
 
 impl ReferenceSystem {
-    /// Creates the system for the protocol with this name. `program` is the path of this program, which runs each node with its
-    /// command `node`. `bug` is the name of the known bug that the nodes have; `None` for the correct protocol.
+    /// Creates the system for the protocol with this name. `program` is the path of this program, which runs
+    /// each node with its command `node`. `bug` is the name of the known bug that the nodes have; `None` for
+    /// the correct protocol.
     pub fn new(program: PathBuf, protocol: String, bug: Option<String>) -> ReferenceSystem {
         ReferenceSystem {
             program,
@@ -97,9 +98,15 @@ impl System for ReferenceSystem {
         }
         let Ports { peers, clients, control } = config.ports;
         give("ports", format!("{peers},{clients},{control}"));
-        config.peers.iter().for_each(|(node, address)| give("peer", format!("{node}={address}")));
-        config.messages.iter().for_each(|path| give("messages", path.display().to_string()));
-        config.spares.iter().for_each(|node| give("spare", node.to_string()));
+        for (node, address) in config.peers.iter() {
+            give("peer", format!("{node}={address}"));
+        }
+        for path in config.messages.iter() {
+            give("messages", path.display().to_string());
+        }
+        for node in config.spares.iter() {
+            give("spare", node.to_string());
+        }
         if let Some(bug) = &self.bug {
             give("bug", bug.clone());
         }

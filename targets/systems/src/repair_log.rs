@@ -1,7 +1,9 @@
-//! The undo log for the faults of a definition: their repair commands, which the warden or `tribunal clean` runs after a kill.
+//! The undo log for the faults of a definition: their repair commands, which the warden or `tribunal clean`
+//! runs after a kill.
 //!
-//! Each command is written down before its fault is injected. It may contain a password, and the store may be full, shared or
-//! downloaded. So the file is in memory, only its user can read it, and only such files are executed.
+//! Each command is written down before its fault is injected. It may contain a password, and the store may be
+//! full, shared or downloaded. So the file is in memory, only its user can read it, and only such files are
+//! executed.
 
 use crate::command;
 use linux::lineage::{Lineage, Role};
@@ -17,10 +19,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The places for the files, the best first. They do not depend on the environment, which differs for `tribunal clean`.
+/// The places for the files, the best first. They do not depend on the environment, which differs for
+/// `tribunal clean`.
 const DIRECTORIES: [&str; 2] = ["/dev/shm", "/tmp"];
 const PREFIX: &str = "tribunal-repair-";
-/// How long a repair waits for the end of an injection that was killed with its run. A daemon that it has started may stay.
+/// How long a repair waits for the end of an injection that was killed with its run. A daemon that it has
+/// started may stay.
 const INJECTION_EXIT_TIME: Duration = Duration::from_secs(2);
 
 /// A command that repairs one fault on one node.
@@ -82,15 +86,15 @@ impl Repair {
     }
 }
 
-/// Runs the recorded repairs of the processes that `of` selects, the last one first, and each only once. Returns what was repaired,
-/// or why not.
+/// Runs the recorded repairs of the processes that `of` selects, the last one first, and each only once.
+/// Returns what was repaired, or why not.
 pub fn repair_faults(of: impl Fn(Process) -> bool) -> Vec<Result<String, String>> {
     let files =
         DIRECTORIES.iter().flat_map(|directory| fs::read_dir(directory).into_iter().flatten().flatten());
     let mut files: Vec<(Process, u64, PathBuf)> = files
         .filter_map(|file| {
             let (owner, number) = parse_name(file.file_name().to_str()?)?;
-            of(owner).then(|| (owner, number, file.path()))
+            if of(owner) { Some((owner, number, file.path())) } else { None }
         })
         .collect();
     files.sort();
@@ -117,7 +121,8 @@ pub fn repair_faults(of: impl Fn(Process) -> bool) -> Vec<Result<String, String>
     results
 }
 
-/// Returns the owner and the number of a file; `None` if it is no entry, or its PID is not valid in this namespace.
+/// Returns the owner and the number of a file; `None` if it is no entry, or its PID is not valid in this
+/// namespace.
 fn parse_name(name: &str) -> Option<(Process, u64)> {
     let numbers: Option<Vec<u64>> =
         name.strip_prefix(PREFIX)?.split('-').map(|part| part.parse().ok()).collect();
@@ -125,7 +130,8 @@ fn parse_name(name: &str) -> Option<(Process, u64)> {
     (namespace == pid_namespace()).then_some((Process { pid: pid.try_into().ok()?, birth }, number))
 }
 
-/// Opens and locks an entry. `None` if another user could have written it, or another process has run it meanwhile.
+/// Opens and locks an entry. `None` if another user could have written it, or another process has run it
+/// meanwhile.
 fn claim(path: &Path) -> Option<File> {
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     let file = File::options().read(true).custom_flags(flags.bits()).open(path).ok()?;
@@ -138,7 +144,7 @@ fn claim(path: &Path) -> Option<File> {
 
     // A warden and `tribunal clean` may both be here. The second finds the file removed.
     let is_claimed = is_own(file.metadata().ok()?) && file.lock().is_ok() && is_own(file.metadata().ok()?);
-    is_claimed.then_some(file)
+    if is_claimed { Some(file) } else { None }
 }
 
 #[cfg(test)]
@@ -149,7 +155,8 @@ mod tests {
     #[test]
     fn only_a_private_file_of_this_user_is_executed() {
         let place = tempfile::tempdir().unwrap();
-        let (file, link) = (place.path().join("file"), place.path().join("link"));
+        let file = place.path().join("file");
+        let link = place.path().join("link");
         fs::write(&file, "").unwrap();
         symlink(&file, &link).unwrap();
 

@@ -1,6 +1,7 @@
 //! The definitions that are part of the program.
 
-/// Returns the entry of a definition whose last setting is the Python program beside it. So it needs no file, also when it is copied.
+/// Returns the entry of a definition whose last setting is the Python program beside it. So it needs no file,
+/// also when it is copied.
 macro_rules! with_program {
     ($name:literal) => {{
         let text = concat!(

@@ -35,7 +35,8 @@ impl SystemSpec {
         }
     }
 
-    /// Returns the kinds of faults under which the system's guarantees hold, separated by commas as for `--nemesis`.
+    /// Returns the kinds of faults under which the system's guarantees hold, separated by commas as for
+    /// `--nemesis`.
     pub fn survives(&self) -> String {
         match self {
             SystemSpec::Protocol(info) => info.tolerates.join(","),
@@ -43,11 +44,12 @@ impl SystemSpec {
         }
     }
 
-    /// Changes the system's definition. `settings` are values for its templates, and `client` are options of its
-    /// `[client]` section; each is written as `KEY=VALUE`.
+    /// Changes the system's definition. `settings` are values for its templates, and `client` are options of
+    /// its `[client]` section; each is written as `KEY=VALUE`.
     ///
     /// # Errors
-    /// If an option is not written as `KEY=VALUE`, the system has no setting with this name, or it has no definition.
+    /// If an option is not written as `KEY=VALUE`, the system has no setting with this name, or it has no
+    /// definition.
     pub fn with_options(self, settings: &[String], client: &[String]) -> Result<SystemSpec, HarnessError> {
         // Without the value, which may be a password.
         let refused = |option: &str, why: String| {
@@ -74,16 +76,17 @@ impl SystemSpec {
         Ok(SystemSpec::Defined(Arc::new(definition)))
     }
 
-    /// Returns whether clients translate even unusual calls correctly, such as a transaction without operations or the
-    /// release of a lock that another client holds. Programs of the user may not, and NATS stores an element as often as it
-    /// is added.
+    /// Returns whether clients translate even unusual calls correctly, such as a transaction without
+    /// operations or the release of a lock that another client holds. Programs of the user may not, and NATS
+    /// stores an element as often as it is added.
     pub fn supports_all_edges(&self) -> bool {
         let SystemSpec::Defined(definition) = self else { return true };
         let driver = definition.client.driver.as_deref();
         driver.is_some_and(|driver| !["http", "nats", "maelstrom"].contains(&driver))
     }
 
-    /// Returns whether nodes can report which of them is the leader. Those of a definition need a probe for it.
+    /// Returns whether nodes can report which of them is the leader. Those of a definition need a probe for
+    /// it.
     pub fn reports_leader(&self) -> bool {
         !matches!(self, SystemSpec::Defined(definition) if definition.cluster.leader.is_none())
     }
@@ -115,8 +118,8 @@ fn with_setting(mut definition: Description, setting: &str) -> Result<Descriptio
     if key.starts_with(NODES_OF) || key == scenario::SETTING { definition.checked() } else { Ok(definition) }
 }
 
-/// Parses `KEY=VALUE`. A value that is no TOML is a text without quotes, and so is one that TOML would change: 3.10 may be a
-/// version, not the number 3.1.
+/// Parses `KEY=VALUE`. A value that is no TOML is a text without quotes, and so is one that TOML would
+/// change: 3.10 may be a version, not the number 3.1.
 fn option(text: &str) -> Result<(&str, toml::Value), String> {
     let (key, value) = text.split_once('=').ok_or("write it as KEY=VALUE")?;
     let parsed = format!("value = {value}").parse::<toml::Table>().ok();
@@ -133,8 +136,8 @@ fn option(text: &str) -> Result<(&str, toml::Value), String> {
     Ok((key, parsed.unwrap_or_else(|| toml::Value::String(value.to_owned()))))
 }
 
-/// Returns the names of all systems that are part of the program: first the protocols of the reference node, then the
-/// systems with a definition.
+/// Returns the names of all systems that are part of the program: first the protocols of the reference node,
+/// then the systems with a definition.
 pub fn names() -> impl Iterator<Item = &'static str> {
     PROTOCOLS.iter().map(|info| info.name).chain(SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name))
 }
@@ -150,7 +153,8 @@ pub fn shipped_definitions() -> impl Iterator<Item = Description> {
     })
 }
 
-/// Returns whether a name that no system of the program has stands for a file: it ends with `.toml`, contains a `/`, or exists.
+/// Returns whether a name that no system of the program has stands for a file: it ends with `.toml`, contains
+/// a `/`, or exists.
 pub fn names_file(name: &str) -> bool {
     name.to_ascii_lowercase().ends_with(".toml") || name.contains('/') || Path::new(name).is_file()
 }

@@ -39,7 +39,8 @@ pub struct Variables {
     pub data: PathBuf,
     /// The node's directory for configuration files.
     pub dir: PathBuf,
-    /// The directory of the definition, in which commands run; for definitions that are part of the program, `dir`.
+    /// The directory of the definition, in which commands run; for definitions that are part of the program,
+    /// `dir`.
     pub home: PathBuf,
     /// The members of the cluster, in the order of their numbers.
     pub nodes: Vec<NodeVariables>,
@@ -104,8 +105,8 @@ impl Description {
         NodeVariables { id: node.0, name: self.application.roles.name(node), ip, port }
     }
 
-    /// Returns the variables of all nodes that the node with this configuration can reach, and its own, in the order of their
-    /// numbers. Not all of them have to be members.
+    /// Returns the variables of all nodes that the node with this configuration can reach, and its own, in
+    /// the order of their numbers. Not all of them have to be members.
     pub(crate) fn reachable_nodes(&self, config: &NodeConfig) -> Vec<NodeVariables> {
         // Containers behind a helper have loopback addresses of their own, and no parent on this machine.
         let is_shared = |ip: IpAddr| ip == Ipv4Addr::LOCALHOST || ip.is_loopback() && config.parent != 0;
@@ -137,8 +138,8 @@ impl Description {
         }
     }
 
-    /// Returns the values for each node of a cluster with these addresses, as commands see them that run where clients run.
-    /// `dir` is a directory for their files.
+    /// Returns the values for each node of a cluster with these addresses, as commands see them that run
+    /// where clients run. `dir` is a directory for their files.
     pub fn cluster_variables(&self, addresses: &[(NodeId, IpAddr)], dir: &Path) -> Vec<Variables> {
         let nodes: Vec<NodeVariables> =
             addresses.iter().map(|(node, ip)| self.variables_of_node(*node, *ip)).collect();
@@ -155,7 +156,8 @@ impl Description {
         nodes.iter().map(of_node).collect()
     }
 
-    /// Returns the values for each node of an imaginary cluster, with which texts are checked before anything is started.
+    /// Returns the values for each node of an imaginary cluster, with which texts are checked before anything
+    /// is started.
     pub fn imaginary_variables(&self) -> Vec<Variables> {
         let address = |node: NodeId| (node, IpAddr::V4(Ipv4Addr::new(10, 0, 0, node.0 as u8)));
         let addresses: Vec<_> = NodeId::all(self.nodes.max(1)).into_iter().map(address).collect();
@@ -184,7 +186,9 @@ impl Variables {
     /// Returns the nodes by role. Without roles, all have the role `n`.
     pub fn roles(&self) -> BTreeMap<&str, Vec<&NodeVariables>> {
         let mut roles: BTreeMap<&str, Vec<&NodeVariables>> = BTreeMap::new();
-        self.nodes.iter().for_each(|node| roles.entry(Roles::in_name(&node.name)).or_default().push(node));
+        for node in self.nodes.iter() {
+            roles.entry(Roles::in_name(&node.name)).or_default().push(node);
+        }
         roles
     }
 
@@ -196,8 +200,8 @@ impl Variables {
         self.render_for(text, None)
     }
 
-    /// Returns the text with its variables replaced by their values. `subject` is the value of `node`: the node that a command
-    /// of `[members]` adds or removes.
+    /// Returns the text with its variables replaced by their values. `subject` is the value of `node`: the
+    /// node that a command of `[members]` adds or removes.
     ///
     /// # Errors
     /// If the text is not a valid template, or has an unknown variable.
@@ -245,7 +249,8 @@ impl Variables {
         }
 
         let Extras { subject, history, is_check } = extras;
-        let (role, roles) = (Roles::in_name(&self.node.name), self.roles());
+        let role = Roles::in_name(&self.node.name);
+        let roles = self.roles();
         let nodes = roles.get(role).map_or(&[][..], Vec::as_slice);
         let mut environment = environment();
         environment.set_keep_trailing_newline(true);
@@ -281,7 +286,7 @@ impl Variables {
             let why = error
                 .detail()
                 .map_or_else(|| error.kind().to_string(), |detail| format!("{}: {detail}", error.kind()));
-            let settings = Vec::from_iter(self.settings.keys().map(String::as_str)).join(", ");
+            let settings = self.settings.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
             let settings = if text.contains("settings.") {
                 format!("; settings are: {settings}")
             } else {
@@ -309,8 +314,8 @@ impl Variables {
     }
 }
 
-/// Returns what all templates of a definition have in common: unknown variables are errors, and there are the filters `tojson` and
-/// `urlencode`. Those of minijinja need further features, and escape JSON for HTML.
+/// Returns what all templates of a definition have in common: unknown variables are errors, and there are the
+/// filters `tojson` and `urlencode`. Those of minijinja need further features, and escape JSON for HTML.
 pub(crate) fn environment() -> Environment<'static> {
     let defined = |value: Value| match value.is_undefined() {
         true => Err(minijinja::Error::from(ErrorKind::UndefinedError)),
@@ -327,7 +332,8 @@ pub(crate) fn environment() -> Environment<'static> {
     environment
 }
 
-/// Returns a value as a segment of a path or a value of a query, and a map as a whole query. Only letters, digits and `-._~` stay.
+/// Returns a value as a segment of a path or a value of a query, and a map as a whole query. Only letters,
+/// digits and `-._~` stay.
 fn url_encoded(value: &Value) -> String {
     if let Some(pairs) = value.as_object().and_then(|object| object.try_iter_pairs())
         && value.kind() == minijinja::value::ValueKind::Map
@@ -345,8 +351,8 @@ fn url_encoded(value: &Value) -> String {
     text.bytes().map(encoded).collect()
 }
 
-/// Returns an address for a node that shares this machine's loopback interface with others: unique to the node and
-/// to the run, which is identified by its process id.
+/// Returns an address for a node that shares this machine's loopback interface with others: unique to the
+/// node and to the run, which is identified by its process id.
 fn loopback(run: u32, node: u16) -> IpAddr {
     let [.., high, low] = run.to_be_bytes();
     IpAddr::V4(Ipv4Addr::new(127, 1 + high % 254, low, node as u8))
@@ -374,7 +380,9 @@ impl Variables {
         }
         let commands = [setup, start, restart].into_iter().flatten().chain(unit);
         let mut texts = commands.chain(env.values()).chain(files.values()).chain(user);
-        texts.try_for_each(|text| self.render_all(std::slice::from_ref(text)).map(drop))?;
+        for text in texts {
+            self.render_all(std::slice::from_ref(text)).map(drop)?;
+        }
         if let Some(directory) = directory {
             self.render(directory)?;
         }
@@ -413,7 +421,7 @@ mod tests {
     #[test]
     fn args_gives_a_command_any_number_of_words() {
         let words = |texts: &[&str]| {
-            variables("10.0.0.2").render_all(&Vec::from_iter(texts.iter().map(|it| it.to_string())))
+            variables("10.0.0.2").render_all(&texts.iter().map(|it| it.to_string()).collect::<Vec<_>>())
         };
         let texts = [
             "kv",

@@ -29,8 +29,8 @@ use xxhash_rust::xxh3::xxh3_128;
 /// The name of the console's output in the run directory.
 const CONSOLE: &str = "console.log";
 
-/// The versions and digests of everything that affects a run in a virtual machine. If they are the same, the run
-/// repeats exactly.
+/// The versions and digests of everything that affects a run in a virtual machine. If they are the same, the
+/// run repeats exactly.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// The version of QEMU.
@@ -41,7 +41,8 @@ pub struct Identity {
     pub kernel_digest: String,
     /// One digest for all files in the machine; one of them contains the arguments of the test.
     pub image_digest: String,
-    /// The digest of the machine's memory and devices at the start of the test; `None` in runs of older versions.
+    /// The digest of the machine's memory and devices at the start of the test; `None` in runs of older
+    /// versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_digest: Option<String>,
 }
@@ -64,17 +65,19 @@ impl Identity {
                        file in the directory of the definition";
             return Some(why.to_owned());
         }
-        (self.start_digest != *start_digest).then(|| {
-            "the same files gave another machine when it was booted; `tribunal clean` removes it, so that it is booted again"
-                .to_owned()
-        })
+        if self.start_digest == *start_digest {
+            return None;
+        }
+        Some("the same files gave another machine when it was booted; `tribunal clean` removes it, so that it is booted again"
+                .to_owned())
     }
 }
 
 /// What a signal does to a test in a virtual machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnInterrupt {
-    /// The test ends as on other targets, and the machine sends its files. Such a run does not repeat exactly.
+    /// The test ends as on other targets, and the machine sends its files. Such a run does not repeat
+    /// exactly.
     KeepHistory,
     /// The machine is switched off at once.
     Discard,
@@ -92,7 +95,8 @@ pub struct VirtualMachine {
 }
 
 impl VirtualMachine {
-    /// Builds the virtual machine for a test. Boots it if it is the first with this system. Ends early once `stop` is true.
+    /// Builds the virtual machine for a test. Boots it if it is the first with this system. Ends early once
+    /// `stop` is true.
     ///
     /// # Errors
     /// If QEMU, a kernel or a program is missing, with advice how to get it, or if the machine does not boot.
@@ -133,8 +137,8 @@ impl VirtualMachine {
         }
     }
 
-    /// Returns the machine with the test at the time of the branch. It continues with the seed of the branch. `name` is that
-    /// of the machine before the test.
+    /// Returns the machine with the test at the time of the branch. It continues with the seed of the branch.
+    /// `name` is that of the machine before the test.
     fn branched(
         mut self,
         (at, seed): (Time, u64),
@@ -152,8 +156,8 @@ impl VirtualMachine {
         Ok(self)
     }
 
-    /// Runs the test in the machine, and unpacks its run directory into `to`. Passes its progress and warnings to
-    /// `notify`; ends early once `stop` is true.
+    /// Runs the test in the machine, and unpacks its run directory into `to`. Passes its progress and
+    /// warnings to `notify`; ends early once `stop` is true.
     ///
     /// # Errors
     /// If the machine fails, or is interrupted without sending its files.
@@ -168,7 +172,7 @@ impl VirtualMachine {
         let (mut command, input) = self.command(&console)?;
         command.args(["-chardev", "null,id=shell"]);
         let mut qemu = self.start(command, &console)?;
-        let input = (on_interrupt == OnInterrupt::KeepHistory).then_some(input);
+        let input = if on_interrupt == OnInterrupt::KeepHistory { Some(input) } else { None };
         let followed = follow(&mut qemu, (&console, input), notify, stop, || false);
         let _ = qemu.kill();
         followed?;
@@ -184,7 +188,8 @@ impl VirtualMachine {
                 return interruption();
             }
             let console = to.join(CONSOLE);
-            let (errors, last) = (qemu::messages(&console), last_lines(&console));
+            let errors = qemu::messages(&console);
+            let last = last_lines(&console);
             let why = format!("no results arrived ({error}); QEMU: {status} {errors}\n{last}");
             HarnessError::new("run the virtual machine", why)
                 .advise(format!("{} has all output of the machine.", console.display()))
@@ -196,8 +201,8 @@ impl VirtualMachine {
         archive::unpack(ZeroDecompressor::new(BufReader::new(results)), to)
     }
 
-    /// Repeats the test in the machine up to the time `until`, stops it there, and writes its history so far into `to`.
-    /// Returns `None` if the test ended before. Passes its progress and warnings to `notify`.
+    /// Repeats the test in the machine up to the time `until`, stops it there, and writes its history so far
+    /// into `to`. Returns `None` if the test ended before. Passes its progress and warnings to `notify`.
     ///
     /// # Errors
     /// If the machine fails or is interrupted.
@@ -232,8 +237,8 @@ impl VirtualMachine {
         started.map_err(run_error)
     }
 
-    /// Returns the command that continues the saved machine with this test, and the input of its console. The device `shell`
-    /// is still missing.
+    /// Returns the command that continues the saved machine with this test, and the input of its console. The
+    /// device `shell` is still missing.
     fn command(&self, console: &Path) -> Result<(Command, ConsoleInput), HarnessError> {
         let mut command = qemu::command(
             self.kernel.processor,
@@ -242,7 +247,8 @@ impl VirtualMachine {
             MemoryChanges::Private,
         );
         let input = ConsoleInput::attach(&mut command, self.folder.path(), console).map_err(run_error)?;
-        let (task, results) = (self.folder.path().join("task"), self.folder.path().join("results"));
+        let task = self.folder.path().join("task");
+        let results = self.folder.path().join("results");
         command
             .args(["-monitor", "none"])
             .args(["-fw_cfg", &format!("name={TASK},file={}", escaped(&task))])

@@ -15,10 +15,12 @@ use std::os::unix::net::UnixStream;
 use std::process::Child;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// How long to wait for input or output before looking again whether to stop: a signal just before the wait does not end it.
+/// How long to wait for input or output before looking again whether to stop: a signal just before the wait
+/// does not end it.
 const POLL_MS: u16 = 500;
 
-/// A virtual machine in which a test runs until it stops for a shell. It is switched off when this is dropped.
+/// A virtual machine in which a test runs until it stops for a shell. It is switched off when this is
+/// dropped.
 #[derive(Debug)]
 pub struct StoppedMachine {
     /// QEMU.
@@ -37,12 +39,14 @@ impl Drop for StoppedMachine {
 }
 
 impl StoppedMachine {
-    /// Returns whether the test was stopped; false if it ended before. Waits until one of the two has happened.
+    /// Returns whether the test was stopped; false if it ended before. Waits until one of the two has
+    /// happened.
     ///
     /// # Errors
     /// If the machine sends something else.
     pub fn has_stopped(&mut self) -> io::Result<bool> {
-        let (mut received, mut byte) = (MessageBuffer::default(), [0]);
+        let mut received = MessageBuffer::default();
+        let mut byte = [0];
         while self.port.read(&mut byte)? > 0 {
             received.add(&byte);
             if let Some((kind, _)) = received.next()? {
@@ -52,7 +56,8 @@ impl StoppedMachine {
         Ok(false)
     }
 
-    /// Runs a shell in the machine, connected with standard input and output, until it ends or `stop` is true.
+    /// Runs a shell in the machine, connected with standard input and output, until it ends or `stop` is
+    /// true.
     ///
     /// # Errors
     /// If the machine fails.
@@ -86,9 +91,11 @@ impl StoppedMachine {
         let _restored = if is_terminal { Some(RawTerminal::enter()?) } else { None };
         // Without a buffer, in which `poll` would not see the rest of a longer input.
         let mut input = File::from(stdin().as_fd().try_clone_to_owned()?);
-        let (mut received, mut size) = (MessageBuffer::default(), None);
+        let mut received = MessageBuffer::default();
+        let mut size = None;
         // At most one piece of input is under way, so that neither side ever waits for the other to read.
-        let (mut may_send, mut is_open) = (true, true);
+        let mut may_send = true;
+        let mut is_open = true;
         while !stop.load(Ordering::Relaxed) {
             let (has_output, has_input) = match self.wait(may_send && is_open) {
                 Err(Errno::EINTR) => continue,
@@ -123,7 +130,8 @@ impl StoppedMachine {
         Ok(())
     }
 
-    /// Waits a moment for output of the machine, or also for input of the user. Returns which of them is there.
+    /// Waits a moment for output of the machine, or also for input of the user. Returns which of them is
+    /// there.
     fn wait(&self, with_input: bool) -> Result<(bool, bool), Errno> {
         let input = stdin();
         let mut files = [

@@ -1,7 +1,8 @@
 //! Chooses the experiments of a run.
 //!
-//! A *survey* makes serial writes in one space and reads it after each. That shows which fields a write changes, and which writes it
-//! needs before it. Pairs are then enumerated: each write against itself, and against the writes that change the same fields.
+//! A *survey* makes serial writes in one space and reads it after each. That shows which fields a write
+//! changes, and which writes it needs before it. Pairs are then enumerated: each write against itself, and
+//! against the writes that change the same fields.
 
 use super::draw::{Drawer, Drawn, Scene, Variation};
 use super::ids::Made;
@@ -75,11 +76,13 @@ pub async fn run(
     };
     // A template replaces the operation of its name.
     for (own, more) in [(&mut templates.writes, described.writes), (&mut templates.reads, described.reads)] {
-        own.extend(Vec::from_iter(more.into_iter().filter(|it| own.iter().all(|own| own.name != it.name))));
+        own.extend(
+            more.into_iter().filter(|it| own.iter().all(|own| own.name != it.name)).collect::<Vec<_>>(),
+        );
     }
     templates.writes.retain(|it| templates.reads.iter().all(|read| read.name != it.name));
-    let [writes, reads] =
-        [&templates.writes, &templates.reads].map(|all| Vec::from_iter(all.iter().map(|it| it.name.clone())));
+    let [writes, reads] = [&templates.writes, &templates.reads]
+        .map(|all| all.iter().map(|it| it.name.clone()).collect::<Vec<_>>());
     if writes.is_empty() || reads.is_empty() {
         return Err(format!(
             "`include` leaves {} writes and {} reads, but both are needed",
@@ -98,8 +101,9 @@ pub async fn run(
     let has_database = options.database.is_some();
     let drawer =
         Drawer::new(options, &described.base, &[&templates.setup[..], &templates.writes].concat(), rng);
-    let (knowledge, scene, tried) =
-        (vec![Knowledge::default(); outline.writes.len()], Scene::default(), BTreeMap::new());
+    let knowledge = vec![Knowledge::default(); outline.writes.len()];
+    let scene = Scene::default();
+    let tried = BTreeMap::new();
     let mut campaign = Campaign {
         session,
         templates,
@@ -195,10 +199,11 @@ impl Campaign<'_> {
         }
         self.session.settle().await;
 
-        // A failure could also hit the background work of a pair, so these experiments have a time of their own.
+        // A failure could also hit the background work of a pair, so these experiments have a time of their
+        // own.
         if has_database && self.session.is_concurrent() {
-            let mut writes =
-                Vec::from_iter((0..self.knowledge.len()).filter(|it| self.knowledge[*it].successes > 0));
+            let mut writes: Vec<_> =
+                (0..self.knowledge.len()).filter(|it| self.knowledge[*it].successes > 0).collect();
             self.drawer.rng.shuffle(&mut writes);
             for (round, write) in
                 (0..3).flat_map(|round| writes.iter().map(move |it| (round, *it))).collect::<Vec<_>>()
@@ -255,12 +260,13 @@ impl Campaign<'_> {
         }
     }
 
-    /// Makes a drawn write as a part of the setup, of the pair, or of the user's `setup`. Returns whether it has succeeded.
+    /// Makes a drawn write as a part of the setup, of the pair, or of the user's `setup`. Returns whether it
+    /// has succeeded.
     async fn send(&mut self, episode: &mut Episode, operation: &str, drawn: &Drawn, role: Role) -> bool {
         let Episode { space, trial, scene, is_broken } = episode;
         let id = (self.templates.login.len() + trial.setup.len() + trial.pair.len()) as u32;
-        let (step, place) =
-            (Step { id, operation: operation.to_owned(), text: drawn.text.clone() }, trial.pair.len());
+        let step = Step { id, operation: operation.to_owned(), text: drawn.text.clone() };
+        let place = trial.pair.len();
 
         // The second request of a pair is meant to conflict with the first.
         let counts = role != Role::Other && place == 0;
@@ -347,13 +353,15 @@ impl Campaign<'_> {
                 + f64::from(it.tries) / 3.0;
             factor(operation) / (uses * uses)
         };
-        self.drawer.weighted(&Vec::from_iter(self.knowledge.iter().zip(&self.templates.writes).map(weight)))
+        self.drawer
+            .weighted(&self.knowledge.iter().zip(&self.templates.writes).map(weight).collect::<Vec<_>>())
     }
 
     /// Makes writes of one group in a space, which is then compared at rest.
     async fn fill(&mut self) {
         let weight = |it: &Operation| (it.decisions() as f64 + 1.0).powi(2);
-        let (mut episode, mut write) = (self.begin().await, self.rare_write(weight));
+        let mut episode = self.begin().await;
+        let mut write = self.rare_write(weight);
         let group = self.templates.writes[write].group.clone();
         for _ in 0..self.drawer.rng.pick(&[1, 3, 10, 30, 60]).copied().unwrap_or(1) {
             self.attempt(&mut episode, write).await;
@@ -363,7 +371,8 @@ impl Campaign<'_> {
         self.session.keep(episode.space, Arc::new(episode.trial));
     }
 
-    /// Returns a rare write, and then what should precede it: one that it may undo, and those that create its objects.
+    /// Returns a rare write, and then what should precede it: one that it may undo, and those that create its
+    /// objects.
     fn with_prerequisites(&mut self, scene: &Scene) -> Vec<usize> {
         let write = self.rare_write(|_| 1.0);
         let path = |it: usize| self.templates.writes[it].name.split([' ', '?']).nth(1).unwrap_or_default();
@@ -372,26 +381,31 @@ impl Campaign<'_> {
             *it != write
                 && (path(*it) == path(write) || path(write).ends_with('}') && Some(path(*it)) == parent)
         };
-        let siblings = Vec::from_iter((0..self.knowledge.len()).filter(is_sibling));
+        let siblings: Vec<_> = (0..self.knowledge.len()).filter(is_sibling).collect();
 
         let known = &self.knowledge[write];
         let may_need_one = known.recipe.is_none()
             && (known.tries > 0 || self.templates.writes[write].name.starts_with("DELETE"));
-        let mut all = Vec::from_iter(
-            [write].into_iter().chain(self.drawer.rng.pick(&siblings).copied().filter(|_| may_need_one)),
-        );
+        let mut all: Vec<_> = [write]
+            .into_iter()
+            .chain(self.drawer.rng.pick(&siblings).copied().filter(|_| may_need_one))
+            .collect();
         let mut next = 0;
         while let Some(later) = all.get(next).copied() {
             let creators = self.creators(later, scene, self.templates.writes[later].fields().count() < 6);
-            all.extend(Vec::from_iter(
-                creators.into_iter().filter(|it| !all[next..].contains(it) && all.len() < 8),
-            ));
+            all.extend(
+                creators
+                    .into_iter()
+                    .filter(|it| !all[next..].contains(it) && all.len() < 8)
+                    .collect::<Vec<_>>(),
+            );
             next += 1;
         }
         all
     }
 
-    /// Returns the writes that create the objects which the required or all fields of a write name, and which a scene lacks.
+    /// Returns the writes that create the objects which the required or all fields of a write name, and which
+    /// a scene lacks.
     fn creators(&self, write: usize, scene: &Scene, are_all: bool) -> Vec<usize> {
         let writes = &self.templates.writes;
         let creator = |kind: String| {
@@ -404,10 +418,11 @@ impl Campaign<'_> {
 
     async fn survey(&mut self) {
         // The writes with an effect, each with its step and the fields that it has changed.
-        let (mut episode, mut done) =
-            (self.begin().await, Vec::<(usize, u32, BTreeSet<(String, String)>)>::new());
+        let mut episode = self.begin().await;
+        let mut done = Vec::<(usize, u32, BTreeSet<(String, String)>)>::new();
         self.read(&mut episode, |_| true).await;
-        let (end, mut planned) = (episode.trial.setup.len() + SURVEY_WRITES, Vec::new());
+        let end = episode.trial.setup.len() + SURVEY_WRITES;
+        let mut planned = Vec::new();
         for _ in 0..20 * SURVEY_WRITES {
             if planned.is_empty() && episode.trial.setup.len() < end {
                 planned = self.with_prerequisites(&episode.scene);
@@ -426,7 +441,8 @@ impl Campaign<'_> {
             else {
                 continue;
             };
-            let (changes, known) = (evidence.last_changes(space), &mut self.knowledge[write]);
+            let changes = evidence.last_changes(space);
+            let known = &mut self.knowledge[write];
             if changes.is_empty() || episode.is_broken {
                 continue;
             }
@@ -434,7 +450,7 @@ impl Campaign<'_> {
                 let is_needed = |(_, id, other): &&(usize, u32, BTreeSet<_>)| {
                     last.step.text.contains(&format!("${{{id}/")) || !other.is_disjoint(&changes)
                 };
-                let recipe = Vec::from_iter(done.iter().filter(is_needed).map(|it| it.0));
+                let recipe: Vec<_> = done.iter().filter(is_needed).map(|it| it.0).collect();
                 known.recipe = [known.recipe.take(), Some(recipe)].into_iter().flatten().min_by_key(Vec::len);
                 done.push((write, last.step.id, changes));
             } else if (400..500).contains(&last.answer.status)
@@ -468,17 +484,18 @@ impl Campaign<'_> {
         changes.into_iter().flat_map(|(read, field)| [&**read, field]).collect()
     }
 
-    /// Returns the pair that was tried least for how much its writes have in common. Most races are those of a write with itself, so
-    /// these pairs come first, and get every second turn.
+    /// Returns the pair that was tried least for how much its writes have in common. Most races are those of
+    /// a write with itself, so these pairs come first, and get every second turn.
     fn next_pair(&mut self, turn: u32) -> Option<[usize; 2]> {
-        let mut known =
-            Vec::from_iter((0..self.knowledge.len()).filter(|it| self.knowledge[*it].successes > 0));
+        let mut known: Vec<_> =
+            (0..self.knowledge.len()).filter(|it| self.knowledge[*it].successes > 0).collect();
         self.drawer.rng.shuffle(&mut known);
         let tries = |pair: [usize; 2]| f64::from(self.tried.get(&pair).copied().unwrap_or(0));
         let least = |pairs: Vec<(f64, [usize; 2])>| pairs.into_iter().min_by(|a, b| a.0.total_cmp(&b.0));
 
-        // A write with more effects has more ways to race. One that keeps a count also shows a race that would otherwise be harmless.
-        let footprints = BTreeMap::from_iter(known.iter().map(|it| (*it, self.footprint(*it))));
+        // A write with more effects has more ways to race. One that keeps a count also shows a race that
+        // would otherwise be harmless.
+        let footprints: BTreeMap<_, _> = known.iter().map(|it| (*it, self.footprint(*it))).collect();
         let of_itself = |it: &usize| {
             let write = &self.templates.writes[*it];
             let effects = (footprints[it].len() as f64 + 1.0).sqrt().min(3.0);
@@ -498,8 +515,11 @@ impl Campaign<'_> {
         let related = pairs.filter_map(|pair| {
             let [one, other] = pair.map(|it| &footprints[&it]);
             let common = one.intersection(other).count() as f64;
-            (common > 0.0)
-                .then(|| ((tries(pair) + 1.0) * ((one.len() + other.len()) as f64 / common).sqrt(), pair))
+            if common > 0.0 {
+                Some(((tries(pair) + 1.0) * ((one.len() + other.len()) as f64 / common).sqrt(), pair))
+            } else {
+                None
+            }
         });
         Some(least(related.collect()).map_or(own, |it| it.1))
     }
@@ -514,7 +534,8 @@ impl Campaign<'_> {
         }
     }
 
-    /// Returns the writes that precede a pair: those that it needs, and from its second round on some related ones.
+    /// Returns the writes that precede a pair: those that it needs, and from its second round on some related
+    /// ones.
     fn preparation(&mut self, pair: [usize; 2], round: u32) -> Vec<usize> {
         let own = &self.footprint(pair[0]) | &self.footprint(pair[1]);
         let weight = |it: usize| match self.footprint(it).intersection(&own).count() {
@@ -523,7 +544,7 @@ impl Campaign<'_> {
             _ if self.templates.writes[it].name.starts_with("DELETE") => 0.1,
             _ => 1.0,
         };
-        let weights = Vec::from_iter((0..self.knowledge.len()).map(weight));
+        let weights: Vec<_> = (0..self.knowledge.len()).map(weight).collect();
 
         let mut list = Vec::new();
         for write in pair {
@@ -566,9 +587,11 @@ impl Campaign<'_> {
         }
     }
 
-    /// Lets a first twin find a request of a write that succeeds, and fails each of its writes to the database.
+    /// Lets a first twin find a request of a write that succeeds, and fails each of its writes to the
+    /// database.
     async fn try_interruptions(&mut self, write: usize, round: u32) {
-        let (mut episode, preparation) = (self.begin().await, self.preparation([write; 2], round));
+        let mut episode = self.begin().await;
+        let preparation = self.preparation([write; 2], round);
         self.make_all(&mut episode, preparation).await;
 
         let operation = self.templates.writes[write].name.clone();
@@ -583,7 +606,8 @@ impl Campaign<'_> {
         }
     }
 
-    /// Makes the next round of a pair of writes. Each round of a write with itself varies something else, so a refusal must not skip it.
+    /// Makes the next round of a pair of writes. Each round of a write with itself varies something else, so
+    /// a refusal must not skip it.
     async fn try_pair(&mut self, pair: [usize; 2]) {
         let round = self.tried.get(&pair).copied().unwrap_or(0);
         self.tried.insert(pair, round + 1);
@@ -594,10 +618,12 @@ impl Campaign<'_> {
         }
     }
 
-    /// Lets a first twin find two requests for a pair of writes, and sends these to subjects. Returns whether it has found them.
+    /// Lets a first twin find two requests for a pair of writes, and sends these to subjects. Returns whether
+    /// it has found them.
     async fn try_round(&mut self, mut pair: [usize; 2], round: u32) -> bool {
         self.drawer.rng.shuffle(&mut pair);
-        let (mut episode, preparation) = (self.begin().await, self.preparation(pair, round));
+        let mut episode = self.begin().await;
+        let preparation = self.preparation(pair, round);
         self.make_all(&mut episode, preparation).await;
 
         let is_split = pair[0] == pair[1]
@@ -619,8 +645,8 @@ impl Campaign<'_> {
         };
         let Some(second) = second.filter(|_| !episode.is_broken) else { return false };
 
-        let ([one, other], begin) =
-            (pair.map(|it| self.templates.writes[it].name.clone()), self.session.now());
+        let [one, other] = pair.map(|it| self.templates.writes[it].name.clone());
+        let begin = self.session.now();
         if !self.send(&mut episode, &one, &first, Role::Twin).await {
             return false;
         }
@@ -629,13 +655,15 @@ impl Campaign<'_> {
 
         // A footprint may lack what a write changes only sometimes, or in the background.
         let is_thorough = round % 4 == 1 || pair.iter().any(|it| self.footprint(*it).is_empty());
-        let changed = BTreeSet::from_iter(pair.iter().flat_map(|it| self.footprint(*it)).map(str::to_owned));
+        let changed: BTreeSet<_> =
+            pair.iter().flat_map(|it| self.footprint(*it)).map(str::to_owned).collect();
         self.read(&mut episode, |it| is_thorough || is_split || changed.contains(&it.name)).await;
         if !episode.is_broken && !episode.trial.reads.is_empty() {
             let trial = Arc::new(episode.trial);
             self.session.race(&trial, 0, Duration::ZERO, true).await;
 
-            // Equal requests reach their critical steps together. Of different ones, either may need a head start.
+            // Equal requests reach their critical steps together. Of different ones, either may need a head
+            // start.
             let head_starts: &[f64] = match (pair[0] == pair[1], is_split) {
                 (true, false) => &[0.0, 0.0, 0.3],
                 (true, true) => &[0.5, 0.5, 1.0, 1.0],

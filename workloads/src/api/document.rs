@@ -35,7 +35,8 @@ struct Reader<'t> {
 impl Reader<'_> {
     /// Returns the next value; `None` at the end of a list or a mapping.
     fn value(&mut self, depth: usize) -> Result<Option<Json>, String> {
-        let ((event, mark), begin) = (self.parser.next_token().map_err(|why| why.to_string())?, self.size);
+        let (event, mark) = self.parser.next_token().map_err(|why| why.to_string())?;
+        let begin = self.size;
         let failed = |why: &str| format!("{why} in line {}", mark.line());
         self.size += size_of::<Json>();
         if depth > MAX_DEPTH || self.size > 2 * MAX_DOCUMENT {
@@ -68,7 +69,8 @@ impl Reader<'_> {
     }
 
     fn mapping(&mut self, depth: usize) -> Result<Map<String, Json>, String> {
-        let (mut merged, mut own) = (Map::new(), Map::new());
+        let mut merged = Map::new();
+        let mut own = Map::new();
         while let Some(key) = self.value(depth)? {
             match self.value(depth)?.unwrap_or_default() {
                 Json::Object(fields) if key == "<<" => merged.extend(fields),

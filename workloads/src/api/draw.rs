@@ -88,7 +88,8 @@ impl Drawer {
         scene: &Scene,
         variation: Option<Variation<'_>>,
     ) -> Option<Drawn> {
-        let (encoding, drawn) = (Encoding::Hole, Drawn::default());
+        let encoding = Encoding::Hole;
+        let drawn = Drawn::default();
         Some(
             Drawing { drawer: self, scene, operation, variation, number: None, encoding, drawn }.request()?.0,
         )
@@ -98,7 +99,8 @@ impl Drawer {
     pub fn variants(&mut self, operation: &Operation, scene: &Scene) -> Vec<Drawn> {
         let mut all = Vec::new();
         for number in (0..=MAX_VARIANTS).map(Some) {
-            let (encoding, drawn) = (Encoding::Hole, Drawn::default());
+            let encoding = Encoding::Hole;
+            let drawn = Drawn::default();
             match (Drawing { drawer: self, scene, operation, variation: None, number, encoding, drawn })
                 .request()
             {
@@ -120,7 +122,8 @@ impl Drawer {
         }
     }
 
-    /// Returns the kinds of objects that the required or all fields of an operation name, and that the scene lacks.
+    /// Returns the kinds of objects that the required or all fields of an operation name, and that the scene
+    /// lacks.
     pub fn missing_kinds(&self, operation: &Operation, scene: &Scene, are_all: bool) -> Vec<String> {
         let is_listed =
             |field: &Field| matches!(self.options.values.get(&field.name), Some(Values::Listed(_)));
@@ -253,7 +256,8 @@ impl Drawing<'_> {
         self.one_of(field, &all, place)
     }
 
-    /// Returns the last two symbols as values. In JSON, one that stands for a number is marked to lose its quotation marks.
+    /// Returns the last two symbols as values. In JSON, one that stands for a number is marked to lose its
+    /// quotation marks.
     fn typed(&self, mut symbols: Vec<String>, shape: &Shape) -> Vec<Json> {
         let is_number = |symbol: &str| {
             let (step, pointer) = symbol[2..symbol.len() - 1].split_once('/').unwrap_or_default();
@@ -299,9 +303,11 @@ impl Drawing<'_> {
     }
 
     fn fields(&mut self, fields: &[Field], place: &str) -> Option<Vec<(String, Json)>> {
-        let (mut all, optional) = (Vec::new(), fields.iter().filter(|it| !it.is_required).count() as f64);
+        let mut all = Vec::new();
+        let optional = fields.iter().filter(|it| !it.is_required).count() as f64;
         for field in fields {
-            let (place, is_in_body) = (format!("{place}.{}", field.name), self.encoding == Encoding::Json);
+            let place = format!("{place}.{}", field.name);
+            let is_in_body = self.encoding == Encoding::Json;
             let presence = format!("{place}?");
             let chance = match self.variation {
                 _ if self.encoding == Encoding::Words => (1.0 / optional).min(0.7),
@@ -345,7 +351,7 @@ fn encoded(value: &Json, encoding: Encoding) -> String {
         }
         (Encoding::Words, Json::Array(all)) => all.iter().map(|it| encoded(it, encoding)).collect(),
         (Encoding::Words, _) => format!(" {}", plain(value)),
-        (_, Json::Array(all)) => Vec::from_iter(all.iter().map(|it| encoded(it, encoding))).join(","),
+        (_, Json::Array(all)) => all.iter().map(|it| encoded(it, encoding)).collect::<Vec<_>>().join(","),
         _ => escaped(&plain(value)),
     }
 }

@@ -20,7 +20,8 @@ pub fn plain(value: &Json) -> String {
 
 /// Returns the words of a name such as `labelIds`, in the singular.
 pub fn words(name: &str) -> Vec<String> {
-    let (mut spaced, mut was_lower) = (String::new(), false);
+    let mut spaced = String::new();
+    let mut was_lower = false;
     for character in name.chars() {
         if was_lower && character.is_uppercase() {
             spaced.push(' ');
@@ -34,14 +35,15 @@ pub fn words(name: &str) -> Vec<String> {
     spaced.split_whitespace().map(singular).collect()
 }
 
-/// Returns the kind of object that an operation may create: `label` for `POST /labels`, `POST /labels/create` and `POST /labels/{name}`.
+/// Returns the kind of object that an operation may create: `label` for `POST /labels`, `POST /labels/create`
+/// and `POST /labels/{name}`.
 pub fn created_by(operation: &str) -> Option<String> {
     let path =
         operation.strip_prefix("POST ").or(operation.strip_prefix("PUT "))?.split(['?', '#']).next()?;
     let has_name = operation.starts_with("POST") && path.ends_with('}');
     let last =
         path.rsplit('/').skip(has_name.into()).find(|it| !["", "create", "new", "add"].contains(it))?;
-    (!last.contains('{')).then(|| words(last).concat())
+    if !last.contains('{') { Some(words(last).concat()) } else { None }
 }
 
 /// What the name of a field says about its value.
@@ -98,10 +100,11 @@ impl Reference {
     }
 }
 
-/// Returns the symbols of a field in the answers to some operations. It may be nested, or be a path such as `run.info.id`.
+/// Returns the symbols of a field in the answers to some operations. It may be nested, or be a path such as
+/// `run.info.id`.
 pub fn named(made: &[Made], operations: &Pattern, field: &str) -> Vec<String> {
-    let (made, path) =
-        (made.iter().filter(|it| operations.0.is_match(&it.operation)), field.trim_start_matches(['/', '.']));
+    let made = made.iter().filter(|it| operations.0.is_match(&it.operation));
+    let path = field.trim_start_matches(['/', '.']);
     if !field.contains(['.', '/']) {
         return symbols(made, &[words(field).concat()]);
     }
@@ -111,12 +114,14 @@ pub fn named(made: &[Made], operations: &Pattern, field: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns a symbol for each different value that answers have in the outermost field with one of these names.
+/// Returns a symbol for each different value that answers have in the outermost field with one of these
+/// names.
 fn symbols<'m>(made: impl Iterator<Item = &'m Made>, keys: &[String]) -> Vec<String> {
-    let (mut symbols, mut values) = (Vec::new(), Vec::new());
+    let mut symbols = Vec::new();
+    let mut values = Vec::new();
     let is_id = |value: &Json| value.is_number() || value.as_str().is_some_and(|it| !it.is_empty());
     for Made { step, answer, .. } in made {
-        let mut found = is_id(answer).then(|| (format!("{step}/"), answer));
+        let mut found = if is_id(answer) { Some((format!("{step}/"), answer)) } else { None };
         let mut objects = VecDeque::from([(step.to_string(), answer)]);
         while let Some((pointer, object)) = objects.pop_front().filter(|_| found.is_none()) {
             let fields =

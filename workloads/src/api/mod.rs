@@ -1,7 +1,8 @@
-//! The workload for any interface. Its operations come from the system's own description, and the system is its own model.
+//! The workload for any interface. Its operations come from the system's own description, and the system is
+//! its own model.
 //!
-//! [`checkers::own_model`] explains the method. Here, `openapi`, `redis_commands` and `templates` read operations, `draw` makes
-//! requests of them, `campaign` chooses the experiments, and `session` runs them.
+//! [`checkers::own_model`] explains the method. Here, `openapi`, `redis_commands` and `templates` read
+//! operations, `draw` makes requests of them, `campaign` chooses the experiments, and `session` runs them.
 
 mod campaign;
 mod document;
@@ -118,7 +119,8 @@ impl TryFrom<Json> for Values {
             }
             Json::Object(fields) => {
                 let text = |key: &str| fields.get(key).and_then(Json::as_str).map(str::to_owned);
-                let (from, field) = (text("from").ok_or(KINDS)?, text("field"));
+                let from = text("from").ok_or(KINDS)?;
+                let field = text("field");
                 match fields.len() == 1 + usize::from(field.is_some()) {
                     true => Ok(Values::From { operations: from.try_into()?, field }),
                     false => Err(KINDS.to_owned()),
@@ -167,7 +169,8 @@ impl ApiWorkload {
     /// If its document is invalid.
     pub fn workload(&self, name: &str, conditions: Conditions, rng: Rng) -> Result<Workload, String> {
         let described = conditions.document.as_ref().map(|text| openapi::read(text, self)).transpose()?;
-        let (options, templates) = (self.clone(), templates::Templates::of(self, conditions.speaks_redis)?);
+        let options = self.clone();
+        let templates = templates::Templates::of(self, conditions.speaks_redis)?;
         let [main, finale] = script::generators(conditions.rate, |clients| async move {
             let mut session = session::Session::new(clients, conditions, &rng);
             session.setup_steps = templates.setup.len();

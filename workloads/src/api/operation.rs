@@ -79,7 +79,8 @@ impl Operation {
         self.fields().filter(|it| !it.is_required).count()
     }
 
-    /// Returns the number of decisions that make one of its requests. An operation with more of them needs more tries.
+    /// Returns the number of decisions that make one of its requests. An operation with more of them needs
+    /// more tries.
     pub fn decisions(&self) -> usize {
         self.fields().map(|it| it.shape.decisions()).sum()
     }

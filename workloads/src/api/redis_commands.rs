@@ -26,7 +26,8 @@ pub fn read(docs: &Json, table: &Json, options: &ApiWorkload) -> Described {
     for row in rows {
         let own = row[0].as_str().unwrap_or_default();
         let doc = own.split_once('|').map_or(&docs[own], |(parent, _)| &docs[parent]["subcommands"][own]);
-        let (name, group) = (own.replace('|', " ").to_uppercase(), doc["group"].as_str().unwrap_or_default());
+        let name = own.replace('|', " ").to_uppercase();
+        let group = doc["group"].as_str().unwrap_or_default();
         let has = |flag: &str| list(&row[2]).any(|it| it == flag);
         let has_key = doc["arguments"].to_string().contains(r#""type":"key""#);
         let is_of_data = has_key
@@ -64,7 +65,8 @@ fn sequence(parent: &Json) -> Shape {
 }
 
 fn argument(doc: &Json) -> Field {
-    let (name, kind) = (doc["name"].as_str().unwrap_or_default(), doc["type"].as_str().unwrap_or_default());
+    let name = doc["name"].as_str().unwrap_or_default();
+    let kind = doc["type"].as_str().unwrap_or_default();
     let choice = |words: &str| Shape::Choice(words.split(' ').map(Json::from).collect());
     // Nothing may expire during a run.
     let shape = match kind {

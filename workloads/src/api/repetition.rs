@@ -1,4 +1,5 @@
-//! Repeats the experiments among the calls of an earlier run. The calls themselves would have the ids of that run.
+//! Repeats the experiments among the calls of an earlier run. The calls themselves would have the ids of that
+//! run.
 
 use super::session::{Session, Trial};
 use super::{ApiWorkload, campaign};
@@ -18,8 +19,8 @@ const GAPS: [u64; 7] = [0, 0, 1, 0, 3, 0, 10];
 /// Returns the trials whose subjects, or spaces at rest, have made these requests.
 fn trials(requests: &[Request]) -> Vec<Arc<Trial>> {
     let is_compared = |it: &&Request| matches!(it.role, Role::Subject | Role::Read { is_at_rest: true, .. });
-    let spaces =
-        BTreeMap::from_iter(requests.iter().rev().filter(is_compared).map(|it| (it.trial, &it.space)));
+    let spaces: BTreeMap<_, _> =
+        requests.iter().rev().filter(is_compared).map(|it| (it.trial, &it.space)).collect();
 
     let mut trials = BTreeMap::<u32, Trial>::new();
     for Request { role, step, trial: number, .. } in
@@ -43,16 +44,15 @@ pub async fn run(
     calls: &[ScheduledCall],
     options: &ApiWorkload,
 ) -> Result<(), String> {
-    let requests = Vec::from_iter(calls.iter().filter_map(|it| Request::of(&it.call)));
-    let (trials, recorded) =
-        (trials(&requests), calls.iter().find_map(|it| Outline::of(&it.call)).unwrap_or_default());
+    let requests: Vec<_> = calls.iter().filter_map(|it| Request::of(&it.call)).collect();
+    let trials = trials(&requests);
+    let recorded = calls.iter().find_map(|it| Outline::of(&it.call)).unwrap_or_default();
     if trials.is_empty() {
         return Err("the given operations have no experiment of this workload".to_owned());
     }
 
-    let login = BTreeMap::from_iter(
-        requests.iter().filter(|it| it.role == Role::Login).map(|it| (it.step.id, it.step.clone())),
-    );
+    let login: BTreeMap<_, _> =
+        requests.iter().filter(|it| it.role == Role::Login).map(|it| (it.step.id, it.step.clone())).collect();
     session.login = login.into_values().collect();
     for step in session.login.clone() {
         session.ask(&step, Role::Login).await?;

@@ -1,4 +1,5 @@
-//! Runs an `async` function as the generators of both phases. It needs no runtime: each step of a generator polls it.
+//! Runs an `async` function as the generators of both phases. It needs no runtime: each step of a generator
+//! polls it.
 
 use crate::{Context, Generator, GeneratorStep};
 use history::{Call, Event, NodeId, Time};

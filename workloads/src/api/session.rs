@@ -1,4 +1,5 @@
-//! Runs experiments in spaces, and makes the further requests that their assessments need, each when it is due.
+//! Runs experiments in spaces, and makes the further requests that their assessments need, each when it is
+//! due.
 
 use super::script::Clients;
 use super::{Conditions, draw, ids};
@@ -152,7 +153,8 @@ impl Session {
         self.clients.state().workers > 1
     }
 
-    /// Returns which share of the time for new experiments is over. The last ones must settle before a fault at the end.
+    /// Returns which share of the time for new experiments is over. The last ones must settle before a fault
+    /// at the end.
     pub fn progress(&self) -> f64 {
         let Conditions { time_limit, settle, .. } = self.conditions;
         let time = time_limit.saturating_sub(2 * settle).max(time_limit / 4);
@@ -184,7 +186,8 @@ impl Session {
     }
 
     fn follow_events(&mut self) {
-        let (now, epoch) = (self.now(), self.evidence.epoch);
+        let now = self.now();
+        let epoch = self.evidence.epoch;
         self.clock.advance(now);
         let events = std::mem::take(&mut self.clients.state().events);
         for event in events {
@@ -233,14 +236,16 @@ impl Session {
         let is_first_login = role == Role::Login && known.is_none();
         let common = if is_first_login { &BTreeMap::new() } else { &self.headers };
         let headers = common.iter().chain(&own.headers);
-        let mut headers = BTreeMap::from_iter(
-            headers.filter_map(|(name, it)| Some((name.to_lowercase(), replace_symbols(it, credential)?))),
-        );
+        let mut headers: BTreeMap<_, _> = headers
+            .filter_map(|(name, it)| Some((name.to_lowercase(), replace_symbols(it, credential)?)))
+            .collect();
         let cookies = credentials.iter().filter_map(|write| write.answer.cookie.as_deref());
         let cookies = cookies.flat_map(|line| line.split("; "));
         let cookies = BTreeMap::from_iter(cookies.map(|it| (it.split('=').next(), it)));
         if !cookies.is_empty() {
-            headers.entry("cookie".to_owned()).or_insert(Vec::from_iter(cookies.into_values()).join("; "));
+            headers
+                .entry("cookie".to_owned())
+                .or_insert(cookies.into_values().collect::<Vec<_>>().join("; "));
         }
         let in_body = |text: &str| text.replace('\\', r"\\").replace('"', "\\\"");
         let sent = Sent { line: filled(&own.line, draw::escaped), headers, body: filled(&own.body, in_body) };
@@ -260,9 +265,11 @@ impl Session {
         answer
     }
 
-    /// Makes a request that belongs to no space. It is repeated for a while, since the system may still be starting.
+    /// Makes a request that belongs to no space. It is repeated for a while, since the system may still be
+    /// starting.
     pub async fn ask(&mut self, step: &Step, role: Role) -> Result<Answer, String> {
-        let (end, space) = (self.now() + Duration::from_secs(20), format!("{}00000", self.prefix));
+        let end = self.now() + Duration::from_secs(20);
+        let space = format!("{}00000", self.prefix);
         loop {
             match self.send(self.node(0), self.request(&space, 0, step, role)).await {
                 Some(answer) if answer.is_success() => return Ok(answer),
@@ -304,7 +311,8 @@ impl Session {
             wait,
             is_at_rest: trial.pair.is_empty() && wait != Wait::None,
         };
-        let (mut successes, epoch) = (Vec::new(), self.evidence.epoch);
+        let mut successes = Vec::new();
+        let epoch = self.evidence.epoch;
         for (id, step) in (0..).zip(&trial.reads) {
             let request = self.request(space, trial.number, &Step { id, ..step.clone() }, role);
             self.probe.get_or_insert_with(|| request.sent.clone());
@@ -354,22 +362,22 @@ impl Session {
         Some(space)
     }
 
-    /// Sends the pair of a trial to a new subject: the request at the place `first`, and the other one `gap` later. With `is_thorough`,
-    /// the subject is also read after its background work.
+    /// Sends the pair of a trial to a new subject: the request at the place `first`, and the other one `gap`
+    /// later. With `is_thorough`, the subject is also read after its background work.
     pub async fn race(&mut self, trial: &Arc<Trial>, first: usize, gap: Duration, is_thorough: bool) {
         let Some(space) = self.prepare(trial).await else { return };
         let call = |(place, step)| {
             (self.node(place), self.request(&space, trial.number, step, Role::Subject).call())
         };
-        let mut calls = Vec::from_iter(trial.pair.iter().enumerate().map(call));
+        let mut calls: Vec<_> = trial.pair.iter().enumerate().map(call).collect();
         calls.rotate_left(first % trial.pair.len());
         self.clients.call(calls, gap).await;
         self.follow_events();
         self.add_subject(trial, space, if is_thorough { Wait::Settled } else { Wait::None });
     }
 
-    /// Sends the one request of a trial to new subjects, and fails another of its writes to the database each time. It stops at the
-    /// progress `until`.
+    /// Sends the one request of a trial to new subjects, and fails another of its writes to the database each
+    /// time. It stops at the progress `until`.
     pub async fn interrupt(&mut self, trial: &Arc<Trial>, until: f64) {
         for failure in
             (1..=MAX_WRITES).flat_map(|nth| [Interruption::Lose(nth), Interruption::LoseReply(nth)])
@@ -491,7 +499,7 @@ impl Session {
             }
             let mut goes_on = true;
             while goes_on && task.needs.iter().any(|it| self.is_due(it)) {
-                for need in Vec::from_iter(task.needs.iter().filter(|it| self.is_due(it))) {
+                for need in task.needs.iter().filter(|it| self.is_due(it)).collect::<Vec<_>>() {
                     goes_on = goes_on
                         && self.epoch == self.evidence.epoch
                         && !self.is_over()
@@ -523,7 +531,8 @@ impl Session {
         }
 
         // A last look shows the fields that the writes of other spaces change. Keys of Redis share nothing.
-        let (node, may_share) = (self.node(0), !self.conditions.speaks_redis);
+        let node = self.node(0);
+        let may_share = !self.conditions.speaks_redis;
         for task in self.tasks.iter_mut().filter(|it| may_share && it.needs.is_empty()) {
             task.needs.push(Need::Look { space: task.space.clone(), node, wait: Wait::Again });
         }
@@ -546,7 +555,8 @@ impl Session {
         self.send_probe().await;
     }
 
-    /// Repeats experiments from before the last fault, until they have covered each write that succeeded in one.
+    /// Repeats experiments from before the last fault, until they have covered each write that succeeded in
+    /// one.
     async fn show_recovery(&mut self) {
         let mut covered = BTreeSet::new();
         let mut trials = Vec::new();

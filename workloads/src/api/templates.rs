@@ -63,7 +63,8 @@ fn request(line: &str, speaks_redis: bool) -> Result<Operation, String> {
 }
 
 fn parts(text: &str) -> Result<Vec<Part>, String> {
-    let (mut parts, mut rest) = (Vec::new(), text);
+    let mut parts = Vec::new();
+    let mut rest = text;
     while let Some((before, hole)) = rest.split_once("{{") {
         let is_name =
             |name: &str| !name.is_empty() && name.chars().all(|it| it.is_alphanumeric() || "_-".contains(it));

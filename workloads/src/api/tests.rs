@@ -1,4 +1,5 @@
-//! Runs the workload against accounts in memory, which know by brute force whether a pair has ended in a serial state.
+//! Runs the workload against accounts in memory, which know by brute force whether a pair has ended in a
+//! serial state.
 
 use super::*;
 use crate::{Context, GeneratorStep};
@@ -21,7 +22,13 @@ fn after(request: &Request, balance: i64) -> Option<i64> {
     match request.sent.line.rsplit('/').next() {
         Some("deposit") => Some(balance + 3),
         Some("double") => Some(2 * balance),
-        Some("withdraw") => (balance >= 2).then_some(balance - 2),
+        Some("withdraw") => {
+            if balance >= 2 {
+                Some(balance - 2)
+            } else {
+                None
+            }
+        }
         _ => Some(balance),
     }
 }
@@ -29,8 +36,10 @@ fn after(request: &Request, balance: i64) -> Option<i64> {
 impl Bank {
     fn answer(&mut self, requests: &[(Request, NodeId)]) -> Vec<Json> {
         let space = requests[0].0.space.clone();
-        let (first, mut answers) = (self.balances.get(&space).copied().unwrap_or(0), Vec::new());
-        let (mut balance, is_stale) = (first, self.bug == "race" && self.rng.coin(0.3));
+        let first = self.balances.get(&space).copied().unwrap_or(0);
+        let mut answers = Vec::new();
+        let mut balance = first;
+        let is_stale = self.bug == "race" && self.rng.coin(0.3);
         for (request, node) in requests {
             let result =
                 after(request, if is_stale { first } else { balance }).filter(|_| self.bug != "closed");
@@ -62,16 +71,20 @@ fn run(bug: &'static str, seed: u64) -> (Report, [BTreeSet<String>; 2]) {
     let writes = ["deposit", "double", "withdraw"].map(|it| format!("POST /{{{{ space }}}}/{it}"));
     let api: ApiWorkload =
         serde_json::from_value(json!({"writes": writes, "reads": ["GET /{{ space }}"]})).unwrap();
-    let (time_limit, settle) = (Duration::from_millis(2_000), Duration::from_millis(100));
+    let time_limit = Duration::from_millis(2_000);
+    let settle = Duration::from_millis(100);
     let mut workload = api
         .workload("api", Conditions { time_limit, settle, ..Conditions::default() }, Rng::new(seed))
         .unwrap();
     let mut bank = Bank { bug, balances: BTreeMap::new(), wrong: BTreeSet::new(), rng: Rng::new(seed) };
 
-    let (mut history, mut now, processes) = (History::new(), Time::ZERO, [ProcessId(0), ProcessId(1)]);
+    let mut history = History::new();
+    let mut now = Time::ZERO;
+    let processes = [ProcessId(0), ProcessId(1)];
     let mut is_done = false;
     while !is_done {
-        let (mut events, mut open) = (Vec::new(), Vec::new());
+        let mut events = Vec::new();
+        let mut open = Vec::new();
         now = now + Duration::from_millis(1);
         let generator = if now < Time::ZERO + time_limit { &mut workload.main } else { &mut workload.finale };
         for free in [&processes[..], &processes[1..]] {

@@ -1,5 +1,5 @@
-//! Logs to which clients send messages, and which they poll. A client is assigned logs and reads them from the beginning, or it
-//! subscribes to them and reads from their committed offsets.
+//! Logs to which clients send messages, and which they poll. A client is assigned logs and reads them from
+//! the beginning, or it subscribes to them and reads from their committed offsets.
 
 use super::rules::Unseen;
 use super::settle::{EachWorker, SETTLING, Script};
@@ -73,7 +73,13 @@ impl Script for ReadAll {
             Some((_, outcome @ Outcome::Ok(_))) if !is_empty_poll(outcome) => Some(poll()),
             Some((Call::Txn { .. }, Outcome::Fail(_))) => Some(poll()),
             // After an unknown outcome the worker is another process.
-            _ => (!keys.is_empty()).then_some(Call::Assign { keys, shared: false }),
+            _ => {
+                if !keys.is_empty() {
+                    Some(Call::Assign { keys, shared: false })
+                } else {
+                    None
+                }
+            }
         }
     }
 

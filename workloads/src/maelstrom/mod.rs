@@ -1,4 +1,5 @@
-//! Maelstrom's workloads, for programs that speak its protocol. They make only the calls that it has, and check by its rules.
+//! Maelstrom's workloads, for programs that speak its protocol. They make only the calls that it has, and
+//! check by its rules.
 
 mod kafka;
 mod rules;
@@ -167,7 +168,8 @@ fn lin_kv(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     (main_phase(KeyValue::default(), keys, settings, &rng), read_each(|key| Call::Read { key }))
 }
 
-/// The calls of `register`. The protocol has no compare-and-set that expects an absent key, so that is a write.
+/// The calls of `register`. The protocol has no compare-and-set that expects an absent key, so that is a
+/// write.
 #[derive(Default)]
 struct KeyValue(Registers);
 

@@ -6,11 +6,12 @@ use history::{Call, Event, FaultKind, History, Key, Mop, MopResult, Op, Outcome,
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A read counts as final this long after the final phase began: a little less than the pause before the final reads.
+/// A read counts as final this long after the final phase began: a little less than the pause before the
+/// final reads.
 pub const GRACE: Duration = Duration::from_millis(9_900);
 
 fn anomaly(name: &str, key: Option<Key>, story: String, ops: &[&Op<'_>]) -> Anomaly {
-    let events = BTreeSet::from_iter(ops.iter().flat_map(|op| [Some(op.invoked), op.completed]).flatten());
+    let events: BTreeSet<_> = ops.iter().flat_map(|op| [Some(op.invoked), op.completed]).flatten().collect();
     Anomaly { name: name.to_owned(), key, story, events: events.into_iter().collect(), circles: Vec::new() }
 }
 
@@ -31,7 +32,8 @@ fn is_settled(history: &History) -> impl Fn(usize) -> bool {
     move |event| history.entries()[event].time >= repaired.map_or(Time::NEVER, |time| time + GRACE)
 }
 
-/// Checks that each echo is the text of its request. Unless nodes were killed or paused, each must be answered.
+/// Checks that each echo is the text of its request. Unless nodes were killed or paused, each must be
+/// answered.
 pub struct Echo;
 
 impl Checker for Echo {
@@ -73,7 +75,8 @@ impl Checker for DistinctIds {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut first, mut anomalies) = (BTreeMap::new(), Vec::new());
+        let mut first = BTreeMap::new();
+        let mut anomalies = Vec::new();
         for op in history.ops() {
             let Outcome::Ok(id) = op.outcome else { continue };
             let earlier = *first.entry(id.to_string()).or_insert(op);
@@ -99,8 +102,8 @@ impl Checker for SettledSet {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Report {
-        let (mut report, is_settled) =
-            (SetFull { linearizable: false }.check(history, budget), is_settled(history));
+        let mut report = SetFull { linearizable: false }.check(history, budget);
+        let is_settled = is_settled(history);
         report
             .anomalies
             .retain(|it| it.name != "lost element" || it.events.last().is_some_and(|last| is_settled(*last)));
@@ -114,7 +117,8 @@ impl Checker for SettledSet {
     }
 }
 
-/// Checks that each acknowledged message was polled, if a client has read its log from the beginning to the end in the final phase.
+/// Checks that each acknowledged message was polled, if a client has read its log from the beginning to the
+/// end in the final phase.
 pub struct Unseen;
 
 impl Checker for Unseen {
@@ -123,8 +127,10 @@ impl Checker for Unseen {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (is_settled, mut assigned, mut ends, mut polled) =
-            (is_settled(history), BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        let is_settled = is_settled(history);
+        let mut assigned = BTreeMap::new();
+        let mut ends = BTreeMap::new();
+        let mut polled = BTreeSet::new();
         for op in history.ops().filter(|op| op.outcome.is_ok()) {
             match (op.call, op.outcome) {
                 (Call::Assign { keys, shared }, _) => {
@@ -144,7 +150,8 @@ impl Checker for Unseen {
                 _ => {}
             }
         }
-        let (mut anomalies, mut unread) = (Vec::new(), 0);
+        let mut anomalies = Vec::new();
+        let mut unread = 0;
         for op in history.ops().filter(|op| op.outcome.is_ok()) {
             let Call::Txn { mops } = op.call else { continue };
             let [Mop::Send { key, value }] = mops[..] else { continue };

@@ -13,7 +13,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The final calls of one worker.
 pub trait Script: Send {
-    /// Returns the call that follows the last one and its outcome, when so many parts are `done`; `None` at the end.
+    /// Returns the call that follows the last one and its outcome, when so many parts are `done`; `None` at
+    /// the end.
     fn next(&self, done: usize, last: Option<&(Call, Outcome)>) -> Option<Call>;
 
     /// Returns whether an outcome completes a part.
@@ -30,7 +31,7 @@ pub struct Once(pub Call);
 
 impl Script for Once {
     fn next(&self, done: usize, _: Option<&(Call, Outcome)>) -> Option<Call> {
-        (done == 0).then(|| self.0.clone())
+        if done == 0 { Some(self.0.clone()) } else { None }
     }
 }
 
@@ -63,7 +64,7 @@ impl<S: Script> Generator for EachWorker<S> {
             context.workers as usize,
             Worker { due: Some(context.now + self.pause), failures: 0, done: 0, last: None },
         );
-        let mut wait = (context.free.len() < self.workers.len()).then_some(Time::NEVER);
+        let mut wait = if context.free.len() < self.workers.len() { Some(Time::NEVER) } else { None };
         for process in context.free.iter().copied() {
             let number = (process.0 % context.workers) as usize;
             let worker = &mut self.workers[number];

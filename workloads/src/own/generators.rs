@@ -15,7 +15,8 @@ use std::time::Duration;
 
 /// The number of successes of an operation from which later ones take arguments.
 const RECENT: usize = 64;
-/// Is added to keys and unique numbers of the final phase, so that they are new. The sum fits into 32 bits with a sign.
+/// Is added to keys and unique numbers of the final phase, so that they are new. The sum fits into 32 bits
+/// with a sign.
 const FINAL_OFFSET: i64 = 1_000_000_000;
 
 /// Returns the generators of the main and of the final phase.
@@ -42,7 +43,8 @@ pub fn of(workload: &OwnWorkload, settings: &Settings, rng: &Rng) -> Generators 
 
 pub(super) struct OwnCalls {
     operations: BTreeMap<String, Operation>,
-    /// For each operation from which others take arguments: the arguments and the result of its last successes.
+    /// For each operation from which others take arguments: the arguments and the result of its last
+    /// successes.
     recent: BTreeMap<String, VecDeque<[Json; 2]>>,
     offset: i64,
     /// The keys that calls use, in turn, before they use new ones.

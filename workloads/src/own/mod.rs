@@ -1,4 +1,5 @@
-//! Workloads that a definition describes: operations with names of the user, and arguments that the seed draws.
+//! Workloads that a definition describes: operations with names of the user, and arguments that the seed
+//! draws.
 
 mod argument;
 mod generators;
@@ -12,7 +13,8 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
 
-/// The name of the workload without operations, for runs in which a program of the user works with the system.
+/// The name of the workload without operations, for runs in which a program of the user works with the
+/// system.
 pub const NONE: &str = "none";
 
 /// A section `[workloads.NAME]` of a definition.
@@ -125,7 +127,7 @@ impl OwnWorkload {
 
 /// Returns a workload that makes no calls, and has the checkers of one with this name and these operations.
 pub fn for_checking(name: &str, operations: Vec<String>) -> Workload {
-    let checker = (!operations.is_empty()).then(|| Box::new(EachSucceeds(operations)) as _);
+    let checker = if !operations.is_empty() { Some(Box::new(EachSucceeds(operations)) as _) } else { None };
     Workload {
         // A few bytes for each run of real processes.
         name: String::leak(name.to_owned()),
@@ -150,12 +152,13 @@ mod tests {
         workload.check().map(|()| workload)
     }
 
-    /// Returns the calls of both phases. Those of `buy` with an even order fail, and the others return a ticket.
+    /// Returns the calls of both phases. Those of `buy` with an even order fail, and the others return a
+    /// ticket.
     fn calls(section: &Json, seed: u64) -> [Vec<OwnCall>; 2] {
         let settings = Settings { ops: Some(300), ..Settings::default() };
         let workload = parse(section).unwrap().workload("seats", &settings, &Rng::new(seed)).unwrap();
-        let (mut generators, process): ([Box<dyn Generator>; 2], _) =
-            ([workload.main, workload.finale], ProcessId(0));
+        let mut generators: [Box<dyn Generator>; 2] = [workload.main, workload.finale];
+        let process = ProcessId(0);
         let mut context = Context { now: Time::ZERO, free: &[process], workers: 1, nodes: &[NodeId(1)] };
         [0, 1].map(|phase| {
             let mut made = Vec::new();
@@ -176,7 +179,9 @@ mod tests {
                 for event in
                     [Event::Invoke { process, node: NodeId(1), call }, Event::Complete { process, outcome }]
                 {
-                    generators.iter_mut().for_each(|generator| generator.observe(&event));
+                    for generator in generators.iter_mut() {
+                        generator.observe(&event);
+                    }
                 }
                 made.push(own);
             }

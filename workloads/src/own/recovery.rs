@@ -15,7 +15,8 @@ const OFFSET: i64 = 1_500_000_000;
 /// The number of recent keys that are tried before new ones. A system may have a fixed set of keys.
 const RECENT_KEYS: usize = 40;
 
-/// Makes operations until each that has succeeded in the main phase has done so again, and then the final operations.
+/// Makes operations until each that has succeeded in the main phase has done so again, and then the final
+/// operations.
 pub(super) struct Recovery {
     workload: OwnWorkload,
     final_operations: Box<dyn Generator>,

@@ -5,22 +5,22 @@ use super::shared_budget::{SharedBudget, StopReason};
 use rustc_hash::FxHasher;
 use std::hash::Hasher;
 
-/// The configurations that a search has entered, so that it enters none twice. Each is encoded as a key of `stride`
-/// words.
+/// The configurations that a search has entered, so that it enters none twice. Each is encoded as a key of
+/// `stride` words.
 pub(crate) struct ConfigurationSet<'m> {
     stride: usize,
     /// The keys, one after the other.
     words: Vec<u64>,
-    /// An open-addressing hash table. Each entry is the number of a key plus one, or zero. The length is a power of
-    /// two.
+    /// An open-addressing hash table. Each entry is the number of a key plus one, or zero. The length is a
+    /// power of two.
     table: Vec<u32>,
     shared: &'m SharedBudget,
     bytes: usize,
 }
 
 impl<'m> ConfigurationSet<'m> {
-    /// Creates an empty set. Each key encodes one configuration in `stride` words of 64 bits. The memory of the set is
-    /// reserved from `shared`.
+    /// Creates an empty set. Each key encodes one configuration in `stride` words of 64 bits. The memory of
+    /// the set is reserved from `shared`.
     pub fn new(stride: usize, shared: &'m SharedBudget) -> ConfigurationSet<'m> {
         ConfigurationSet { stride, words: Vec::new(), table: vec![0; 64], shared, bytes: 0 }
     }

@@ -53,7 +53,8 @@ fn wrote(op: &Op<'_>) -> Option<Value> {
 impl<'h> OpExplainer<'h> {
     /// Returns the operation that an event belongs to, its invocation or its return.
     fn op(&self, event: u32) -> Op<'h> {
-        let (entries, at) = (self.history.entries(), event as usize);
+        let entries = self.history.entries();
+        let at = event as usize;
         let same = |event: &Event, process| match event {
             Event::Invoke { process: other, .. } | Event::Complete { process: other, .. } => {
                 *other == process
@@ -87,7 +88,8 @@ impl<'h> OpExplainer<'h> {
     /// Describes an operation with its node, its events and its times.
     fn full(&self, op: &Op<'_>) -> String {
         let time = |at: usize| self.history.entries()[at].time;
-        let (from, began) = (EventNumber(op.invoked), self.times(&[time(op.invoked)]));
+        let from = EventNumber(op.invoked);
+        let began = self.times(&[time(op.invoked)]);
         let when = match op.completed {
             Some(at) if op.outcome.is_unknown() => {
                 format!(
@@ -144,8 +146,8 @@ impl<'h> OpExplainer<'h> {
         }
     }
 
-    /// Appends the hint to use `--initial` to the explanation of an anomaly, if the object is initially nil and the
-    /// anomaly contains a read that no write explains and that began before any write had completed.
+    /// Appends the hint to use `--initial` to the explanation of an anomaly, if the object is initially nil
+    /// and the anomaly contains a read that no write explains and that began before any write had completed.
     pub fn hinted(&self, mut anomaly: Anomaly) -> Anomaly {
         let own = |op: &Op<'_>| op.call.key() == Some(self.key) && written_value(op).is_some();
         let changes = || self.history.ops().filter(own);
@@ -158,13 +160,14 @@ impl<'h> OpExplainer<'h> {
             };
             let op = self.op(*event as u32);
             let value = saw(&op).flatten().filter(|_| !op.outcome.is_unknown())?;
-            // A failed write of the value is already part of the explanation, but a failed compare-and-set is normal.
+            // A failed write of the value is already part of the explanation, but a failed compare-and-set is
+            // normal.
             let explains = |write: &Op<'_>| {
                 let is_refused = write.outcome.is_fail() && matches!(write.call, Call::Cas { .. });
                 written_value(write) == Some(value) && Some(write.invoked) < op.completed && !is_refused
             };
             let is_first = first.is_none_or(|first| op.invoked < first);
-            (is_first && !changes().any(|write| explains(&write))).then_some(value)
+            if is_first && !changes().any(|write| explains(&write)) { Some(value) } else { None }
         };
         if self.beginning == "nil"
             && let Some(value) = anomaly.events.iter().find_map(unexplained)
@@ -174,8 +177,9 @@ impl<'h> OpExplainer<'h> {
         anomaly
     }
 
-    /// Creates an anomaly with this name about the operations to which `events` belong, given as event indexes.
-    /// `explanation` gets the number of the operations and a list of them, and returns the text of the anomaly.
+    /// Creates an anomaly with this name about the operations to which `events` belong, given as event
+    /// indexes. `explanation` gets the number of the operations and a list of them, and returns the text of
+    /// the anomaly.
     pub fn listing(
         &self,
         name: &str,
@@ -196,7 +200,8 @@ impl<'h> OpExplainer<'h> {
             ViolationKind::Register(violation) => self.register_violation(violation),
             ViolationKind::Phantom { seen_by, value } => self.phantom(&self.op(*seen_by), Some(*value)),
             ViolationKind::Described { name, parts } => {
-                let (mut explanation, mut ops) = (String::new(), Vec::new());
+                let mut explanation = String::new();
+                let mut ops = Vec::new();
                 for part in parts {
                     match part {
                         ExplanationPart::Text(words) => explanation.push_str(words),
@@ -214,9 +219,9 @@ impl<'h> OpExplainer<'h> {
         }
     }
 
-    /// Creates the anomaly that the operations on an object have no linearizable order. `core` contains the invocations
-    /// of a few operations that rule out every order, and `stuck` is the event index of the first return that no order
-    /// explains.
+    /// Creates the anomaly that the operations on an object have no linearizable order. `core` contains the
+    /// invocations of a few operations that rule out every order, and `stuck` is the event index of the first
+    /// return that no order explains.
     pub fn no_order(&self, core: &[u32], stuck: u32) -> Anomaly {
         let last = self.op(stuck);
         self.listing("not linearizable", core, |count, list| {
@@ -244,7 +249,9 @@ impl<'h> OpExplainer<'h> {
             op.call.key() == Some(self.key) && op.outcome.is_fail() && written_value(op) == value && begun(op)
         };
         let writer = value.and_then(|_| self.history.ops().find(aborted));
-        let (process, key, value) = (reader.process, self.key, phrase::value(value));
+        let process = reader.process;
+        let key = self.key;
+        let value = phrase::value(value);
         match writer {
             Some(writer) => {
                 let explanation = format!(
@@ -338,7 +345,10 @@ impl<'h> OpExplainer<'h> {
         // Compare-and-sets may have made other values from the initial one.
         let is_initial = self.last_seen(initial).0 == self.beginning;
         let is_read = initial.first == 0 && is_initial && matches!(read.call, Call::Read { .. });
-        is_read.then(|| self.disordered(&self.op(newer.first), &read))
+        if !is_read {
+            return None;
+        }
+        Some(self.disordered(&self.op(newer.first), &read))
     }
 
     fn overlap(&self, one: Zone, other: Zone) -> Anomaly {
@@ -363,7 +373,8 @@ impl<'h> OpExplainer<'h> {
         if let Some(anomaly) = self.stale_initial(outer, inner) {
             return anomaly;
         }
-        let (first, last) = (self.op(inner.first), self.op(inner.last));
+        let first = self.op(inner.first);
+        let last = self.op(inner.last);
         let between = if first.invoked == last.invoked {
             format!("Yet {} took effect entirely in between.", self.full(&first))
         } else {
@@ -383,9 +394,11 @@ impl<'h> OpExplainer<'h> {
         self.anomaly(self.stale(outer), format!("{lead} {} {between}", self.holds(outer)), &self.ops(&ops))
     }
 
-    /// Returns a sentence: the last operation of `zone` read a value although the first one of `other` had replaced it.
+    /// Returns a sentence: the last operation of `zone` read a value although the first one of `other` had
+    /// replaced it.
     fn replaced(&self, zone: Zone, other: Zone) -> String {
-        let ((saw, process), key) = (self.last_seen(zone), self.key);
+        let (saw, process) = self.last_seen(zone);
+        let key = self.key;
         let [first, other] = [zone, other].map(|zone| self.first_value(zone));
         if saw == first {
             return format!("{process} read {saw} from {key}, although {other} had replaced it.");
@@ -396,8 +409,8 @@ impl<'h> OpExplainer<'h> {
         )
     }
 
-    /// Returns the value with which a block begins. Compare-and-sets make its others from it. If the block is a single
-    /// read of a value that was written several times, returns that value.
+    /// Returns the value with which a block begins. Compare-and-sets make its others from it. If the block is
+    /// a single read of a value that was written several times, returns that value.
     fn first_value(&self, zone: Zone) -> String {
         match zone.root {
             Some(root) => phrase::value(written_value(&self.op(root))),
@@ -417,7 +430,8 @@ impl<'h> OpExplainer<'h> {
         events.iter().filter(|event| **event > 0).map(|event| self.op(*event)).collect()
     }
 
-    /// Returns the name of the anomaly in which the last operation of `zone` saw a value that had been replaced.
+    /// Returns the name of the anomaly in which the last operation of `zone` saw a value that had been
+    /// replaced.
     fn stale(&self, zone: Zone) -> &'static str {
         let last = self.op(zone.last);
         if written_value(&last).is_some() && !last.outcome.is_fail() { "lost update" } else { "stale read" }
@@ -438,7 +452,9 @@ impl<'h> OpExplainer<'h> {
 
     /// Describes the time in which a forward zone must hold the register, as a sentence.
     fn holds(&self, zone: Zone) -> String {
-        let (key, values, last) = (self.key, self.values(zone), self.op(zone.last));
+        let key = self.key;
+        let values = self.values(zone);
+        let last = self.op(zone.last);
         let until = format!("until {}, when {} was invoked", self.at(zone.last), self.on(&last));
         match zone.first {
             0 => format!("{key} must hold its initial {values} {until}."),

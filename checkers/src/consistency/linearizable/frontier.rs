@@ -1,11 +1,13 @@
 //! The refuting search: it follows all configurations at once, event by event.
 //!
-//! This is Lowe's just-in-time linearization (*Testing for linearizability*, CCPE 29, 2017). An operation must have
-//! taken effect only when it returns, so only then are the possible orders of the open operations tried, with the
-//! returning one last. Only the configurations at one event are kept, so memory does not grow with the history. The
-//! first return that leaves no configuration is the earliest at which the violation is certain.
+//! This is Lowe's just-in-time linearization (*Testing for linearizability*, CCPE 29, 2017). An operation
+//! must have taken effect only when it returns, so only then are the possible orders of the open operations
+//! tried, with the returning one last. Only the configurations at one event are kept, so memory does not grow
+//! with the history. The first return that leaves no configuration is the earliest at which the violation is
+//! certain.
 //!
-//! Operations of unknown outcome may take effect any number of times here, so only a negative result is exact.
+//! Operations of unknown outcome may take effect any number of times here, so only a negative result is
+//! exact.
 
 use super::search_input::SearchInput;
 use super::shared_budget::{SharedBudget, StopReason};
@@ -18,7 +20,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub(super) enum Refutation {
     /// No order explains the return at this event, so the history is not linearizable.
     Stuck(u32),
-    /// Every return could be explained, but an operation of unknown outcome may have been used more than once for that.
+    /// Every return could be explained, but an operation of unknown outcome may have been used more than once
+    /// for that.
     Undecided,
     /// The search stopped at the event with this index, for this reason.
     OutOfBudget(u32, StopReason),
@@ -27,7 +30,8 @@ pub(super) enum Refutation {
 /// The open operations that have taken effect, as a set of slots, and the state.
 type Configuration = (u64, u32);
 
-/// Looks for a return that no order explains, until one of `ended` is set. At most 64 operations may be open at once.
+/// Looks for a return that no order explains, until one of `ended` is set. At most 64 operations may be open
+/// at once.
 pub(super) fn refute(input: &SearchInput<'_>, shared: &SharedBudget, ended: &[&AtomicBool]) -> Refutation {
     let mut walk = Walk {
         states: StateCache::new(&input.model, shared),
@@ -41,7 +45,8 @@ pub(super) fn refute(input: &SearchInput<'_>, shared: &SharedBudget, ended: &[&A
     let mut now: Vec<Configuration> = vec![(0, 0)];
     for (cursor, event) in input.events.iter().enumerate() {
         let number = *event as usize / 2;
-        let (lane, Item { action: kind, returned, .. }) = (input.lanes[number], input.items[number]);
+        let lane = input.lanes[number];
+        let Item { action: kind, returned, .. } = input.items[number];
         if event % 2 == 0 {
             walk.invoke(lane, kind, returned);
             continue;
@@ -81,7 +86,8 @@ struct PossibleOps {
     unknown: bool,
 }
 
-/// The state of the search at one event: the open operations, and all configurations that explain the events so far.
+/// The state of the search at one event: the open operations, and all configurations that explain the events
+/// so far.
 struct Walk<'a> {
     states: StateCache<'a>,
     open: Vec<Open>,

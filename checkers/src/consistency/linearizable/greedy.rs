@@ -1,23 +1,27 @@
-//! Looks for an order without a search: each operation takes effect when it returns, unless this is only possible
-//! after another open operation.
+//! Looks for an order without a search: each operation takes effect when it returns, unless this is only
+//! possible after another open operation.
 //!
-//! Nothing is ever undone, so some histories have an order that is not found. If few operations overlap, as on each
-//! of many objects, there mostly is such an order, and finding it costs a fraction of preparing a search. Takes at
-//! most a constant number of steps for each operation. Only two states are kept at once, so there is enough memory even
-//! if a search would have to store too many large states.
+//! Nothing is ever undone, so some histories have an order that is not found. If few operations overlap, as
+//! on each of many objects, there mostly is such an order, and finding it costs a fraction of preparing a
+//! search. Takes at most a constant number of steps for each operation. Only two states are kept at once, so
+//! there is enough memory even if a search would have to store too many large states.
 
 use super::shared_budget::SharedBudget;
 use crate::{Item, Model, NEVER};
 
-/// Returns the indexes of `items` in an order that explains all results, or `None` if this method finds none within the
-/// limits of `shared`. `items` must be sorted by invocation. Operations of unknown outcome do not take effect.
+/// Returns the indexes of `items` in an order that explains all results, or `None` if this method finds none
+/// within the limits of `shared`. `items` must be sorted by invocation. Operations of unknown outcome do not
+/// take effect.
 pub(super) fn order<M: Model>(
     model: &M,
     items: &[Item<M::Action>],
     shared: &SharedBudget,
 ) -> Option<Vec<u32>> {
-    let (order, left) = (Vec::with_capacity(items.len()), STEPS * items.len());
-    let (state, open, earliest) = (model.initial(), Vec::new(), NEVER);
+    let order = Vec::with_capacity(items.len());
+    let left = STEPS * items.len();
+    let state = model.initial();
+    let open = Vec::new();
+    let earliest = NEVER;
     let mut greedy = Greedy { model, items, shared, state, open, earliest, order, left };
     for (number, item) in (0u32..).zip(items) {
         greedy.settle(item.invoked)?;
@@ -112,7 +116,8 @@ impl<M: Model> Greedy<'_, M> {
         Some(())
     }
 
-    /// Applies all open operations that only observe and are possible now, because the state is about to change.
+    /// Applies all open operations that only observe and are possible now, because the state is about to
+    /// change.
     fn apply_observers(&mut self) {
         let mut place = 0;
         while let Some(number) = self.open.get(place).copied() {
@@ -137,7 +142,8 @@ mod tests {
 
     /// Returns whether an order is found, and checks that order.
     fn finds(history: &str) -> bool {
-        let (model, history) = (Register::default(), text::parse(history).unwrap());
+        let model = Register::default();
+        let history = text::parse(history).unwrap();
         let items = Prepared::of(&model, &history).unwrap().items(0);
         let order = order(&model, &items, &SharedBudget::new(&Budget::default()));
         assert!(order.as_ref().is_none_or(|order| explains(&model, &items, order)), "{order:?}");

@@ -1,13 +1,14 @@
 //! Decides whether the operations of one object have an order, if they do not belong to a history with
-//! [`Call`](history::Call)s. There are no fast algorithms for such objects, so this is the attempt to find an order without
-//! a search, and the search, with the same checks of their results.
+//! [`Call`](history::Call)s. There are no fast algorithms for such objects, so this is the attempt to find an
+//! order without a search, and the search, with the same checks of their results.
 
 use super::search::{SearchResult, search};
 use super::shared_budget::SharedBudget;
 use super::{BYTES_PER_OP, greedy, recheck, shrink, verify_order};
 use crate::{Budget, Item, NEVER, Object};
 
-/// The memory for the search of an order of the operations before a violation, which only serves its explanation.
+/// The memory for the search of an order of the operations before a violation, which only serves its
+/// explanation.
 const PREFIX_BYTES: usize = 64 << 20;
 
 /// The result of checking whether the operations of one object are linearizable.
@@ -26,8 +27,8 @@ pub(crate) struct NoOrder {
     pub stuck: u32,
     /// A few operations that together rule out every order, given by the event indexes of their invocations.
     pub core: Vec<u32>,
-    /// An order of operations that explains all results before the return at `stuck`, as indexes in the list of items
-    /// that was checked. `None` if the search for this order reached its limits.
+    /// An order of operations that explains all results before the return at `stuck`, as indexes in the list
+    /// of items that was checked. `None` if the search for this order reached its limits.
     pub before: Option<Vec<u32>>,
 }
 
@@ -36,8 +37,8 @@ pub(crate) fn linearize<O: Object>(object: &O, items: &[Item<O::Action>], budget
     linearize_reducing(object, items, usize::MAX, budget)
 }
 
-/// Checks like [`linearize`], but reduces a violation only if at most `most` operations had begun by then. Otherwise its
-/// evidence consists of all of them.
+/// Checks like [`linearize`], but reduces a violation only if at most `most` operations had begun by then.
+/// Otherwise its evidence consists of all of them.
 pub(crate) fn linearize_reducing<O: Object>(
     object: &O,
     items: &[Item<O::Action>],

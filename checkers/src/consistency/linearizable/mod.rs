@@ -1,23 +1,23 @@
 //! Decides linearizability.
 //!
-//! A history is linearizable if every operation appears to take effect at one instant between its invocation and its
-//! return (Herlihy and Wing, *Linearizability: A Correctness Condition for Concurrent Objects*, TOPLAS 12(3), 1990).
-//! Operations that certainly failed had no effect. Those of unknown outcome may take effect once, at any time after
-//! their invocation, or never. The property is local (§3.1 there), so every object is checked separately, and objects
-//! are checked in parallel.
+//! A history is linearizable if every operation appears to take effect at one instant between its invocation
+//! and its return (Herlihy and Wing, *Linearizability: A Correctness Condition for Concurrent Objects*,
+//! TOPLAS 12(3), 1990). Operations that certainly failed had no effect. Those of unknown outcome may take
+//! effect once, at any time after their invocation, or never. The property is local (§3.1 there), so every
+//! object is checked separately, and objects are checked in parallel.
 //!
 //! For each object, the first of these steps that can decide does:
 //! 1. a fast, exact algorithm for objects of its kind, in O(n log n), in [`objects`](crate::objects);
-//! 2. a short attempt to find an order, which is enough for most valid histories: [`greedy`], then a [`search`] with
-//!    few steps;
+//! 2. a short attempt to find an order, which is enough for most valid histories: [`greedy`], then a
+//!    [`search`] with few steps;
 //! 3. fast necessary conditions, which can only find violations ([`Object::refute`]);
-//! 4. the full [`search`], beside a [`plain`] one that is sometimes luckier: exact, but in the worst case exponential in the
-//!    number of calls open at once, so it is limited by the budget. It begins when all objects are through the other
-//!    steps, and is cut short if one of them has a violation.
+//! 4. the full [`search`], beside a [`plain`] one that is sometimes luckier: exact, but in the worst case
+//!    exponential in the number of calls open at once, so it is limited by the budget. It begins when all
+//!    objects are through the other steps, and is cut short if one of them has a violation.
 //!
-//! Separate code checks every result again: it follows an order that was found ([`verify_order`]). If there is none, the
-//! history is reduced to a few operations that rule out every order ([`shrink`]), and these are checked ([`recheck`]).
-//! If the two contradict each other, the verdict is unknown.
+//! Separate code checks every result again: it follows an order that was found ([`verify_order`]). If there
+//! is none, the history is reduced to a few operations that rule out every order ([`shrink`]), and these are
+//! checked ([`recheck`]). If the two contradict each other, the verdict is unknown.
 
 mod configuration_set;
 mod explain;
@@ -58,7 +58,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The number of anomalies that are explained; further ones are only counted.
 const MAX_EXPLAINED: usize = 20;
 
-/// The number of operations that are reduced for all explanations after the first. Reducing takes many searches.
+/// The number of operations that are reduced for all explanations after the first. Reducing takes many
+/// searches.
 const MAX_REDUCED: usize = 500;
 
 /// The memory per operation: an item, its place, and the entry of the value that it wrote.
@@ -67,7 +68,8 @@ const BYTES_PER_OP: usize = 80;
 /// For fewer operations, a second thread costs more time than it saves.
 const FEW_OPS: usize = 64;
 
-/// Checks whether every object is linearizable with respect to a model: a [`Register`], or any other [`Object`].
+/// Checks whether every object is linearizable with respect to a model: a [`Register`], or any other
+/// [`Object`].
 ///
 /// An empty history has an unknown verdict. Whether enough happened in a run is a matter for
 /// [`Coverage`](crate::Coverage).
@@ -90,8 +92,8 @@ struct Checked<A> {
     finding: Finding<A>,
 }
 
-/// Whether one object is linearizable. If that is unknown: the event up to which a search explained it, the number of
-/// configurations that it entered, and why it stopped.
+/// Whether one object is linearizable. If that is unknown: the event up to which a search explained it, the
+/// number of configurations that it entered, and why it stopped.
 enum Finding<A> {
     Valid,
     Invalid(Evidence<A>),
@@ -135,7 +137,8 @@ impl<O: Object> Linearizable<O> {
         Linearizable { model }
     }
 
-    /// Checks an object by the steps that take little time. If they cannot decide, returns the items that matter.
+    /// Checks an object by the steps that take little time. If they cannot decide, returns the items that
+    /// matter.
     fn check_briefly(
         &self,
         key: Key,
@@ -191,7 +194,7 @@ impl<O: Object> Linearizable<O> {
             SearchResult::OutOfBudget { reached, configurations, stop } => {
                 // The search stores every state that it reaches.
                 let too_large = items.len() > SHORT && stop == StopReason::Memory;
-                let order = too_large.then(|| greedy::order(&self.model, &items, shared)).flatten();
+                let order = if too_large { greedy::order(&self.model, &items, shared) } else { None };
                 if let Some(order) = order {
                     return self.ordered(key, &items, "greedy order", &order);
                 }
@@ -220,7 +223,8 @@ impl<O: Object> Linearizable<O> {
         // No long search begins before it is known whether the verdict depends on it.
         let briefly =
             |(key, items): (Key, Items<O::Action>)| self.check_briefly(key, items.whole(), shared).map(noted);
-        let (mut checked, mut undecided) = (Vec::new(), Vec::new());
+        let mut checked = Vec::new();
+        let mut undecided = Vec::new();
         for result in threads::parallel_map(threads.min(objects.len()), objects, briefly) {
             match result {
                 Ok(one) => checked.push(one),
@@ -256,7 +260,9 @@ impl<O: Object> Linearizable<O> {
         }
         if let Some(certain) = self.model.certain_violations(history, budget) {
             let excused = checked.iter_mut().filter(|one| one.is_invalid() && !certain.contains(&one.key));
-            excused.for_each(|one| one.finding = Finding::OneClient);
+            for one in excused {
+                one.finding = Finding::OneClient;
+            }
         }
     }
 
@@ -311,7 +317,8 @@ impl<O: Object> Checker for Linearizable<O> {
     }
 
     fn check(&self, history: &History, budget: &Budget) -> Report {
-        let (shared, count) = (SharedBudget::new(budget), history.ops().len());
+        let shared = SharedBudget::new(budget);
+        let count = history.ops().len();
         if shared.reserve(count * BYTES_PER_OP).is_err() {
             let mib = budget.bytes >> 20;
             let why =
@@ -332,7 +339,8 @@ impl<O: Object> Checker for Linearizable<O> {
                 Ok(anomalies) => anomalies,
                 Err(contradiction) => return Report::unknown(self.name(), contradiction),
             };
-        let (ops, keys) = (prepared.ops, prepared.keys);
+        let ops = prepared.ops;
+        let keys = prepared.keys;
         let unknown = summary_of_unknown(&checked);
         let report = match (anomalies.first(), unknown) {
             (Some(first), unknown) => {
@@ -414,7 +422,8 @@ fn measure<A>(
     checked: &[Checked<A>],
     largest: Option<(Key, usize)>,
 ) -> Report {
-    let (ops, keys) = (prepared.ops, prepared.keys);
+    let ops = prepared.ops;
+    let keys = prepared.keys;
     let share = 100.0 * prepared.unknown as f64 / ops.max(1) as f64;
     let largest = largest.map_or_else(|| "none".to_owned(), |(key, len)| format!("{key}, {len} operations"));
     let mut report = report
@@ -426,7 +435,9 @@ fn measure<A>(
         report = report.measure("parts checked separately", prepared.objects.len());
     }
     let mut by: BTreeMap<&str, usize> = BTreeMap::new();
-    checked.iter().for_each(|one| *by.entry(one.by).or_default() += 1);
+    for one in checked.iter() {
+        *by.entry(one.by).or_default() += 1;
+    }
     for (by, count) in by {
         report = report.measure(&format!("decided by {by}"), count);
     }

@@ -1,12 +1,12 @@
 //! The plain search for an order: depth first, in the order of the invocations.
 //!
-//! This is Lowe's variant of the algorithm of Wing and Gong as Porcupine implements it. It uses none of the rules of
-//! the other [search](super::search), and therefore enters far more configurations on most histories. On some it is
-//! lucky: with many operations of unknown outcome, it lets them take effect at once instead of only where they can be
-//! observed.
+//! This is Lowe's variant of the algorithm of Wing and Gong as Porcupine implements it. It uses none of the
+//! rules of the other [search](super::search), and therefore enters far more configurations on most
+//! histories. On some it is lucky: with many operations of unknown outcome, it lets them take effect at once
+//! instead of only where they can be observed.
 //!
-//! Configurations are remembered by a hash of 128 bits. A collision could hide an order, so only an order that is found
-//! counts.
+//! Configurations are remembered by a hash of 128 bits. A collision could hide an order, so only an order
+//! that is found counts.
 
 use super::search_input::SearchInput;
 use super::shared_budget::SharedBudget;
@@ -36,21 +36,23 @@ impl Events {
     }
 
     fn remove(&mut self, at: u32) {
-        let (before, after) = (self.previous[at as usize], self.next[at as usize]);
+        let before = self.previous[at as usize];
+        let after = self.next[at as usize];
         self.next[before as usize] = after;
         self.previous[after as usize] = before;
     }
 
     /// Inserts the event that was removed last.
     fn restore(&mut self, at: u32) {
-        let (before, after) = (self.previous[at as usize], self.next[at as usize]);
+        let before = self.previous[at as usize];
+        let after = self.next[at as usize];
         self.next[before as usize] = at;
         self.previous[after as usize] = at;
     }
 }
 
-/// Returns an order that explains all items, if one is found in `most` steps, before `ended` is set and before the time
-/// or a quarter of the memory is used up.
+/// Returns an order that explains all items, if one is found in `most` steps, before `ended` is set and
+/// before the time or a quarter of the memory is used up.
 pub(super) fn order(
     input: &SearchInput<'_>,
     shared: &SharedBudget,
@@ -63,7 +65,10 @@ pub(super) fn order(
         returns[*event as usize / 2] = at;
     }
     let mut missing = input.items.iter().filter(|item| item.returned != NEVER).count();
-    let (mut state, mut hash, mut at, mut rounds) = (0, 0u128, events.next[0], 0usize);
+    let mut state = 0;
+    let mut hash = 0u128;
+    let mut at = events.next[0];
+    let mut rounds = 0usize;
     // The position of each invocation that has taken effect, and the state before.
     let mut steps: Vec<(u32, u32)> = Vec::new();
     let mut visited = Configurations { hashes: FxHashSet::default(), reserved: 0, shared };

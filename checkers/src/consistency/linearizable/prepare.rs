@@ -1,8 +1,8 @@
 //! Converts a history to the operations that a check of linearizability must explain.
 //!
-//! The object defines the meaning of each operation. A change of unknown outcome may take effect at any time after
-//! its invocation: its return is [`NEVER`]. If all calls on an object concern single parts of it, each part becomes
-//! an object of its own.
+//! The object defines the meaning of each operation. A change of unknown outcome may take effect at any time
+//! after its invocation: its return is [`NEVER`]. If all calls on an object concern single parts of it, each
+//! part becomes an object of its own.
 
 use crate::{Interpretation, Item, NEVER, Object, Violation, threads};
 use history::{EventNumber, History, Key, Op, Value};
@@ -11,8 +11,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 /// The operations of a history, grouped by object and translated to the actions of a model.
 #[derive(Debug)]
 pub(crate) struct Prepared<A> {
-    /// Every object, in the order of first use, as its key and `None`. If the parts of an object, such as the elements
-    /// of a set, are checked separately, each part has its own entry: the key and the part.
+    /// Every object, in the order of first use, as its key and `None`. If the parts of an object, such as the
+    /// elements of a set, are checked separately, each part has its own entry: the key and the part.
     pub objects: Vec<(Key, Option<Value>)>,
     /// The operations on each object, in the order of `objects`.
     pub items: Vec<Items<A>>,
@@ -42,8 +42,8 @@ const THREADS: usize = 8;
 const MOST_KEYS: usize = 1 << 20;
 
 impl<A> Prepared<A> {
-    /// Groups the operations of `history` by the object that they act on. `object` defines their meaning. Fails if it
-    /// does not support a call or its result, or if the history is too long.
+    /// Groups the operations of `history` by the object that they act on. `object` defines their meaning.
+    /// Fails if it does not support a call or its result, or if the history is too long.
     pub fn of<O: Object<Action = A>>(object: &O, history: &History) -> Result<Prepared<A>, UnsupportedCall>
     where
         A: Send,
@@ -94,8 +94,8 @@ impl<A> Prepared<A> {
         self.certain += piece.certain;
     }
 
-    /// Returns the key of the object with the most items and the number of these items, or `None` if there are no
-    /// objects. If several objects have the most, returns the first.
+    /// Returns the key of the object with the most items and the number of these items, or `None` if there
+    /// are no objects. If several objects have the most, returns the first.
     pub fn largest(&self) -> Option<(Key, usize)> {
         let sizes = self.objects.iter().zip(&self.items).map(|((key, _), items)| (*key, items.len()));
         sizes.rev().max_by_key(|(_, len)| *len)
@@ -112,8 +112,8 @@ impl<A> Prepared<A> {
     }
 }
 
-/// The items of one object, in the order of their invocation. They are stored in chunks: all objects grow at the same
-/// time, and this keeps items close together that are added at about the same time.
+/// The items of one object, in the order of their invocation. They are stored in chunks: all objects grow at
+/// the same time, and this keeps items close together that are added at about the same time.
 #[derive(Debug)]
 #[repr(align(64))]
 pub(crate) struct Items<A> {
@@ -144,7 +144,9 @@ impl<A> Items<A> {
             return self.last;
         }
         let mut whole = Vec::with_capacity(self.len());
-        self.full.iter_mut().for_each(|chunk| whole.append(chunk));
+        for chunk in self.full.iter_mut() {
+            whole.append(chunk);
+        }
         whole.append(&mut self.last);
         whole
     }

@@ -1,5 +1,5 @@
-//! Checks again that no order exists for a few operations. Every negative result of a search is checked by this code,
-//! which does not depend on how the result was found.
+//! Checks again that no order exists for a few operations. Every negative result of a search is checked by
+//! this code, which does not depend on how the result was found.
 
 use crate::{Budget, Item, Model, NEVER};
 use rustc_hash::FxHashSet;
@@ -11,15 +11,15 @@ pub(crate) const MANY: usize = 200_000;
 /// The largest number of steps for checking a violation that a fast algorithm has confirmed already.
 pub(crate) const FEW: usize = 5_000;
 
-/// The longest time for one check, which counts beside the budget: it begins when that may be used up. The steps of a
-/// user's own model can take any time.
+/// The longest time for one check, which counts beside the budget: it begins when that may be used up. The
+/// steps of a user's own model can take any time.
 const TIME: Duration = Duration::from_secs(2);
 
 /// The bytes for each configuration, beside the state.
 const BYTES: usize = 48;
 
-/// Returns whether no order explains these items. Returns `None` if this takes more than `most` steps or this many bytes,
-/// if the time is up, or if there are more than 64 items.
+/// Returns whether no order explains these items. Returns `None` if this takes more than `most` steps or this
+/// many bytes, if the time is up, or if there are more than 64 items.
 pub(crate) fn rules_out<M: Model>(
     model: &M,
     items: &[Item<M::Action>],
@@ -29,7 +29,8 @@ pub(crate) fn rules_out<M: Model>(
     if items.len() > 64 {
         return None;
     }
-    let (budget, mut used) = (Budget::new(TIME, bytes), 0);
+    let budget = Budget::new(TIME, bytes);
+    let mut used = 0;
     let certain = (0..items.len()).filter(|at| items[*at].returned != NEVER);
     let all = certain.fold(0u64, |all, at| all | 1 << at);
     let mut tried = FxHashSet::default();
@@ -67,7 +68,8 @@ mod tests {
     #[test]
     fn only_impossible_histories_are_ruled_out() {
         let item = |action, invoked, returned| Item { action, invoked, returned };
-        let (write, read) = (Action::Write(Value(1)), |seen: Option<i64>| Action::Read(seen.map(Value)));
+        let write = Action::Write(Value(1));
+        let read = |seen: Option<i64>| Action::Read(seen.map(Value));
         let ruled_out = |items: &[Item<Action>]| rules_out(&Register::default(), items, MANY, 1 << 20);
         assert_eq!(ruled_out(&[item(write, 0, 1), item(read(Some(1)), 2, 3)]), Some(false));
         assert_eq!(ruled_out(&[item(write, 0, 1), item(read(None), 2, 3)]), Some(true));

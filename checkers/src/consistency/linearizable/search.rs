@@ -1,12 +1,13 @@
-//! The exact search, for any model: the algorithm of Wing and Gong (*Testing and Verifying Concurrent Objects*, JPDC
-//! 17, 1993) with Lowe's cache of configurations (*Testing for linearizability*, CCPE 29, 2017). In the worst case it
-//! takes time and memory that are exponential in the number of operations open at once.
+//! The exact search, for any model: the algorithm of Wing and Gong (*Testing and Verifying Concurrent
+//! Objects*, JPDC 17, 1993) with Lowe's cache of configurations (*Testing for linearizability*, CCPE 29,
+//! 2017). In the worst case it takes time and memory that are exponential in the number of operations open at
+//! once.
 //!
-//! The search goes along the events of the history. It stops before the return of an operation that has not taken
-//! effect yet, and tries the open operations one by one; when the returning operation has taken effect, it goes on. A
-//! **configuration** consists of the position in the history, the open operations that have taken effect, the number
-//! of unknown operations of each kind that have, and the state. The same configuration always leads to the same
-//! result, so none is entered twice.
+//! The search goes along the events of the history. It stops before the return of an operation that has not
+//! taken effect yet, and tries the open operations one by one; when the returning operation has taken effect,
+//! it goes on. A **configuration** consists of the position in the history, the open operations that have
+//! taken effect, the number of unknown operations of each kind that have, and the state. The same
+//! configuration always leads to the same result, so none is entered twice.
 //!
 //! These rules keep the number of configurations small without changing the result:
 //! * an open operation that only observes takes effect as soon as it can, and no alternative is tried;
@@ -14,10 +15,10 @@
 //! * unknown operations with equal actions are counted and not distinguished;
 //! * an unknown operation takes effect only directly before an operation that can observe its effect.
 //!
-//! Many unknown operations still lead to many configurations, because the number of each kind that have taken effect
-//! matters. So the first search ignores that they take effect only once, and needs as few configurations as if there
-//! were none. Its negative result is exact, and so is a positive one if the order that it found uses each of them
-//! only once. Otherwise, a second search keeps the limits.
+//! Many unknown operations still lead to many configurations, because the number of each kind that have taken
+//! effect matters. So the first search ignores that they take effect only once, and needs as few
+//! configurations as if there were none. Its negative result is exact, and so is a positive one if the order
+//! that it found uses each of them only once. Otherwise, a second search keeps the limits.
 
 use super::configuration_set::ConfigurationSet;
 use super::frontier::{Refutation, refute};
@@ -31,8 +32,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The result of a search for an order of the operations on one object that explains all results.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum SearchResult {
-    /// The indexes of the items in an order that explains all results. Unknown operations that are missing did not take
-    /// effect.
+    /// The indexes of the items in an order that explains all results. Unknown operations that are missing
+    /// did not take effect.
     Order(Vec<u32>),
     /// There is no order. The events before the return at `stuck` still have one.
     NoOrder {
@@ -64,7 +65,8 @@ pub(crate) fn search<M: Model>(model: &M, items: &[Item<M::Action>], shared: &Sh
 /// For up to this many operations, a short search for an order costs no more than the search for a violation.
 pub(super) const SHORT: usize = 1 << 12;
 
-/// A search for an order of the operations on one object that explains all results. It is prepared, but not started.
+/// A search for an order of the operations on one object that explains all results. It is prepared, but not
+/// started.
 pub(crate) struct PreparedSearch<'a> {
     input: SearchInput<'a>,
     shared: &'a SharedBudget,
@@ -80,8 +82,8 @@ impl<'a> PreparedSearch<'a> {
         PreparedSearch { input: SearchInput::of(model, items), shared }
     }
 
-    /// Searches for an order in few steps, and only if there are few operations. `None` means that none was found,
-    /// although there may be one.
+    /// Searches for an order in few steps, and only if there are few operations. `None` means that none was
+    /// found, although there may be one.
     pub fn short_search(&self) -> Option<Vec<u32>> {
         let count = self.input.items.len();
         let few = count <= SHORT && self.relaxable();
@@ -94,7 +96,8 @@ impl<'a> PreparedSearch<'a> {
     /// Searches until there is a result, or until the search must stop for a [`StopReason`].
     pub fn search(&self) -> SearchResult {
         // Most histories are easy.
-        let (limited, ended) = (!self.relaxable(), AtomicBool::new(false));
+        let limited = !self.relaxable();
+        let ended = AtomicBool::new(false);
         let easy = self.attempt(limited, EASY + 2 * self.input.items.len(), &ended);
         // Only an order that breaks the limits was found: there is nothing to refute without them.
         let limited = limited || easy.is_none();
@@ -162,13 +165,20 @@ impl<'a> PreparedSearch<'a> {
         self.input.model.bounded || self.input.classes.is_empty()
     }
 
-    /// Runs one search, with or without the limits. Returns `None` if it found an order that breaks the limits.
+    /// Runs one search, with or without the limits. Returns `None` if it found an order that breaks the
+    /// limits.
     fn attempt(&self, limited: bool, most: usize, ended: &AtomicBool) -> Option<SearchResult> {
         let limits = Limits { limited, most, ended };
         let mut search = Search::new(&self.input, self.shared, limits);
         let reached = |search: &Search<'_>| self.input.position(search.furthest);
         match search.run() {
-            Ok(true) => (search.over == 0).then(|| SearchResult::Order(search.order())),
+            Ok(true) => {
+                if search.over == 0 {
+                    Some(SearchResult::Order(search.order()))
+                } else {
+                    None
+                }
+            }
             Ok(false) => Some(SearchResult::NoOrder { stuck: reached(&search) }),
             Err(stop) => Some(SearchResult::OutOfBudget {
                 reached: reached(&search),
@@ -261,9 +271,9 @@ struct Search<'a> {
     over: usize,
     /// The classes of unknown operations that depend on the state.
     observing: Vec<usize>,
-    /// The configuration: the position of the next event, the call in each slot, the slots that are in use and those
-    /// of calls that have taken effect, the number of unknown operations of each class that were invoked and that
-    /// have taken effect, and the state.
+    /// The configuration: the position of the next event, the call in each slot, the slots that are in use
+    /// and those of calls that have taken effect, the number of unknown operations of each class that were
+    /// invoked and that have taken effect, and the state.
     cursor: usize,
     open: Vec<u32>,
     busy: Vec<u64>,
@@ -289,7 +299,9 @@ const CLOCK_INTERVAL: u32 = 1 << 12;
 
 impl<'a> Search<'a> {
     fn new(input: &'a SearchInput<'a>, shared: &'a SharedBudget, limits: Limits<'a>) -> Search<'a> {
-        let (words, classes, count) = (input.slots.div_ceil(64), input.classes.len(), input.items.len());
+        let words = input.slots.div_ceil(64);
+        let classes = input.classes.len();
+        let count = input.items.len();
         let overwrites = |class: &usize| {
             let first = input.classes[*class][0];
             input.model.overwrites(input.items[first as usize].action)
@@ -368,8 +380,10 @@ impl<'a> Search<'a> {
 
     /// Applies a choice, and goes on as far as that allows.
     fn make(&mut self, choice: Choice, only: bool) {
-        let (item, state, cursor, choices) =
-            (choice.item, self.state, self.cursor as u32, self.choices.len());
+        let item = choice.item;
+        let state = self.state;
+        let cursor = self.cursor as u32;
+        let choices = self.choices.len();
         self.steps.push(Step { item, state, cursor, only, choices, next: choices });
         self.flip(choice.item, true);
         self.state = choice.after;
@@ -386,7 +400,8 @@ impl<'a> Search<'a> {
         while self.cursor > step.cursor as usize {
             self.cursor -= 1;
             let event = self.input.events[self.cursor];
-            let (item, lane) = (event / 2, self.input.lanes[event as usize / 2] as usize);
+            let item = event / 2;
+            let lane = self.input.lanes[event as usize / 2] as usize;
             if event % 2 == 1 {
                 self.open[lane] = item;
                 self.busy[lane / 64] |= 1 << (lane % 64);
@@ -419,7 +434,8 @@ impl<'a> Search<'a> {
     /// Goes on to the next return of an operation that has not taken effect.
     fn walk(&mut self) {
         while let Some(event) = self.input.events.get(self.cursor) {
-            let (item, lane) = (event / 2, self.input.lanes[*event as usize / 2] as usize);
+            let item = event / 2;
+            let lane = self.input.lanes[*event as usize / 2] as usize;
             if event % 2 == 1 {
                 if self.taken[lane / 64] & (1 << (lane % 64)) == 0 {
                     break;
@@ -465,8 +481,8 @@ impl<'a> Search<'a> {
     }
 
     /// Returns whether a path may lead back to a configuration that it contains. Then every configuration is
-    /// remembered when it is entered. Otherwise it is enough to remember those without a result, of which an easy
-    /// history has few.
+    /// remembered when it is entered. Otherwise it is enough to remember those without a result, of which an
+    /// easy history has few.
     fn may_revisit(&self) -> bool {
         !self.limits.limited && !self.input.classes.is_empty()
     }
@@ -502,11 +518,15 @@ impl<'a> Search<'a> {
     /// Returns the next operation of a class of unknown ones, if one is left.
     fn next(&self, class: usize) -> Option<u32> {
         let items = &self.input.classes[class];
-        (self.left(class) > 0).then(|| items[(self.used[class] as usize).min(items.len() - 1)])
+        if self.left(class) > 0 {
+            Some(items[(self.used[class] as usize).min(items.len() - 1)])
+        } else {
+            None
+        }
     }
 
-    /// Lists the operations that could take effect in this configuration, the most promising first. Operations that
-    /// only observe take effect before, because waiting gains nothing.
+    /// Lists the operations that could take effect in this configuration, the most promising first.
+    /// Operations that only observe take effect before, because waiting gains nothing.
     fn list_choices(&mut self) {
         let mut next = std::mem::take(&mut self.scratch);
         while self.absorb(&mut next) {}
@@ -519,11 +539,12 @@ impl<'a> Search<'a> {
         self.input.items[item as usize].action
     }
 
-    /// Applies the open calls that only observe and are possible, and returns whether there were any. If not, fills
-    /// `next` with the calls that could take effect and the states afterwards.
+    /// Applies the open calls that only observe and are possible, and returns whether there were any. If not,
+    /// fills `next` with the calls that could take effect and the states afterwards.
     fn absorb(&mut self, next: &mut Vec<(u32, u32)>) -> bool {
         next.clear();
-        let (state, steps) = (self.state, self.steps.len());
+        let state = self.state;
+        let steps = self.steps.len();
         let mut waiting = std::mem::take(&mut self.waiting);
         self.gather_waiting(&mut waiting);
         for item in &waiting {
@@ -541,8 +562,8 @@ impl<'a> Search<'a> {
         self.steps.len() > steps
     }
 
-    /// Sorts the candidates by their return, keeps only the first of equal ones, and adds the unknown operations at
-    /// the end.
+    /// Sorts the candidates by their return, keeps only the first of equal ones, and adds the unknown
+    /// operations at the end.
     fn order_choices(&mut self, next: &mut Vec<(u32, u32)>) {
         next.sort_unstable_by_key(|(item, _)| self.input.items[*item as usize].returned);
         let mut at = 0;
@@ -565,8 +586,8 @@ impl<'a> Search<'a> {
         self.waiting = waiting;
     }
 
-    /// Returns whether an operation that could come directly after the unknown `item` depends on the state that
-    /// `item` leads to.
+    /// Returns whether an operation that could come directly after the unknown `item` depends on the state
+    /// that `item` leads to.
     fn is_seen(&mut self, after: u32, item: u32, waiting: &[u32]) -> bool {
         if waiting.iter().any(|other| self.states.depends_on_state(after, self.kind(*other))) {
             return true;
@@ -606,7 +627,13 @@ mod tests {
         fn step(&self, state: &u32, action: &Count) -> Option<u32> {
             match action {
                 Count::Add => Some(state + 1),
-                Count::Read(visited) => (visited == state).then_some(*state),
+                Count::Read(visited) => {
+                    if visited == state {
+                        Some(*state)
+                    } else {
+                        None
+                    }
+                }
             }
         }
 

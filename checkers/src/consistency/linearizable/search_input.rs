@@ -13,8 +13,8 @@ pub(super) struct SearchInput<'a> {
     pub items: Vec<Item<u32>>,
     /// The events in order: for an invocation, twice the number of the item; for a return, one more.
     pub events: Vec<u32>,
-    /// For each item that returns, its slot: a number that no other item has while both are open. For each other item,
-    /// the index of its class in `classes`.
+    /// For each item that returns, its slot: a number that no other item has while both are open. For each
+    /// other item, the index of its class in `classes`.
     pub lanes: Vec<u32>,
     /// The number of slots: the largest number of calls that were open at once.
     pub slots: usize,
@@ -36,11 +36,14 @@ impl<'a> SearchInput<'a> {
     }
 
     fn of_numbered(model: NumberedModel<'a>, items: Vec<Item<u32>>) -> SearchInput<'a> {
-        let (events, lanes) = (events(&items), vec![0; items.len()]);
+        let events = events(&items);
+        let lanes = vec![0; items.len()];
         let mut input = SearchInput { model, items, events, lanes, slots: 0, classes: Vec::new() };
-        let (mut free, mut known) = (Vec::new(), FxHashMap::default());
+        let mut free = Vec::new();
+        let mut known = FxHashMap::default();
         for event in &input.events {
-            let (number, item) = (event / 2, input.items[*event as usize / 2]);
+            let number = event / 2;
+            let item = input.items[*event as usize / 2];
             let lane = &mut input.lanes[number as usize];
             if event % 2 == 1 {
                 free.push(*lane);
@@ -58,8 +61,8 @@ impl<'a> SearchInput<'a> {
         input
     }
 
-    /// Returns the index in the history of the event that `events[cursor]` stands for, or `NEVER` if `cursor` is after
-    /// the last event.
+    /// Returns the index in the history of the event that `events[cursor]` stands for, or `NEVER` if `cursor`
+    /// is after the last event.
     pub fn position(&self, cursor: usize) -> u32 {
         let Some(event) = self.events.get(cursor) else { return NEVER };
         let item = &self.items[*event as usize / 2];

@@ -50,8 +50,9 @@ impl SharedBudget {
         self.budget.bytes
     }
 
-    /// Reserves a quarter of the memory that is left for an algorithm that does not use this shared budget. However many
-    /// such algorithms run at once, some memory remains for searches. It may also take a quarter of the time that is left.
+    /// Reserves a quarter of the memory that is left for an algorithm that does not use this shared budget.
+    /// However many such algorithms run at once, some memory remains for searches. It may also take a quarter
+    /// of the time that is left.
     pub fn reserve_quarter(&self) -> Reservation<'_> {
         let quarter = |reserved: usize| (self.budget.bytes - reserved) / 4;
         let add = |reserved: usize| Some(reserved + quarter(reserved));
@@ -75,8 +76,8 @@ impl SharedBudget {
         self.reserved.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Records that an object has a violation. Long searches on other objects then stop at once. Short ones go on, so
-    /// that the speed of the machine does not decide which violations are reported.
+    /// Records that an object has a violation. Long searches on other objects then stop at once. Short ones
+    /// go on, so that the speed of the machine does not decide which violations are reported.
     pub fn violated(&self) {
         self.violated.get_or_init(Instant::now);
     }
@@ -86,8 +87,8 @@ impl SharedBudget {
         if self.budget.is_over() { Err(StopReason::Time) } else { Ok(()) }
     }
 
-    /// Returns an error if the deadline has passed, or if the verdict is certain, so that a search which has turned out to
-    /// be long is not worth its time and memory.
+    /// Returns an error if the deadline has passed, or if the verdict is certain, so that a search which has
+    /// turned out to be long is not worth its time and memory.
     pub fn check_long_search(&self) -> Result<(), StopReason> {
         self.check_time()?;
         if self.violated.get().is_some() { Err(StopReason::Violation) } else { Ok(()) }

@@ -1,21 +1,22 @@
 //! Reduces a history without an order to the few operations that rule out every order.
 //!
 //! Only relaxations are used: dropping a read, or ignoring the outcome of a change, and with it what a
-//! compare-and-set expected. Every order that explains a history also explains the relaxed one. So if no order
-//! explains the result, none explains the history. Changes are not dropped, because that would be no relaxation:
-//! reads of their values would become phantoms.
+//! compare-and-set expected. Every order that explains a history also explains the relaxed one. So if no
+//! order explains the result, none explains the history. Changes are not dropped, because that would be no
+//! relaxation: reads of their values would become phantoms.
 
 use super::search::PreparedSearch;
 use super::shared_budget::SharedBudget;
 use crate::{Budget, FastPath, Item, NEVER, Object};
 
-/// The memory that one attempt may use, and the number of configurations that it may enter in addition to two for each
-/// operation. A history that needs more to be refuted could not be explained in a few operations anyway.
+/// The memory that one attempt may use, and the number of configurations that it may enter in addition to two
+/// for each operation. A history that needs more to be refuted could not be explained in a few operations
+/// anyway.
 const ATTEMPT_BYTES: usize = 16 << 20;
 const CONFIGURATIONS: usize = 1 << 12;
 
-/// Reduces `items` to operations that have no linearizable order either, by dropping operations and ignoring results.
-/// `stuck` is the event index of the first return in `items` that no order explains.
+/// Reduces `items` to operations that have no linearizable order either, by dropping operations and ignoring
+/// results. `stuck` is the event index of the first return in `items` that no order explains.
 pub(crate) fn shrink<O: Object>(
     object: &O,
     items: &[Item<O::Action>],
@@ -65,11 +66,11 @@ pub(crate) fn shrink<O: Object>(
     core
 }
 
-/// Returns the invocations of the operations that rule out every order in a `core` which [`shrink`] returned. The others
-/// are changes whose results do not matter: no order exists, whether they took effect or not.
+/// Returns the invocations of the operations that rule out every order in a `core` which [`shrink`] returned.
+/// The others are changes whose results do not matter: no order exists, whether they took effect or not.
 pub(crate) fn decisive<O: Object>(object: &O, core: &[Item<O::Action>]) -> Vec<u32> {
-    // An operation that was open or has an unknown outcome may still matter by its result, such as the value that a
-    // compare-and-set must have found.
+    // An operation that was open or has an unknown outcome may still matter by its result, such as the value
+    // that a compare-and-set must have found.
     let matters = |item: &&Item<O::Action>| {
         item.returned != NEVER || object.relax(&item.action).as_ref() != Some(&item.action)
     };

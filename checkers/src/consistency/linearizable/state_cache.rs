@@ -1,7 +1,7 @@
 //! Numbers the states of an object that a search reaches, and caches the steps between them.
 //!
-//! A search gets only these numbers and those of the actions. So it is compiled once and not for each model, which would
-//! take most of the time of a build.
+//! A search gets only these numbers and those of the actions. So it is compiled once and not for each model,
+//! which would take most of the time of a build.
 
 use super::interned::Interned;
 use super::shared_budget::{SharedBudget, StopReason};
@@ -16,7 +16,8 @@ const UNTRIED: u32 = u32::MAX - 1;
 /// The largest number of distinct actions for which steps are cached.
 const TABLE: usize = 256;
 
-/// A model with the distinct actions of the operations on an object. An action is given by its index in their list.
+/// A model with the distinct actions of the operations on an object. An action is given by its index in their
+/// list.
 pub(crate) struct NumberedModel<'a> {
     model: Box<dyn StartStates + 'a>,
     observes: Vec<bool>,
@@ -69,8 +70,8 @@ impl<M: Model> StartStates for ModelActions<'_, M> {
 
 /// The states of an object that a search has reached, by number.
 trait States {
-    /// Returns the number of the state to which an action leads, or [`IMPOSSIBLE_STEP`], and the memory that this state
-    /// takes, or 0 if it was reached before.
+    /// Returns the number of the state to which an action leads, or [`IMPOSSIBLE_STEP`], and the memory that
+    /// this state takes, or 0 if it was reached before.
     fn step(&mut self, state: u32, action: u32) -> (u32, usize);
 }
 
@@ -98,8 +99,8 @@ impl<M: Model> States for ModelStates<'_, M> {
     }
 }
 
-/// The states of an object that a search has reached, with a cache of the steps between them. States and actions are given
-/// by their numbers.
+/// The states of an object that a search has reached, with a cache of the steps between them. States and
+/// actions are given by their numbers.
 pub(crate) struct StateCache<'a> {
     model: &'a NumberedModel<'a>,
     states: Box<dyn States + 'a>,
@@ -114,8 +115,8 @@ pub(crate) struct StateCache<'a> {
 }
 
 impl<'a> StateCache<'a> {
-    /// Creates the cache for a model, with only the initial state, which has the number 0. The memory of its states counts
-    /// against the limit in `shared`.
+    /// Creates the cache for a model, with only the initial state, which has the number 0. The memory of its
+    /// states counts against the limit in `shared`.
     pub fn new(model: &'a NumberedModel<'a>, shared: &'a SharedBudget) -> StateCache<'a> {
         let (states, bytes) = model.model.start();
         let cached = if model.observes.len() <= TABLE { model.observes.len() } else { 0 };
@@ -130,14 +131,14 @@ impl<'a> StateCache<'a> {
         self.model.observes(action)
     }
 
-    /// Returns whether the action is possible in `state`. For an action that overwrites every state, the result is always
-    /// false, because such an action does not depend on the state.
+    /// Returns whether the action is possible in `state`. For an action that overwrites every state, the
+    /// result is always false, because such an action does not depend on the state.
     pub fn depends_on_state(&mut self, state: u32, action: u32) -> bool {
         !self.model.overwrites(action) && self.step(state, action) != IMPOSSIBLE_STEP
     }
 
-    /// Returns the number of the state to which the action leads from `state`, or [`IMPOSSIBLE_STEP`] if the action is not
-    /// possible there.
+    /// Returns the number of the state to which the action leads from `state`, or [`IMPOSSIBLE_STEP`] if the
+    /// action is not possible there.
     #[inline]
     pub fn step(&mut self, state: u32, action: u32) -> u32 {
         let at = state as usize * self.cached + action as usize;
@@ -165,14 +166,14 @@ impl<'a> StateCache<'a> {
         self.steps.resize(self.steps.len() + self.cached, UNTRIED);
     }
 
-    /// Calls [`StateCache::reserve`] if the states that are new since its last call take more than a MiB. Must be called at
-    /// every step of the search, because some states are large.
+    /// Calls [`StateCache::reserve`] if the states that are new since its last call take more than a MiB.
+    /// Must be called at every step of the search, because some states are large.
     pub fn settle(&mut self) -> Result<(), StopReason> {
         if self.bytes - self.reserved > 1 << 20 { self.reserve() } else { Ok(()) }
     }
 
-    /// Counts the memory of the states that are new since the last call against the limit that all searches share. Fails if
-    /// that would exceed the limit.
+    /// Counts the memory of the states that are new since the last call against the limit that all searches
+    /// share. Fails if that would exceed the limit.
     pub fn reserve(&mut self) -> Result<(), StopReason> {
         self.shared.reserve(self.bytes - self.reserved)?;
         self.reserved = self.bytes;

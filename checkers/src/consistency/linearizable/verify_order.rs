@@ -1,10 +1,10 @@
-//! Checks that an order explains a history. Every positive result of a search is checked by this code, which does not
-//! depend on how the order was found.
+//! Checks that an order explains a history. Every positive result of a search is checked by this code, which
+//! does not depend on how the order was found.
 
 use crate::{Item, Model, NEVER};
 
-/// Returns whether `items` can take effect in this order, each at most once, in agreement with real time, and with
-/// all operations that certainly took effect.
+/// Returns whether `items` can take effect in this order, each at most once, in agreement with real time, and
+/// with all operations that certainly took effect.
 pub(crate) fn explains<M: Model>(model: &M, items: &[Item<M::Action>], order: &[u32]) -> bool {
     let mut state = model.initial();
     let mut latest = 0;
@@ -33,7 +33,8 @@ mod tests {
     #[test]
     fn only_a_valid_order_explains_the_items() {
         let item = |action, invoked, returned| Item { action, invoked, returned };
-        let (write, read) = (Action::Write(Value(1)), Action::Read(Some(Value(1))));
+        let write = Action::Write(Value(1));
+        let read = Action::Read(Some(Value(1)));
         let items = [item(write, 0, 1), item(read, 2, 3), item(write, 4, NEVER)];
         let is_valid = |order: &[u32]| explains(&Register::default(), &items, order);
         assert!(is_valid(&[0, 1]) && is_valid(&[0, 1, 2]));

@@ -1,12 +1,13 @@
 //! Checks each result of a counter against the increments that can have counted.
 //!
-//! A read must lie between the sum of increments that certainly counted when it began, and the sum of those that may
-//! have counted when it ended. These are the semantics of Jepsen's `counter` checker, for increments of either sign. As in
-//! Maelstrom's `pn-counter`, some of the uncertain increments must also add up to it. In addition, as long as no decrement was
-//! invoked, a read that begins after another ended must not return less.
+//! A read must lie between the sum of increments that certainly counted when it began, and the sum of those
+//! that may have counted when it ended. These are the semantics of Jepsen's `counter` checker, for increments
+//! of either sign. As in Maelstrom's `pn-counter`, some of the uncertain increments must also add up to it.
+//! In addition, as long as no decrement was invoked, a read that begins after another ended must not return
+//! less.
 //!
-//! These rules are necessary, but not sufficient; the model `exact-counter` decides linearizability. Takes O(n log n), because
-//! the search for sums has a limited number of steps for each operation.
+//! These rules are necessary, but not sufficient; the model `exact-counter` decides linearizability. Takes
+//! O(n log n), because the search for sums has a limited number of steps for each operation.
 
 use super::sums::Sums;
 use crate::explanation::hints;
@@ -18,7 +19,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CounterBounds;
 
-/// Checks like [`CounterBounds`], and also the sums that increments returned. Such an increment counts as atomic.
+/// Checks like [`CounterBounds`], and also the sums that increments returned. Such an increment counts as
+/// atomic.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct CounterResults;
 
@@ -55,7 +57,8 @@ impl Seen {
     }
 }
 
-/// The sum of amounts over the history. It is exact, because later amounts may bring a large sum back into 64 bits.
+/// The sum of amounts over the history. It is exact, because later amounts may bring a large sum back into 64
+/// bits.
 #[derive(Default)]
 struct Sum {
     /// The index of each event and the sum up to it.
@@ -79,8 +82,8 @@ impl Sum {
     }
 }
 
-/// The increments of one counter, by sign: those that certainly count from their return on, and those that may count
-/// from their invocation on.
+/// The increments of one counter, by sign: those that certainly count from their return on, and those that
+/// may count from their invocation on.
 struct Increments<'h> {
     certain: [Sum; 2],
     possible: [Sum; 2],
@@ -92,10 +95,13 @@ struct Increments<'h> {
 
 impl<'h> Increments<'h> {
     fn of(ops: &[Op<'h>]) -> Increments<'h> {
-        let (mut certain, mut possible, mut unclear) = ([vec![], vec![]], [vec![], vec![]], vec![]);
+        let mut certain = [vec![], vec![]];
+        let mut possible = [vec![], vec![]];
+        let mut unclear = vec![];
         for op in ops {
             let Call::Increment { by, .. } = op.call else { continue };
-            let (sign, by) = (usize::from(*by < 0), i128::from(*by));
+            let sign = usize::from(*by < 0);
+            let by = i128::from(*by);
             unclear.extend(hints::ambiguous_failure(op.outcome).map(|reason| (op.invoked, by, reason)));
             if !op.outcome.is_fail() {
                 possible[sign].push((op.invoked, by));
@@ -115,12 +121,13 @@ impl<'h> Increments<'h> {
         (low + own.max(0), high + own.min(0))
     }
 
-    /// Returns the failure reason of an increment, if increments that failed for such reasons explain a result out of
-    /// bounds.
+    /// Returns the failure reason of an increment, if increments that failed for such reasons explain a
+    /// result out of bounds.
     fn explains(&self, completed: usize, count: i128, (low, high): (i128, i128)) -> Option<&'h str> {
         let before = || self.unclear.iter().filter(|(invoked, ..)| *invoked < completed);
         let of = |sign: i128| before().map(|(_, by, _)| *by).filter(move |by| by.signum() == sign);
-        let (low, high) = (low + of(-1).sum::<i128>(), high + of(1).sum::<i128>());
+        let low = low + of(-1).sum::<i128>();
+        let high = high + of(1).sum::<i128>();
         (low..=high).contains(&count).then(|| before().next().map(|(.., reason)| *reason))?
     }
 }
@@ -156,7 +163,9 @@ impl Checker for CounterResults {
 
 /// Checks the results of reads, and those of increments if `with_increments` is set.
 fn check(history: &History, with_increments: bool) -> Report {
-    let (mut anomalies, mut reads, mut widest) = (Vec::new(), 0, 0);
+    let mut anomalies = Vec::new();
+    let mut reads = 0;
+    let mut widest = 0;
     let mut search = SumSearch { steps: STEPS.0, undecided: 0 };
     for (key, ops) in history.by_key() {
         let increments = Increments::of(&ops);
@@ -186,7 +195,8 @@ fn check(history: &History, with_increments: bool) -> Report {
         overlapping(key, seen, &mut anomalies);
     }
 
-    let unknown_reason = (reads == 0).then(|| hints::too_little("no read of a counter succeeded"));
+    let unknown_reason =
+        if reads == 0 { Some(hints::too_little("no read of a counter succeeded")) } else { None };
     let mut summary = format!("{reads} reads are within their bounds");
     if search.undecided > 0 {
         summary += &format!(
@@ -260,7 +270,8 @@ impl SumSearch {
         found
     }
 
-    /// Returns whether one of the `unknown` sums and some `concurrent` amounts add up to `sum`; `None` if there are too many.
+    /// Returns whether one of the `unknown` sums and some `concurrent` amounts add up to `sum`; `None` if
+    /// there are too many.
     fn adds_up(&mut self, unknown: &Sums, concurrent: impl Iterator<Item = i64>, sum: i128) -> Option<bool> {
         self.steps += STEPS.1;
         if unknown.is_exact && unknown.has(sum) {
@@ -276,7 +287,7 @@ impl SumSearch {
             self.spend(sums.cost())?;
             sums.add(by);
         }
-        if sums.has(sum) { sums.is_exact.then_some(true) } else { Some(false) }
+        if sums.has(sum) { if sums.is_exact { Some(true) } else { None } } else { Some(false) }
     }
 
     fn spend(&mut self, steps: usize) -> Option<()> {
@@ -286,8 +297,8 @@ impl SumSearch {
     }
 }
 
-/// Finds operations that began at a lower value than one that had ended before them. They must be in the order of their
-/// invocation.
+/// Finds operations that began at a lower value than one that had ended before them. They must be in the
+/// order of their invocation.
 fn backwards(key: Key, seen: &[Seen], anomalies: &mut Vec<Anomaly>) {
     let mut ended: Vec<&Seen> = seen.iter().collect();
     ended.sort_unstable_by_key(|it| it.completed);

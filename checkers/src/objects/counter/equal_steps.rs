@@ -1,11 +1,13 @@
 //! Decides linearizability of a counter that is only incremented in equal steps, in O(n log n).
 //!
-//! The number of steps only grows. So a read of `c` steps shows that at least `c` steps were made before its return, and at
-//! most `c` before its invocation. The k-th step therefore has a deadline, the earliest return of a read of `k` or
-//! more, and an earliest time, the latest invocation of a read of less than `k`. Both only grow with `k`.
+//! The number of steps only grows. So a read of `c` steps shows that at least `c` steps were made before its
+//! return, and at most `c` before its invocation. The k-th step therefore has a deadline, the earliest return
+//! of a read of `k` or more, and an earliest time, the latest invocation of a read of less than `k`. Both
+//! only grow with `k`.
 //!
-//! Every step must then be assigned an increment that was open between these times, each increment at most once, and
-//! no increment that returned may be left over. It is always optimal to take the one that returns first.
+//! Every step must then be assigned an increment that was open between these times, each increment at most
+//! once, and no increment that returned may be left over. It is always optimal to take the one that returns
+//! first.
 
 use crate::objects::counter::Action;
 use crate::{Item, NEVER, Violation};
@@ -19,8 +21,8 @@ struct Read {
     returned: u32,
 }
 
-/// Decides whether the history of a counter is linearizable. Returns `None` if the increments are not all equal, or if
-/// one returned the new value.
+/// Decides whether the history of a counter is linearizable. Returns `None` if the increments are not all
+/// equal, or if one returned the new value.
 pub(crate) fn check(initial: i64, items: &[Item<Action>]) -> Option<Result<(), Violation>> {
     let mut step = None;
     let mut adds = Vec::new();
@@ -56,7 +58,8 @@ pub(crate) fn check(initial: i64, items: &[Item<Action>]) -> Option<Result<(), V
 struct Windows {
     /// By the number of earlier steps: the latest invocation of a read of that many or fewer.
     not_until: Vec<Option<u32>>,
-    /// By the number of the step: the earliest return of a read of that many or more, and the invocation of that read.
+    /// By the number of the step: the earliest return of a read of that many or more, and the invocation of
+    /// that read.
     by: Vec<(u32, u32)>,
 }
 
@@ -83,7 +86,8 @@ impl Windows {
         let mut later = adds.iter().peekable();
         let mut open: BinaryHeap<Reverse<(u32, u32)>> = BinaryHeap::new();
         for step in 1..self.by.len() {
-            let (not_until, (by, reader)) = (self.not_until[step - 1], self.by[step]);
+            let not_until = self.not_until[step - 1];
+            let (by, reader) = self.by[step];
             if not_until.is_some_and(|reader| by < reader) {
                 return Err(backwards(reader, by, not_until.unwrap_or(0)));
             }
@@ -108,8 +112,8 @@ impl Windows {
     }
 }
 
-/// The violation that a counter went back: the read invoked at `more` had returned at `returned`, and the read invoked
-/// at `fewer` after that returned an earlier value. All three are event indexes.
+/// The violation that a counter went back: the read invoked at `more` had returned at `returned`, and the
+/// read invoked at `fewer` after that returned an earlier value. All three are event indexes.
 pub(super) fn backwards(more: u32, returned: u32, fewer: u32) -> Violation {
     Violation::new("stale read")
         .brief(more)
@@ -140,8 +144,9 @@ fn missed(add: u32, returned: u32, reader: u32) -> Violation {
         )
 }
 
-/// Checks that every result is between the least and the greatest value that the counter can have had at that time. Every
-/// linearizable history satisfies this, whatever the amounts. This also finds results that overflowed.
+/// Checks that every result is between the least and the greatest value that the counter can have had at that
+/// time. Every linearizable history satisfies this, whatever the amounts. This also finds results that
+/// overflowed.
 pub(crate) fn within_bounds(initial: i64, items: &[Item<Action>]) -> Result<(), Violation> {
     let changes: Vec<(i64, u32, u32)> = (items.iter())
         .filter_map(|item| match item.action {
@@ -153,10 +158,10 @@ pub(crate) fn within_bounds(initial: i64, items: &[Item<Action>]) -> Result<(), 
     let sums = |mut changes: Vec<(u32, i128)>| {
         changes.sort_unstable();
         let mut sum = 0;
-        changes.iter_mut().for_each(|(_, by)| {
+        for (_, by) in changes.iter_mut() {
             sum += *by;
             *by = sum;
-        });
+        }
         changes
     };
     let of = |positive: bool| changes.iter().filter(move |(by, ..)| (*by > 0) == positive);
@@ -165,7 +170,10 @@ pub(crate) fn within_bounds(initial: i64, items: &[Item<Action>]) -> Result<(), 
         let ended = of(positive).filter(|(.., at)| *at != NEVER);
         sums(ended.map(|(by, _, at)| (*at, i128::from(*by))).collect())
     };
-    let (up, down, surely_up, surely_down) = (begun(true), begun(false), ended(true), ended(false));
+    let up = begun(true);
+    let down = begun(false);
+    let surely_up = ended(true);
+    let surely_down = ended(false);
     let until = |sums: &[(u32, i128)], event: u32| match sums.partition_point(|(at, _)| *at < event) {
         0 => 0,
         place => sums[place - 1].1,

@@ -1,20 +1,22 @@
 //! Decides linearizability of a counter that only grows, or only falls, by steps that may differ.
 //!
-//! Then the results of the reads determine their order, and between two of them the increments must add up to the
-//! difference. So before each result a set of increments has taken effect, which contains the set before the result
-//! earlier in that order. An order exists if and only if no operation has to come before one that returned before it was
-//! invoked. For a set `S` before a result that means:
+//! Then the results of the reads determine their order, and between two of them the increments must add up to
+//! the difference. So before each result a set of increments has taken effect, which contains the set before
+//! the result earlier in that order. An order exists if and only if no operation has to come before one that
+//! returned before it was invoked. For a set `S` before a result that means:
 //! * `S` contains all increments that returned before a read of this or an earlier result was invoked;
 //! * `S` contains none that was invoked after a read of this or a later result had returned;
 //! * no increment outside returned before one in `S` was invoked.
 //!
-//! All possible sets are followed from result to result. Of equal increments, the one that returns first is always taken
-//! first, and a set is dropped if another one has the same steps and leaves more time for the others. So there are few
-//! sets: they have the same sum and differ only in increments that are open at that time.
+//! All possible sets are followed from result to result. Of equal increments, the one that returns first is
+//! always taken first, and a set is dropped if another one has the same steps and leaves more time for the
+//! others. So there are few sets: they have the same sum and differ only in increments that are open at that
+//! time.
 //!
-//! With many clients or unknown outcomes there are many sets nevertheless. So at first only the most promising ones are
-//! followed from each result to the next. If one of them reaches the last result, there is an order. If none does, more
-//! are followed, until none had to be left out: only then is it certain that there is no order.
+//! With many clients or unknown outcomes there are many sets nevertheless. So at first only the most
+//! promising ones are followed from each result to the next. If one of them reaches the last result, there is
+//! an order. If none does, more are followed, until none had to be left out: only then is it certain that
+//! there is no order.
 
 use super::Action;
 use super::equal_steps::backwards;
@@ -56,8 +58,8 @@ struct Seen {
     own: (u32, u32),
 }
 
-/// Decides whether the history of a counter is linearizable. Returns `None` if the counter goes in both directions, if
-/// an increment returned the new value, or if the budget is used up.
+/// Decides whether the history of a counter is linearizable. Returns `None` if the counter goes in both
+/// directions, if an increment returned the new value, or if the budget is used up.
 pub(crate) fn check(initial: i64, items: &[Item<Action>], budget: &Budget) -> Option<Result<(), Violation>> {
     check_following(FOLLOWED, initial, items, budget)
 }
@@ -155,8 +157,8 @@ struct Sets<'b> {
     adds: Vec<Add>,
     /// The largest step first.
     unknown: Vec<UnreturnedAdds>,
-    /// The sets, each by what is needed to continue it: how many unknown increments of each step it has, and then the
-    /// increments that had begun and are not in it.
+    /// The sets, each by what is needed to continue it: how many unknown increments of each step it has, and
+    /// then the increments that had begun and are not in it.
     sets: Vec<Box<[u32]>>,
     /// The sets before the next result, as far as they were found, by the steps that are in them.
     next: FxHashMap<Box<[u64]>, Vec<Box<[u32]>>>,
@@ -204,7 +206,9 @@ impl<'b> Sets<'b> {
         let (never, mut adds): (Vec<Add>, Vec<Add>) = all.into_iter().partition(|add| add.returned == NEVER);
         adds.sort_unstable_by_key(|add| add.invoked);
         let mut unknown: BTreeMap<Reverse<u64>, Vec<u32>> = BTreeMap::new();
-        never.iter().for_each(|add| unknown.entry(Reverse(add.by)).or_default().push(add.invoked));
+        for add in never.iter() {
+            unknown.entry(Reverse(add.by)).or_default().push(add.invoked);
+        }
         let unknown = unknown.into_iter().map(|(Reverse(by), mut invoked)| {
             invoked.sort_unstable();
             UnreturnedAdds { by, invoked }
@@ -217,11 +221,14 @@ impl<'b> Sets<'b> {
 
     /// Follows at most so many sets from result to result. Returns `None` if the budget is used up.
     fn follow(mut self, results: &[Seen], most: usize) -> Option<Followed> {
-        let (mut sum, mut begun, mut left_out) = (0, 0, false);
+        let mut sum = 0;
+        let mut begun = 0;
+        let mut left_out = false;
         for seen in results {
             let before = begun;
             begun += self.adds[begun..].partition_point(|add| add.invoked < seen.returned.0);
-            // These began after a read had returned the result, and so must not have returned before another did.
+            // These began after a read had returned the result, and so must not have returned before another
+            // did.
             let mut later = self.adds[begun..].iter().take_while(|add| add.invoked < seen.invoked);
             let is_possible = later.all(|add| add.returned > seen.invoked);
             let sets = std::mem::take(&mut self.sets);
@@ -246,7 +253,8 @@ impl<'b> Sets<'b> {
         Some(Followed::All)
     }
 
-    /// Keeps the sets that leave the most time for the increments outside, of which the first `begun` have begun.
+    /// Keeps the sets that leave the most time for the increments outside, of which the first `begun` have
+    /// begun.
     fn keep(&mut self, most: usize, begun: usize) {
         let last = self.adds[..begun].iter().map(|add| add.returned).max().unwrap_or(0);
         let mut sets = std::mem::take(&mut self.sets);
@@ -265,9 +273,10 @@ impl<'b> Sets<'b> {
         let (used, left) = set.split_at(self.unknown.len());
         let mut left: Vec<u32> = left.iter().copied().chain(begun.map(|add| add as u32)).collect();
         left.sort_unstable_by_key(|add| self.adds[*add as usize].returned);
-        // Those before `taken` are in the set, because they returned before a read of this result was invoked, or before
-        // another one in the set was.
-        let (mut taken, mut from) = (0, 0);
+        // Those before `taken` are in the set, because they returned before a read of this result was
+        // invoked, or before another one in the set was.
+        let mut taken = 0;
+        let mut from = 0;
         loop {
             let next = left.get(taken).map(|add| self.adds[*add as usize]);
             if next.is_none_or(|next| next.returned > seen.invoked) {
@@ -283,8 +292,8 @@ impl<'b> Sets<'b> {
         }
     }
 
-    /// Finds the selections from `left` and from unknown increments that have this sum and whose latest invocation is one of
-    /// these events.
+    /// Finds the selections from `left` and from unknown increments that have this sum and whose latest
+    /// invocation is one of these events.
     fn choose(&mut self, used: &[u32], left: &[u32], latest: Range<u32>, sum: u64) {
         let add = |index: &u32| self.adds[*index as usize];
         let limit = latest.end;
@@ -326,7 +335,9 @@ impl<'b> Sets<'b> {
         }
         let mut left = left.to_vec();
         left.sort_unstable_by_key(|index| (add(index).by, *index));
-        let (adds, next, mut counts) = (&self.adds, &mut self.next, vec![0; equal.len()]);
+        let adds = &self.adds;
+        let next = &mut self.next;
+        let mut counts = vec![0; equal.len()];
         for_each_choice(&equal, sum, &mut counts, &mut self.limits, &mut |counts| {
             let mut set: Vec<u32> = used.to_vec();
             let mut chosen: Vec<u32> = Vec::new();
@@ -353,13 +364,14 @@ impl<'b> Sets<'b> {
     }
 }
 
-/// Returns whether each increment in `other` can be replaced by an equal one in `left` that began no later and returned no
-/// earlier. Both have the same steps.
+/// Returns whether each increment in `other` can be replaced by an equal one in `left` that began no later
+/// and returned no earlier. Both have the same steps.
 fn leaves_more_time(adds: &[Add], left: &[u32], other: &[u32]) -> bool {
     let only = |these: &[u32], others: &[u32]| -> Vec<Add> {
         these.iter().filter(|index| !others.contains(index)).map(|index| adds[*index as usize]).collect()
     };
-    let (mut free, mut replaced) = (only(left, other), only(other, left));
+    let mut free = only(left, other);
+    let mut replaced = only(other, left);
     replaced.sort_unstable_by_key(|add| Reverse(add.returned));
     replaced.iter().all(|add| {
         let fits = |one: &Add| one.by == add.by && one.invoked <= add.invoked && one.returned >= add.returned;
@@ -375,8 +387,8 @@ impl EqualAdds {
     }
 }
 
-/// Calls `found` with each choice of numbers of equal increments that have this sum, until a limit is reached. `found`
-/// returns the memory that it has used.
+/// Calls `found` with each choice of numbers of equal increments that have this sum, until a limit is
+/// reached. `found` returns the memory that it has used.
 fn for_each_choice(
     equal: &[EqualAdds],
     sum: u64,
@@ -404,7 +416,8 @@ fn for_each_choice(
 
 /// Returns the violation that no set of increments explains this result.
 fn inexplicable(seen: &Seen) -> Violation {
-    let ((returned, later), (_, reader)) = (seen.returned, seen.own);
+    let (returned, later) = seen.returned;
+    let (_, reader) = seen.own;
     let violation = Violation::new("impossible count").op(reader).with_text(format!(
         " needs increments with a sum of {}. No selection of those that can have taken effect by ",
         seen.sum
@@ -433,8 +446,10 @@ mod tests {
         let total = rng.between(1, 6);
         for _ in 0..count {
             let mut take = || free.swap_remove(rng.below(free.len() as u64) as usize);
-            let (one, other) = (take(), take());
-            let (invoked, returned) = (one.min(other), one.max(other));
+            let one = take();
+            let other = take();
+            let invoked = one.min(other);
+            let returned = one.max(other);
             let is_read = rng.coin(0.5);
             let action = if is_read {
                 Action::Read(rng.below(total + 1) as i64)
@@ -450,10 +465,13 @@ mod tests {
 
     /// Creates a history in which many operations overlap. Some of them have one wrong result.
     fn simulated(rng: &mut Rng) -> Vec<Item<Action>> {
-        let (mut value, mut events, mut actions) = (0, Vec::new(), Vec::new());
+        let mut value = 0;
+        let mut events = Vec::new();
+        let mut actions = Vec::new();
         let width = rng.between(1_000, 8_000);
         for number in 0..rng.between(10, 40) {
-            let (step, effect) = (rng.between(1, 4) as i64, 1_000 * number + 10_000);
+            let step = rng.between(1, 4) as i64;
+            let effect = 1_000 * number + 10_000;
             let is_read = rng.coin(0.5);
             value += if is_read { 0 } else { step };
             actions.push(if is_read { Action::Read(value) } else { Action::Add(step) });
@@ -481,8 +499,8 @@ mod tests {
         items
     }
 
-    /// An explanation names the first result that cannot be explained: without it and the greater ones, the others can,
-    /// and without the greater ones, except for one that sets the time limit, they cannot.
+    /// An explanation names the first result that cannot be explained: without it and the greater ones, the
+    /// others can, and without the greater ones, except for one that sets the time limit, they cannot.
     #[test]
     fn the_first_inexplicable_result_is_named() {
         let mut found = 0;

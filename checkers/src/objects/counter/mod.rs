@@ -47,7 +47,13 @@ impl Model for Counter {
             // Real counters wrap, or are wider: a sum may leave the range for a while.
             Action::Add(by) => Some(state.wrapping_add(*by)),
             Action::Made { by, after } => Some(state.wrapping_add(*by)).filter(|sum| sum == after),
-            Action::Read(seen) => (seen == state).then_some(*state),
+            Action::Read(seen) => {
+                if seen == state {
+                    Some(*state)
+                } else {
+                    None
+                }
+            }
         }
     }
 

@@ -10,10 +10,13 @@ use history::{
 };
 use std::collections::BTreeMap;
 
-/// Returns a history of a linearizable counter, in which each result is wrong with this probability. It ends with a final read.
+/// Returns a history of a linearizable counter, in which each result is wrong with this probability. It ends
+/// with a final read.
 fn random(rng: &mut Rng, errors: f64) -> History {
     let amounts = [&[1][..], &[2, 4], &[1, 3, 7], &[-2, 0, 5, 6]][rng.below(4) as usize];
-    let (returns_sums, mut sum, mut history) = (rng.coin(0.5), 0, History::new());
+    let returns_sums = rng.coin(0.5);
+    let mut sum = 0;
+    let mut history = History::new();
     let mut push = |event| history.push(Time(0), event).unwrap();
     let wrong = |rng: &mut Rng| if rng.coin(errors) { rng.below(7) as i64 - 3 } else { 0 };
 
@@ -64,8 +67,8 @@ fn result(op: &Op<'_>) -> Option<i64> {
     if let Outcome::Ok(Reply::Count(count)) = op.outcome { Some(*count) } else { None }
 }
 
-/// Whether some increments add up to the result of an operation: itself, all that were acknowledged before it, and any that did
-/// not fail and began before its end.
+/// Whether some increments add up to the result of an operation: itself, all that were acknowledged before
+/// it, and any that did not fail and began before its end.
 fn is_a_sum(history: &History, op: &Op<'_>) -> bool {
     let all: Vec<Op<'_>> = history.ops().filter(|it| amount(it) != 0).collect();
     (0..1usize << all.len()).any(|subset| {
@@ -87,7 +90,8 @@ fn is_allowed(history: &History) -> bool {
         !history.ops().any(|it| amount(&it) < 0 && !it.outcome.is_fail() && Some(it.invoked) < op.completed)
     };
     let agree = |(a, after_a): &(Op<'_>, i64), (b, after_b): &(Op<'_>, i64)| {
-        let (a_first, b_first) = (*after_a <= after_b - amount(b), *after_b <= after_a - amount(a));
+        let a_first = *after_a <= after_b - amount(b);
+        let b_first = *after_b <= after_a - amount(a);
         let both_add = amount(a) > 0 && amount(b) > 0 && a.invoked != b.invoked;
         if a.completed < Some(b.invoked) { a_first } else { !both_add || a_first || b_first }
     };
@@ -103,7 +107,8 @@ fn random_histories_get_the_verdict_of_the_oracle() {
         let history = random(&mut Rng::new(seed), if is_sound { 0.0 } else { 0.25 });
         let verdict = |is_allowed| if is_allowed { Verdict::Valid } else { Verdict::Invalid };
 
-        let (report, eventual) = (CounterResults.report(&history), EventualCounter.report(&history));
+        let report = CounterResults.report(&history);
+        let eventual = EventualCounter.report(&history);
         assert_eq!(report.verdict, verdict(is_allowed(&history)), "seed {seed}: {report}");
         assert_eq!(
             eventual.verdict,

@@ -1,9 +1,9 @@
-//! Decides linearizability of a list to which unique values are appended, and which is read as a whole, in O(n log n)
-//! plus the length of all reads.
+//! Decides linearizability of a list to which unique values are appended, and which is read as a whole, in
+//! O(n log n) plus the length of all reads.
 //!
-//! The longest read gives the order of the appends; every other read must be a prefix of it. The length of a read is
-//! the version that it saw, so the order of all operations is known. Values that were appended and never read come
-//! after all that were.
+//! The longest read gives the order of the appends; every other read must be a prefix of it. The length of a
+//! read is the version that it saw, so the order of all operations is known. Values that were appended and
+//! never read come after all that were.
 
 use crate::objects::list::Action;
 use crate::objects::stages::{OrderViolation, Staged, check_order};

@@ -30,7 +30,13 @@ impl Model for List {
     fn step(&self, state: &Vec<Value>, action: &Action) -> Option<Vec<Value>> {
         match action {
             Action::Append(value) => Some(state.iter().chain([value]).copied().collect()),
-            Action::Elements(all) => (**all == **state).then(|| state.clone()),
+            Action::Elements(all) => {
+                if **all == **state {
+                    Some(state.clone())
+                } else {
+                    None
+                }
+            }
         }
     }
 

@@ -1,9 +1,9 @@
 //! Locks in histories that do not show which processes belong to one client.
 //!
-//! In a history that Tribunal recorded, each process is a client of its own. Elsewhere, a client may continue as a new process
-//! after a call of unknown outcome, and keep its locks: release them, and acquire a reentrant lock again. The history rarely
-//! shows which process it has become. So a violation is only certain if it remains one whichever processes belong to one
-//! client.
+//! In a history that Tribunal recorded, each process is a client of its own. Elsewhere, a client may continue
+//! as a new process after a call of unknown outcome, and keep its locks: release them, and acquire a
+//! reentrant lock again. The history rarely shows which process it has become. So a violation is only certain
+//! if it remains one whichever processes belong to one client.
 
 use super::{Action, client_of};
 use crate::checker::LEFT_OUT;
@@ -12,8 +12,8 @@ use history::{Call, History, IdInfo, Key, NodeId, Op, Outcome, ProcessId};
 use rustc_hash::FxHashMap;
 use std::collections::BTreeSet;
 
-/// A client, as far as the history shows it: a single process, or several if the input file shows that they belong
-/// together.
+/// A client, as far as the history shows it: a single process, or several if the input file shows that they
+/// belong together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Client {
     /// Its first process.
@@ -54,10 +54,12 @@ impl<'h> Clients<'h> {
         let entries = history.entries().iter().enumerate();
         let left_out: Vec<usize> =
             entries.filter(|(_, entry)| entry.event == LEFT_OUT).map(|(at, _)| at).collect();
-        let (mut all, ids) = (FxHashMap::default(), history.id_info());
+        let mut all = FxHashMap::default();
+        let ids = history.id_info();
         for op in history.ops() {
             let known = ids.clients.client(op.process);
-            let (id, began) = (known.unwrap_or(op.process), op.invoked as u32);
+            let id = known.unwrap_or(op.process);
+            let began = op.invoked as u32;
             let new = Client { id, known: known.is_some() || op.node != UNKNOWN_NODE, began, ended: NEVER };
             let client: &mut Client = all.entry(id).or_insert(new);
             let ended = op.completed.and_then(|completed| match op.outcome.is_unknown() {
@@ -93,8 +95,8 @@ pub(crate) trait OwnedLock: Object<Action = Action> + Copy {
     fn may_be_lost(state: &Self::State) -> bool;
 }
 
-/// Returns the keys of the locks that have a violation whichever processes belong to one client. Returns `None` if the history
-/// shows which do, so that every violation is certain.
+/// Returns the keys of the locks that have a violation whichever processes belong to one client. Returns
+/// `None` if the history shows which do, so that every violation is certain.
 pub(crate) fn certain_violations<L: OwnedLock>(
     lock: L,
     history: &History,
@@ -104,7 +106,10 @@ pub(crate) fn certain_violations<L: OwnedLock>(
     let any = clients.any_ended();
     let uncertain = any.ended != NEVER && clients.all.values().any(|client| !client.known);
     let model = SharedLock { lock, clients, any };
-    uncertain.then(|| Linearizable::new(model).violated(history, budget))
+    if !uncertain {
+        return None;
+    }
+    Some(Linearizable::new(model).violated(history, budget))
 }
 
 /// A lock that treats two processes as one client wherever they may be.
@@ -246,7 +251,9 @@ mod tests {
     fn a_client_may_continue_after_a_call_on_another_kind_of_object() {
         let history = script("A#0 acquire ok; A@1#0 write 5 ?; C#0 acquire ok; C@1#0 write 6 ok");
         let mut guess = Guess::default();
-        history.entries().iter().for_each(|entry| guess.observe(&entry.event));
+        for entry in history.entries().iter() {
+            guess.observe(&entry.event);
+        }
         for (again, expected) in [(true, Verdict::Unknown), (false, Verdict::Invalid)] {
             let checker: Box<dyn Checker> = if again {
                 Box::new(Linearizable::new(ReentrantLock))
@@ -270,7 +277,9 @@ mod tests {
             let mut history = script("A#0 acquire ok; A@1#0 write 5 ?; C#0 acquire ok");
             history.set_id_info(IdInfo { clients, ..IdInfo::default() });
             let mut guess = Guess::default();
-            history.entries().iter().for_each(|entry| guess.observe(&entry.event));
+            for entry in history.entries().iter() {
+                guess.observe(&entry.event);
+            }
             // The checker gets a copy of the history without the write.
             let checker = guess.only("lock", Box::new(Linearizable::new(ReentrantLock)));
             let report = checker.check(&history, &Budget::default());
@@ -278,8 +287,8 @@ mod tests {
         }
     }
 
-    /// A call for the brute-force check: its process, whether it acquires the lock, and the events at which it begins and
-    /// ends.
+    /// A call for the brute-force check: its process, whether it acquires the lock, and the events at which
+    /// it begins and ends.
     #[derive(Debug, Clone, Copy)]
     struct Step {
         process: usize,
@@ -288,15 +297,17 @@ mod tests {
         to: Option<usize>,
     }
 
-    /// The steps of a history, and the lives of its processes: the first event, and the end of a call of unknown outcome.
+    /// The steps of a history, and the lives of its processes: the first event, and the end of a call of
+    /// unknown outcome.
     type Calls = (Vec<Step>, Vec<(usize, Option<usize>)>);
 
-    /// Returns whether a lock allows some order of the steps that are not in `done`, if `clients` has the client of each
-    /// process. `held` is the holder, and how often it must release the lock.
+    /// Returns whether a lock allows some order of the steps that are not in `done`, if `clients` has the
+    /// client of each process. `held` is the holder, and how often it must release the lock.
     fn explains(steps: &[Step], clients: &[usize], reentrant: bool, done: u32, held: (usize, u32)) -> bool {
         let rest: Vec<usize> = (0..steps.len()).filter(|at| done & (1 << at) == 0).collect();
         let explained = |at: &usize| {
-            let (step, (holder, depth)) = (steps[*at], held);
+            let step = steps[*at];
+            let (holder, depth) = held;
             let client = clients[step.process];
             let after = match step.acquires {
                 true if depth == 0 => (client, 1),
@@ -310,10 +321,11 @@ mod tests {
         rest.iter().all(|at| steps[*at].to.is_none()) || rest.iter().any(explained)
     }
 
-    /// Returns whether a lock allows some order of the steps for some clients of the processes. `clients` has those of the
-    /// first processes.
+    /// Returns whether a lock allows some order of the steps for some clients of the processes. `clients` has
+    /// those of the first processes.
     fn some_clients_explain(calls: &Calls, reentrant: bool, clients: &[usize]) -> bool {
-        let ((steps, lives), process) = (calls, clients.len());
+        let (steps, lives) = calls;
+        let process = clients.len();
         let Some((began, _)) = lives.get(process) else {
             return explains(steps, clients, reentrant, 0, (0, 0));
         };
@@ -326,14 +338,20 @@ mod tests {
             .any(|client| some_clients_explain(calls, reentrant, &[clients, &[client]].concat()))
     }
 
-    /// A history of two clients that continue as new processes after calls of unknown outcome, and keep their locks. Some
-    /// calls succeed although they should fail.
+    /// A history of two clients that continue as new processes after calls of unknown outcome, and keep their
+    /// locks. Some calls succeed although they should fail.
     fn random(rng: &mut Rng, reentrant: bool) -> (History, Calls) {
-        let (mut history, mut steps, mut lives) = (History::new(), Vec::<Step>::new(), Vec::new());
-        let (mut processes, mut open, mut failed) = ([None; 2], [None::<usize>; 2], Vec::new());
-        let (mut holder, mut depth) = (0, 0);
+        let mut history = History::new();
+        let mut steps = Vec::<Step>::new();
+        let mut lives = Vec::new();
+        let mut processes = [None; 2];
+        let mut open = [None::<usize>; 2];
+        let mut failed = Vec::new();
+        let mut holder = 0;
+        let mut depth = 0;
         for _ in 0..rng.between(6, 14) {
-            let (client, now) = (rng.below(2) as usize, history.len());
+            let client = rng.below(2) as usize;
+            let now = history.len();
             let owns = depth > 0 && holder == client;
             let Some(step) = open[client].take() else {
                 let process = *processes[client].get_or_insert(lives.len());

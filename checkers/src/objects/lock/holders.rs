@@ -1,7 +1,7 @@
 //! Decides linearizability of a lock by the times at which it was certainly held, in O(n log n).
 //!
-//! A process that acquired the lock holds it at least from the return of that call to the invocation of the release,
-//! and possibly no longer. So an order exists exactly if these times do not overlap.
+//! A process that acquired the lock holds it at least from the return of that call to the invocation of the
+//! release, and possibly no longer. So an order exists exactly if these times do not overlap.
 //!
 //! If the lock can be lost because of a lease, fencing tokens give the order in which it was acquired.
 
@@ -27,8 +27,9 @@ struct Hold {
     depth: u32,
 }
 
-/// Returns whether a client made a call before its last one had returned: because that has an unknown outcome, or because
-/// several processes act as one client. Only a search can decide then, since the order of the client's calls is unknown.
+/// Returns whether a client made a call before its last one had returned: because that has an unknown
+/// outcome, or because several processes act as one client. Only a search can decide then, since the order of
+/// the client's calls is unknown.
 pub(crate) fn any_overlaps(items: &[Item<Action>]) -> bool {
     let mut last: FxHashMap<ProcessId, u32> = FxHashMap::default();
     items.iter().any(|item| {
@@ -37,13 +38,14 @@ pub(crate) fn any_overlaps(items: &[Item<Action>]) -> bool {
     })
 }
 
-/// Whether this is an acquisition of unknown outcome. If the client makes no further calls, it need not have taken effect.
+/// Whether this is an acquisition of unknown outcome. If the client makes no further calls, it need not have
+/// taken effect.
 pub(crate) fn is_unknown_acquisition(item: &Item<Action>) -> bool {
     item.returned == NEVER && matches!(item.action, Action::Acquire { .. })
 }
 
-/// Decides whether the history of a lock without leases is linearizable. If the lock is `reentrant`, its holder may
-/// acquire it again, and holds it until it has released it as often.
+/// Decides whether the history of a lock without leases is linearizable. If the lock is `reentrant`, its
+/// holder may acquire it again, and holds it until it has released it as often.
 pub(crate) fn check(items: &[Item<Action>], reentrant: bool) -> Result<(), Violation> {
     let mut holding: FxHashMap<ProcessId, Hold> = FxHashMap::default();
     let mut holds = Vec::new();
@@ -81,7 +83,8 @@ pub(crate) fn check(items: &[Item<Action>], reentrant: bool) -> Result<(), Viola
                 holds.push(Hold { to: item.invoked, ..*hold });
                 holding.remove(&by);
             }
-            // A release without a hold is impossible; if its outcome is unknown, it need not have taken effect.
+            // A release without a hold is impossible; if its outcome is unknown, it need not have taken
+            // effect.
             (Action::Release { .. }, None) if item.returned == NEVER => {}
             (Action::Release { .. }, None) => {
                 return Err(Violation::new("released by another")
@@ -149,9 +152,9 @@ struct Acquisition {
     release: Option<Item<Action>>,
 }
 
-/// Decides whether the history of a lock that can be lost without a release is linearizable. Every acquisition must
-/// have returned a fencing token: the tokens give the order of the acquisitions, and a release comes before the next
-/// acquisition.
+/// Decides whether the history of a lock that can be lost without a release is linearizable. Every
+/// acquisition must have returned a fencing token: the tokens give the order of the acquisitions, and a
+/// release comes before the next acquisition.
 pub(crate) fn by_tokens(items: &[Item<Action>]) -> Result<(), Violation> {
     let acquisitions = in_order(items)?;
     let mut stages = Vec::with_capacity(items.len());

@@ -1,12 +1,14 @@
 //! Checks that a lock stays with its holder for the whole lease.
 //!
-//! A client that acquires a lock with a lease may rely on it from the response until the lease has passed since the
-//! request: the server granted it after that (Gray and Cheriton, *Leases*, 1989). Without a lease, the client may
-//! rely on the lock until it releases it. No other client may acquire the lock during that time.
+//! A client that acquires a lock with a lease may rely on it from the response until the lease has passed
+//! since the request: the server granted it after that (Gray and Cheriton, *Leases*, 1989). Without a lease,
+//! the client may rely on the lock until it releases it. No other client may acquire the lock during that
+//! time.
 //!
-//! This is a guarantee about time, and holds only as far as clocks are correct. So only nine tenths of each lease
-//! count, and overlaps during a clock fault are no anomaly: then only fencing tokens separate the holders, which the
-//! model [`Lock`](crate::objects::lock::Lock) checks. Takes O(n log n) unless many holds overlap.
+//! This is a guarantee about time, and holds only as far as clocks are correct. So only nine tenths of each
+//! lease count, and overlaps during a clock fault are no anomaly: then only fencing tokens separate the
+//! holders, which the model [`Lock`](crate::objects::lock::Lock) checks. Takes O(n log n) unless many holds
+//! overlap.
 
 use crate::explanation::hints;
 use crate::faults::fault_spans;
@@ -76,7 +78,8 @@ impl Overlap {
 
     /// Returns whether two clients held the lock whichever processes belong to one client.
     fn is_certain(&self, calls: &LockCalls) -> bool {
-        let (first, second) = (&self.first, &self.second);
+        let first = &self.first;
+        let second = &self.second;
         let begin = calls.releases.partition_point(|(event, _)| *event < first.granted.0);
         let mut releases = calls.releases[begin..].iter().take_while(|(event, _)| *event < second.granted.0);
         !first.client.may_be(&second.client) && !releases.any(|(_, client)| client.may_be(&first.client))
@@ -141,7 +144,9 @@ impl Checker for Leases {
 impl Overlap {
     fn anomaly(&self) -> Anomaly {
         let Overlap { key, first, second } = self;
-        let (by, requested, granted) = (first.by, first.requested.1, first.granted.1);
+        let by = first.by;
+        let requested = first.requested.1;
+        let granted = first.granted.1;
         let lease = match (first.lease, first.until()) {
             (Some(lease), until) if until == first.expires => format!(
                 "{by} requested the lock for {lease} ms at {requested}, got it at {granted} and did not release it. Counted \
@@ -178,14 +183,17 @@ fn relied_until(requested: Time, lease_ms: u64) -> Time {
 
 /// Returns the calls on each lock.
 fn calls(history: &History) -> BTreeMap<Key, LockCalls> {
-    let (clients, at) = (Clients::of(history), |event: usize| (event, history.entries()[event].time));
+    let clients = Clients::of(history);
+    let at = |event: usize| (event, history.entries()[event].time);
     let mut all: BTreeMap<Key, LockCalls> = BTreeMap::new();
     // The holds of each client that it has not released yet, as their places in the list.
     let mut open: FxHashMap<(Key, ProcessId), Vec<usize>> = FxHashMap::default();
     for op in history.ops() {
         match (op.call, op.outcome, op.completed) {
             (Call::Acquire { key, lease_ms }, Outcome::Ok(_), Some(completed)) => {
-                let (client, requested, lease) = (clients.client(&op), at(op.invoked), *lease_ms);
+                let client = clients.client(&op);
+                let requested = at(op.invoked);
+                let lease = *lease_ms;
                 let expires = lease.map_or(Time::NEVER, |lease| relied_until(requested.1, lease));
                 let granted = at(completed);
                 let holds = &mut all.entry(*key).or_default().holds;
@@ -203,7 +211,8 @@ fn calls(history: &History) -> BTreeMap<Key, LockCalls> {
             // A release that certainly failed did not release anything.
             (Call::Release { .. }, Outcome::Fail(_), _) => {}
             (Call::Release { key }, ..) => {
-                let (client, calls) = (clients.client(&op), all.entry(*key).or_default());
+                let client = clients.client(&op);
+                let calls = all.entry(*key).or_default();
                 for place in open.remove(&(*key, client.id)).into_iter().flatten() {
                     calls.holds[place].released = Some(at(op.invoked));
                 }
@@ -220,7 +229,8 @@ fn overlaps(key: Key, calls: &LockCalls) -> Vec<Overlap> {
     let mut holds: Vec<Hold> =
         calls.holds.iter().filter(|hold| hold.lasts_until(hold.granted)).copied().collect();
     holds.sort_unstable_by_key(|hold| hold.granted);
-    let (mut open, mut found): (Vec<Hold>, Vec<Overlap>) = (Vec::new(), Vec::new());
+    let mut open: Vec<Hold> = Vec::new();
+    let mut found: Vec<Overlap> = Vec::new();
     for second in holds {
         open.retain(|hold| hold.lasts_until(second.granted));
         let others = open.iter().filter(|hold| hold.client.id != second.client.id);
@@ -325,14 +335,17 @@ mod tests {
 
     #[test]
     fn without_times_the_order_of_the_events_counts() {
-        let (first, second) = ([request(1, None), acquired(1)], [request(2, None), acquired(2)]);
+        let first = [request(1, None), acquired(1)];
+        let second = [request(2, None), acquired(2)];
         let end = |process| [release(process), release_result(process, true)];
         for (events, expected) in [
             ([first.clone(), end(1), second.clone(), end(2)], Verdict::Valid),
             ([first, second, end(1), end(2)], Verdict::Invalid),
         ] {
             let mut history = History::new();
-            events.into_iter().flatten().for_each(|event| history.push(Time::ZERO, event).unwrap());
+            for event in events.into_iter().flatten() {
+                history.push(Time::ZERO, event).unwrap();
+            }
             assert_eq!(verdict(&history), expected, "{history:#?}");
         }
     }
@@ -376,7 +389,10 @@ mod tests {
 
         let orders = (0..4_usize.pow(6)).map(|it| [0, 2, 4, 6, 8, 10].map(|shift| it >> shift & 3));
         for order in orders.filter(|order| order.iter().filter(|it| **it == 3).count() == 2) {
-            let (mut events, mut holders, mut is_wrong, mut may_expire) = (Vec::new(), 0, false, false);
+            let mut events = Vec::new();
+            let mut holders = 0;
+            let mut is_wrong = false;
+            let mut may_expire = false;
             for step in order {
                 match step {
                     0 | 1 => is_wrong = step == 0,
@@ -454,7 +470,8 @@ mod tests {
         for seed in 0..cases(4_000) {
             let mut rng = Rng::new(seed);
             let mut busy = [None::<bool>; 3];
-            let (mut at, mut events) = (0, Vec::new());
+            let mut at = 0;
+            let mut events = Vec::new();
             for _ in 0..rng.between(6, 24) {
                 at += rng.below(25);
                 let process = rng.below(3) as u32;
@@ -462,7 +479,7 @@ mod tests {
                     None => {
                         let is_request = rng.permille(600);
                         busy[process as usize] = Some(is_request);
-                        let lease = rng.permille(900).then(|| rng.between(10, 100));
+                        let lease = if rng.permille(900) { Some(rng.between(10, 100)) } else { None };
                         if is_request { request(process, lease) } else { release(process) }
                     }
                     Some(true) if rng.permille(700) => acquired(process),

@@ -13,9 +13,9 @@ use std::collections::BTreeSet;
 
 /// The model of a lock, initially free. [`Linearizable`](crate::Linearizable) checks histories against it.
 ///
-/// A lock that was acquired with a lease may be lost without a release: from then on another process can acquire it
-/// at any time, with a larger fencing token. This model does not check that a lease lasts as long as requested, which
-/// is a guarantee about clocks (see [`Leases`](crate::Leases)).
+/// A lock that was acquired with a lease may be lost without a release: from then on another process can
+/// acquire it at any time, with a larger fencing token. This model does not check that a lease lasts as long
+/// as requested, which is a guarantee about clocks (see [`Leases`](crate::Leases)).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Lock;
 
@@ -24,12 +24,14 @@ pub struct Lock;
 pub enum Action {
     /// Acquired the lock.
     Acquire {
-        /// The process that acquired it, or the first process of the same client, if the input file shows which
-        /// processes belong to one client.
+        /// The process that acquired it, or the first process of the same client, if the input file shows
+        /// which processes belong to one client.
         by: ProcessId,
-        /// The fencing token that the lock service returned, if it did: a number that grows with each acquisition.
+        /// The fencing token that the lock service returned, if it did: a number that grows with each
+        /// acquisition.
         token: Option<u64>,
-        /// Whether it was acquired with a lease: a time after which the lock service may give it to another process.
+        /// Whether it was acquired with a lease: a time after which the lock service may give it to another
+        /// process.
         leased: bool,
     },
     /// Released the lock.
@@ -42,8 +44,8 @@ pub enum Action {
 /// The state of a lock: free, or held by a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LockState {
-    /// The process that acquired the lock last, unless it has released it; `None` if the lock is free. If `leased`, the process
-    /// may have lost the lock since.
+    /// The process that acquired the lock last, unless it has released it; `None` if the lock is free. If
+    /// `leased`, the process may have lost the lock since.
     pub by: Option<ProcessId>,
     /// Whether the lock was acquired with a lease, which may have expired.
     pub leased: bool,
@@ -65,10 +67,14 @@ impl Model for Lock {
                 let free = state.by.is_none() || state.leased;
                 let larger = token.is_none() || *token > state.token;
                 let token = (*token).max(state.token);
-                (free && larger).then_some(LockState { by: Some(*by), leased: *leased, token })
+                if free && larger { Some(LockState { by: Some(*by), leased: *leased, token }) } else { None }
             }
             Action::Release { by } => {
-                (state.by == Some(*by)).then_some(LockState { by: None, leased: false, ..*state })
+                if state.by == Some(*by) {
+                    Some(LockState { by: None, leased: false, ..*state })
+                } else {
+                    None
+                }
             }
         }
     }
@@ -82,9 +88,9 @@ impl Model for Lock {
     }
 }
 
-/// Returns the process that stands for the client of an operation: the first of the client's processes, if `ids` shows
-/// which belong to it, else the process of the call. For the release of a lock that the client acquired as another process,
-/// returns that one.
+/// Returns the process that stands for the client of an operation: the first of the client's processes, if
+/// `ids` shows which belong to it, else the process of the call. For the release of a lock that the client
+/// acquired as another process, returns that one.
 pub(crate) fn client_of(op: &Op<'_>, ids: &IdInfo) -> ProcessId {
     let process = match op.outcome {
         Outcome::Unknown(reason) => reason.acquired_by().unwrap_or(op.process),
@@ -99,7 +105,8 @@ impl Object for Lock {
     }
 
     fn meaning_with_ids(&self, op: &Op<'_>, ids: &IdInfo) -> Interpretation<Action> {
-        let (by, clients) = (client_of(op, ids), &ids.clients);
+        let by = client_of(op, ids);
+        let clients = &ids.clients;
         let acquire = |token, lease: &Option<u64>| {
             Interpretation::Action(Action::Acquire { by, token, leased: lease.is_some() })
         };
@@ -111,8 +118,8 @@ impl Object for Lock {
             (Call::Acquire { lease_ms, .. }, Outcome::Unknown(_)) if clients.client(op.process).is_some() => {
                 acquire(None, lease_ms)
             }
-            // The process makes no further calls, so the lock is never released if it was acquired: assuming that it
-            // was not allows most.
+            // The process makes no further calls, so the lock is never released if it was acquired: assuming
+            // that it was not allows most.
             (Call::Acquire { .. }, Outcome::Unknown(_)) => Interpretation::Nothing,
             (Call::Release { .. }, Outcome::Ok(Reply::Done) | Outcome::Unknown(_)) => {
                 Interpretation::Action(Action::Release { by })

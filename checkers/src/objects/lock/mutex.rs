@@ -3,8 +3,8 @@
 use crate::{Interpretation, Model, Object};
 use history::{Call, Op, Outcome, Reply};
 
-/// The model `mutex` of Knossos: a lock that is initially free, can be acquired only while it is free, and can be released
-/// only while it is held, by any process. Fencing tokens are ignored.
+/// The model `mutex` of Knossos: a lock that is initially free, can be acquired only while it is free, and
+/// can be released only while it is held, by any process. Fencing tokens are ignored.
 ///
 /// [`Lock`](crate::objects::lock::Lock) also requires that the process that acquired the lock releases it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -137,7 +137,9 @@ mod tests {
 
     /// A history in which processes acquire and release at random, mostly in turn.
     fn random(rng: &mut Rng) -> (History, Vec<Step>) {
-        let (mut history, mut steps, mut open) = (History::new(), Vec::<Step>::new(), Vec::new());
+        let mut history = History::new();
+        let mut steps = Vec::<Step>::new();
+        let mut open = Vec::new();
         for _ in 0..rng.between(4, 14) {
             let time = Time(history.len() as u64);
             if open.is_empty() || rng.below(3) == 0 {

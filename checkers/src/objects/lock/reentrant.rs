@@ -7,8 +7,8 @@ use crate::{Budget, FastPath, Interpretation, Item, Model, Object};
 use history::{History, IdInfo, Key, Op, ProcessId};
 use std::collections::BTreeSet;
 
-/// The model of a reentrant lock, initially free: the process that holds it may acquire it again, and must release it as
-/// often as it acquired it.
+/// The model of a reentrant lock, initially free: the process that holds it may acquire it again, and must
+/// release it as often as it acquired it.
 ///
 /// A repeated acquisition may return the fencing token of the first one, or a larger one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -17,12 +17,13 @@ pub struct ReentrantLock;
 /// The state of a reentrant lock: free, or held by a process that must release it `depth` times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ReentrantState {
-    /// The process that acquired the lock last, unless it has released it; `None` if the lock is free. If `leased`, the process
-    /// may have lost the lock since.
+    /// The process that acquired the lock last, unless it has released it; `None` if the lock is free. If
+    /// `leased`, the process may have lost the lock since.
     pub by: Option<ProcessId>,
     /// How often the process must still release the lock until it is free; 0 if it is free.
     pub depth: u32,
-    /// The least number of releases until the lock is free: less than `depth` if an earlier lease may have expired.
+    /// The least number of releases until the lock is free: less than `depth` if an earlier lease may have
+    /// expired.
     pub certain: u32,
     /// Whether the last acquisition had a lease, which may have expired.
     pub leased: bool,
@@ -49,7 +50,7 @@ impl Model for ReentrantLock {
                 // If an earlier lease of the process has expired, only this acquisition counts.
                 let certain = if free { 1 } else { state.certain + 1 };
                 let next = ReentrantState { by: Some(*by), depth, certain, leased: *leased, token };
-                ((again || free) && ascends).then_some(next)
+                if (again || free) && ascends { Some(next) } else { None }
             }
             Action::Release { by } if state.by != Some(*by) => None,
             Action::Release { .. } if state.depth > 1 => {
@@ -96,11 +97,12 @@ impl Object for ReentrantLock {
             Action::Acquire { token, leased, .. } => Some((token.is_some(), leased)),
             Action::Release { .. } => None,
         });
-        let (mut fenced, mut leased) = ([false; 2], false);
-        acquired.for_each(|(token, lease)| {
+        let mut fenced = [false; 2];
+        let mut leased = false;
+        for (token, lease) in acquired {
             fenced[usize::from(token)] = true;
             leased |= lease;
-        });
+        }
         // Locks that can be lost, and histories in which some tokens are missing, need a search.
         if leased || fenced == [true; 2] {
             return FastPath::Undecided;
@@ -118,8 +120,8 @@ impl Object for ReentrantLock {
     }
 }
 
-/// The model of a lock that its holder can lose at any time, such as when a lease expires. Only the fencing tokens that
-/// acquisitions return are checked: each must be larger than those before.
+/// The model of a lock that its holder can lose at any time, such as when a lease expires. Only the fencing
+/// tokens that acquisitions return are checked: each must be larger than those before.
 ///
 /// Releases are ignored, and so are acquisitions without a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -136,7 +138,13 @@ impl Model for FencingTokens {
 
     fn step(&self, state: &Option<u64>, action: &Action) -> Option<Option<u64>> {
         match action {
-            Action::Acquire { token, .. } => (token > state).then_some(*token),
+            Action::Acquire { token, .. } => {
+                if token > state {
+                    Some(*token)
+                } else {
+                    None
+                }
+            }
             Action::Release { .. } => Some(*state),
         }
     }
@@ -236,8 +244,8 @@ mod tests {
         }
     }
 
-    /// One operation for the brute-force check: its process, whether it acquires, its token, and the events at which
-    /// it begins and ends.
+    /// One operation for the brute-force check: its process, whether it acquires, its token, and the events
+    /// at which it begins and ends.
     #[derive(Debug, Clone, Copy)]
     struct Step {
         process: u32,
@@ -247,7 +255,8 @@ mod tests {
         to: Option<usize>,
     }
 
-    /// Returns whether a reentrant lock allows some order of the steps, with or without those of unknown outcome.
+    /// Returns whether a reentrant lock allows some order of the steps, with or without those of unknown
+    /// outcome.
     fn explains(steps: &[Step], done: &mut Vec<usize>, holders: &[u32], largest: Option<u64>) -> bool {
         let rest: Vec<usize> = (0..steps.len()).filter(|i| !done.contains(i)).collect();
         if rest.iter().all(|i| steps[*i].to.is_none()) {
@@ -276,9 +285,11 @@ mod tests {
 
     /// A history in which two or three processes acquire and release at random, mostly as a lock allows.
     fn random(rng: &mut Rng) -> (History, Vec<Step>) {
-        let (mut history, mut steps) = (History::new(), Vec::<Step>::new());
+        let mut history = History::new();
+        let mut steps = Vec::<Step>::new();
         let mut open: Vec<Option<usize>> = vec![None; 2 + rng.below(2) as usize];
-        let (mut depth, mut stopped) = (vec![0; open.len()], vec![false; open.len()]);
+        let mut depth = vec![0; open.len()];
+        let mut stopped = vec![false; open.len()];
         let tokens = rng.below(2) == 0;
         for _ in 0..rng.between(4, 14) {
             let process = rng.below(open.len() as u64) as usize;
@@ -290,7 +301,7 @@ mod tests {
                 let acquires = depth[process] == 0 || rng.below(3) == 0;
                 depth[process] += if acquires { 1 } else { -1 };
                 open[process] = Some(steps.len());
-                let token = (tokens && acquires).then(|| rng.between(1, 4));
+                let token = if tokens && acquires { Some(rng.between(1, 4)) } else { None };
                 steps.push(Step { process: by.0, acquires, token, from: history.len(), to: None });
                 let key = Key(0);
                 let call =
@@ -321,7 +332,8 @@ mod tests {
 
     #[test]
     fn the_verdict_agrees_with_brute_force() {
-        let (mut valid, mut invalid) = (0, 0);
+        let mut valid = 0;
+        let mut invalid = 0;
         for seed in 0..crate::testing::cases::cases(6_000) {
             let (history, steps) = random(&mut Rng::new(seed));
             let expected = explains(&steps, &mut Vec::new(), &[], None);

@@ -1,9 +1,10 @@
 //! The order in which each process sends and polls.
 //!
-//! A consumer continues after the last message of its last successful transaction, also across an assignment that keeps its
-//! positions. A subscribed log may move to another client at any time, so a subscriber's polls must follow each other only
-//! within one transaction. Logs may also move while a transaction runs. A history shows that by a subscription of the same
-//! process directly after the transaction, without an event in between.
+//! A consumer continues after the last message of its last successful transaction, also across an assignment
+//! that keeps its positions. A subscribed log may move to another client at any time, so a subscriber's polls
+//! must follow each other only within one transaction. Logs may also move while a transaction runs. A history
+//! shows that by a subscription of the same process directly after the transaction, without an event in
+//! between.
 
 use super::contents::{Logs, Passed};
 use super::operations::Operation;
@@ -23,11 +24,15 @@ pub(super) struct Followed {
 /// Adds the anomalies in the calls of each process.
 pub(super) fn follow(ops: &[Operation<'_>], logs: &Logs, anomalies: &mut Vec<Anomaly>) -> Followed {
     let mut processes: BTreeMap<ProcessId, Vec<&Operation<'_>>> = BTreeMap::new();
-    ops.iter().for_each(|it| processes.entry(it.op.process).or_default().push(it));
+    for it in ops.iter() {
+        processes.entry(it.op.process).or_default().push(it);
+    }
 
-    let (mut passed, mut has_subscribers) = (Vec::new(), false);
+    let mut passed = Vec::new();
+    let mut has_subscribers = false;
     for own in processes.values() {
-        let (mut consumer, mut sent) = (Consumer::default(), BTreeMap::new());
+        let mut consumer = Consumer::default();
+        let mut sent = BTreeMap::new();
         for (place, it) in own.iter().enumerate() {
             if let (Call::Assign { keys, shared }, Outcome::Ok(reply)) = (it.op.call, it.op.outcome) {
                 consumer.assign(keys, *shared, Resume::of(reply));
@@ -41,7 +46,8 @@ pub(super) fn follow(ops: &[Operation<'_>], logs: &Logs, anomalies: &mut Vec<Ano
     Followed { passed: Passed::new(passed), has_subscribers }
 }
 
-/// Finds messages that are not behind the last one of their process. `sent` has its offset and invocation for each log.
+/// Finds messages that are not behind the last one of their process. `sent` has its offset and invocation for
+/// each log.
 fn sends(
     it: &Operation<'_>,
     ops: &[Operation<'_>],
@@ -114,13 +120,16 @@ impl Consumer {
 
     /// Finds the messages of a transaction that do not follow the position in their log.
     fn polls(&mut self, it: &Operation<'_>, next: Option<&Operation<'_>>, logs: &Logs) -> Vec<Anomaly> {
-        let (moved, process) = (self.moved(it, next), it.op.process);
-        let (mut reached, mut found) = (BTreeMap::new(), Vec::new());
+        let moved = self.moved(it, next);
+        let process = it.op.process;
+        let mut reached = BTreeMap::new();
+        let mut found = Vec::new();
         for (key, offset, _) in it.polled().filter(|(key, ..)| !moved.contains(key)) {
             let before = reached.insert(key, Position::After(offset, it.op.invoked));
             let (name, explanation, at) = match before.or_else(|| self.positions.get(&key).copied()) {
                 None => continue,
-                // The system may have removed old messages, so this is no skip. But one that was never polled is lost.
+                // The system may have removed old messages, so this is no skip. But one that was never polled
+                // is lost.
                 Some(Position::Beginning) => {
                     self.passed.push((key, 0..offset));
                     continue;

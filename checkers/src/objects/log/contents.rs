@@ -16,7 +16,8 @@ pub(super) struct Contents {
     pub messages: BTreeMap<Value, Message>,
     /// The messages at each offset, each with an operation that shows it there.
     places: BTreeMap<u64, Vec<(Value, usize)>>,
-    /// The offsets that successful polls returned, each with the first event at which one returned it or a higher one.
+    /// The offsets that successful polls returned, each with the first event at which one returned it or a
+    /// higher one.
     reached: BTreeMap<u64, usize>,
 }
 
@@ -112,9 +113,10 @@ pub(super) fn gather(ops: &mut [Operation<'_>]) -> Logs {
 impl Contents {
     /// Records that an operation shows a message at an offset.
     fn put(&mut self, offset: u64, value: Value, by: usize) -> &mut Message {
-        let (values, message) =
-            (self.places.entry(offset).or_default(), self.messages.entry(value).or_default());
-        // A broken log may have many messages at one offset, or one message at many, so the shorter list is searched.
+        let values = self.places.entry(offset).or_default();
+        let message = self.messages.entry(value).or_default();
+        // A broken log may have many messages at one offset, or one message at many, so the shorter list is
+        // searched.
         let is_known = match values.len() < message.offsets.len() {
             true => values.iter().any(|(other, _)| *other == value),
             false => message.offsets.iter().any(|(other, _)| *other == offset),
@@ -174,7 +176,8 @@ impl Contents {
         found
     }
 
-    /// Says why the offset of a message counts if only a send of unknown outcome shows it, and returns the poll that proves it.
+    /// Says why the offset of a message counts if only a send of unknown outcome shows it, and returns the
+    /// poll that proves it.
     fn proof(&self, values: &[(Value, usize)], ops: &[Operation<'_>]) -> Option<(String, usize)> {
         let is_unpolled = |value| self.messages.get(value).is_some_and(|message| message.polled_by.is_none());
         let mut unpolled = values.iter().filter(|(value, _)| is_unpolled(value));
@@ -240,11 +243,13 @@ impl Passed {
 pub(super) fn losses(ops: &[Operation<'_>], logs: &Logs, passed: &Passed) -> Vec<Anomaly> {
     let hiding = ops.iter().position(Operation::may_hide_messages);
     let loss = |key: Key, log: &Contents, value: Value, message: &Message| {
-        let (sender, offset) = (&ops[message.committed_by(ops)?].op, message.lowest_offset()?);
+        let sender = &ops[message.committed_by(ops)?].op;
+        let offset = message.lowest_offset()?;
         let (_, reached) = log.reached.range(offset.checked_add(1)?..).next()?;
         let (highest, _) = log.reached.last_key_value()?;
 
-        // A consumer that crashed may have committed its offsets, so that the next one began behind the message.
+        // A consumer that crashed may have committed its offsets, so that the next one began behind the
+        // message.
         let may_be_taken = hiding.into_iter().chain(message.taken_by).any(|by| ops[by].op.invoked < *reached);
         if may_be_taken && !passed.contains((key, offset)) {
             return None;

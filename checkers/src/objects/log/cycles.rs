@@ -1,8 +1,9 @@
 //! Finds transactions that have polled a message before it can have been committed.
 //!
-//! A message is visible only after its transaction has committed, and a transaction commits after its polls. So the transactions
-//! must have an order in which each comes after those whose messages it polled, and after those that ended before it began.
-//! These are the cycles that Elle finds in Jepsen's `kafka` workload: G1c, also with edges of processes and of real time.
+//! A message is visible only after its transaction has committed, and a transaction commits after its polls.
+//! So the transactions must have an order in which each comes after those whose messages it polled, and after
+//! those that ended before it began. These are the cycles that Elle finds in Jepsen's `kafka` workload: G1c,
+//! also with edges of processes and of real time.
 
 use super::contents::Logs;
 use super::operations::Operation;
@@ -71,7 +72,8 @@ fn cycle<'g>(graph: &'g Graph, component: &[NodeIndex]) -> Vec<Edge<'g>> {
     let members: BTreeSet<NodeIndex> = component.iter().copied().collect();
     let Some(&first) = members.first() else { return Vec::new() };
 
-    let (mut reached_by, mut queue) = (BTreeMap::new(), VecDeque::from([first]));
+    let mut reached_by = BTreeMap::new();
+    let mut queue = VecDeque::from([first]);
     while let Some(node) = queue.pop_front() {
         for edge in graph.edges(node).filter(|edge| members.contains(&edge.target())) {
             reached_by.entry(edge.target()).or_insert_with(|| {
@@ -89,7 +91,9 @@ fn cycle<'g>(graph: &'g Graph, component: &[NodeIndex]) -> Vec<Edge<'g>> {
 fn anomaly(name: &str, path: &[Edge<'_>], ending: &str, ops: &[Operation<'_>]) -> Anomaly {
     let op = |node: NodeIndex| &ops[node.index()].op;
     let step = |edge: &Edge<'_>| {
-        let ((key, value), reader, sender) = (edge.weight(), op(edge.target()), op(edge.source()));
+        let (key, value) = edge.weight();
+        let reader = op(edge.target());
+        let sender = op(edge.source());
         format!(
             "A call of {} polled {value} from {key}, which one of {} sent. ",
             reader.process, sender.process

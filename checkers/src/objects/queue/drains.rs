@@ -14,13 +14,16 @@ pub(crate) const NOT_YET: LogicalTime = u64::MAX;
 /// The time in which an operation was open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Span {
-    /// The time of the invocation. Unlike event indexes, such times also order the single dequeues of a drain.
+    /// The time of the invocation. Unlike event indexes, such times also order the single dequeues of a
+    /// drain.
     pub from: LogicalTime,
     /// The time of the return, or [`NOT_YET`] if the return is not known.
     pub to: LogicalTime,
-    /// The index of the event that invoked the operation; for a dequeue that replaces a part of a drain, of that drain.
+    /// The index of the event that invoked the operation; for a dequeue that replaces a part of a drain, of
+    /// that drain.
     pub invoked: u32,
-    /// The index of the event in which the operation or the drain returned, or [`NEVER`] if the return is not known.
+    /// The index of the event in which the operation or the drain returned, or [`NEVER`] if the return is not
+    /// known.
     pub returned: u32,
 }
 
@@ -40,14 +43,14 @@ pub(crate) enum QueueOp {
 pub(crate) struct QueueOps {
     /// The operations with their times.
     pub all: Vec<(QueueOp, Span)>,
-    /// Whether these operations allow the same orders as the operations of the history, which include drains. If not,
-    /// they may allow more.
+    /// Whether these operations allow the same orders as the operations of the history, which include drains.
+    /// If not, they may allow more.
     pub exact: bool,
 }
 
-/// Returns the operations on a queue with each drain replaced by dequeues of single values. These come one after
-/// another if no other operation overlaps the drain; else they are concurrent, which allows more orders than the drain
-/// did.
+/// Returns the operations on a queue with each drain replaced by dequeues of single values. These come one
+/// after another if no other operation overlaps the drain; else they are concurrent, which allows more orders
+/// than the drain did.
 pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
     let longest = items.iter().map(|item| match &item.action {
         Action::Drain(all) => 2 * all.len() as u64 + 4,
@@ -75,7 +78,8 @@ pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
                 queue_ops.exact &= alone;
                 let taken = all.iter().map(|value| Some(*value)).chain([None]);
                 for (step, value) in (0..).zip(taken) {
-                    let (from, to) = (from + 1 + 2 * step, from + 2 + 2 * step);
+                    let to = from + 2 + 2 * step;
+                    let from = from + 1 + 2 * step;
                     let span = if alone { Span { from, to, ..span } } else { span };
                     queue_ops.all.push((QueueOp::Take(value), span));
                 }
@@ -94,8 +98,8 @@ fn alone(items: &[Item<Action>], order: Order) -> Vec<bool> {
     for (place, item) in items.iter().enumerate() {
         let next = items.get(place + 1).is_none_or(|next| item.returned < next.invoked);
         alone.push(next && (place == 0 || busy_until < item.invoked));
-        // An overlapping enqueue of unknown outcome makes no difference: if its value was drained, it may have come
-        // before.
+        // An overlapping enqueue of unknown outcome makes no difference: if its value was drained, it may
+        // have come before.
         let behind = order == Order::First && matches!(item.action, Action::Put(_)) && item.returned == NEVER;
         if !behind {
             busy_until = busy_until.max(item.returned);

@@ -1,20 +1,21 @@
 //! Decides linearizability of a FIFO queue of unique values, in O(n log n).
 //!
-//! The conditions are those of Henzinger, Sezgin and Vafeiadis, *Aspect-Oriented Linearizability Proofs* (CONCUR
-//! 2013): only enqueued values are dequeued, each once; no value overtakes one that was certainly enqueued before it;
-//! and a dequeue finds the queue empty only at a time at which no value is certainly inside.
+//! The conditions are those of Henzinger, Sezgin and Vafeiadis, *Aspect-Oriented Linearizability Proofs*
+//! (CONCUR 2013): only enqueued values are dequeued, each once; no value overtakes one that was certainly
+//! enqueued before it; and a dequeue finds the queue empty only at a time at which no value is certainly
+//! inside.
 //!
-//! A dequeue of unknown outcome may explain why a value was overtaken, or was missing when the queue was found empty.
-//! The rules for these are our own, and independent of each other: a value that overtakes another also overtakes all
-//! values certainly enqueued before that one. So every value missing at the time of emptiness is also missing at a
-//! later overtaking.
+//! A dequeue of unknown outcome may explain why a value was overtaken, or was missing when the queue was
+//! found empty. The rules for these are our own, and independent of each other: a value that overtakes
+//! another also overtakes all values certainly enqueued before that one. So every value missing at the time
+//! of emptiness is also missing at a later overtaking.
 
 use super::drains::{LogicalTime, NOT_YET, QueueOps, Span};
 use super::intervals::{Interval, Intervals, empties};
 use crate::Violation;
 
-/// Decides whether the history of a FIFO queue is linearizable. Returns `None` if a value was enqueued twice, or if no
-/// violation was found and `queue_ops` is not exact.
+/// Decides whether the history of a FIFO queue is linearizable. Returns `None` if a value was enqueued twice,
+/// or if no violation was found and `queue_ops` is not exact.
 pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
     let intervals = match Intervals::of(queue_ops)? {
         Ok(intervals) => intervals,
@@ -24,7 +25,13 @@ pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
         return Some(Err(violation));
     }
     match empties(&intervals.match_missing()) {
-        Ok(()) => queue_ops.exact.then_some(Ok(())),
+        Ok(()) => {
+            if queue_ops.exact {
+                Some(Ok(()))
+            } else {
+                None
+            }
+        }
         Err(violation) => Some(Err(violation)),
     }
 }

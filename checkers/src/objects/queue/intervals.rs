@@ -12,31 +12,35 @@ pub(crate) struct Interval {
     pub value: Value,
     /// When it was enqueued.
     pub put: Span,
-    /// When it was dequeued; `None` if no dequeue is known to have returned it. [`Intervals::match_missing`] replaces
-    /// `None` by a dequeue of unknown outcome, if there are enough.
+    /// When it was dequeued; `None` if no dequeue is known to have returned it. [`Intervals::match_missing`]
+    /// replaces `None` by a dequeue of unknown outcome, if there are enough.
     pub taken: Option<Span>,
-    /// The position of the value, from 1, among those without a known dequeue, sorted by the return of the enqueue.
-    /// `None` if its dequeue is known, or before [`Intervals::match_missing`].
+    /// The position of the value, from 1, among those without a known dequeue, sorted by the return of the
+    /// enqueue. `None` if its dequeue is known, or before [`Intervals::match_missing`].
     pub missing: Option<usize>,
 }
 
 impl Interval {
-    /// Returns the time before which the value cannot have been dequeued: the invocation of the dequeue, or [`NOT_YET`]
-    /// if there is none.
+    /// Returns the time before which the value cannot have been dequeued: the invocation of the dequeue, or
+    /// [`NOT_YET`] if there is none.
     pub fn earliest_dequeue(&self) -> LogicalTime {
         self.taken.map_or(NOT_YET, |taken| taken.from)
     }
 
-    /// Returns the time after which the value was certainly dequeued: the return of the dequeue, or [`NOT_YET`] if
-    /// there is none or its return is not known.
+    /// Returns the time after which the value was certainly dequeued: the return of the dequeue, or
+    /// [`NOT_YET`] if there is none or its return is not known.
     pub fn latest_dequeue(&self) -> LogicalTime {
         self.taken.map_or(NOT_YET, |taken| taken.to)
     }
 
-    /// Returns the begin and the end of the time in which the value was certainly in the queue: from the return of the
-    /// enqueue to the invocation of the dequeue. Returns `None` if there is no such time.
+    /// Returns the begin and the end of the time in which the value was certainly in the queue: from the
+    /// return of the enqueue to the invocation of the dequeue. Returns `None` if there is no such time.
     pub fn certainly_inside(&self) -> Option<(LogicalTime, LogicalTime)> {
-        (self.put.to < self.earliest_dequeue()).then(|| (self.put.to, self.earliest_dequeue()))
+        if self.put.to < self.earliest_dequeue() {
+            Some((self.put.to, self.earliest_dequeue()))
+        } else {
+            None
+        }
     }
 }
 
@@ -52,8 +56,8 @@ pub(crate) struct Intervals {
 }
 
 impl Intervals {
-    /// Matches each dequeue with the enqueue of its value. Returns `None` if a value was enqueued twice, and a
-    /// violation if a dequeue has no enqueue of its own.
+    /// Matches each dequeue with the enqueue of its value. Returns `None` if a value was enqueued twice, and
+    /// a violation if a dequeue has no enqueue of its own.
     pub fn of(queue_ops: &QueueOps) -> Option<Result<Intervals, Violation>> {
         let mut intervals = Intervals::default();
         let mut places = FxHashMap::default();
@@ -100,9 +104,10 @@ impl Intervals {
 }
 
 impl Intervals {
-    /// Assigns the dequeues of unknown outcome, sorted by invocation, to the values without a known dequeue, sorted by
-    /// the return of their enqueue. If this leaves one of these values certainly in the queue at some time, then at
-    /// least one of them was in the queue at that time, whichever values those dequeues took.
+    /// Assigns the dequeues of unknown outcome, sorted by invocation, to the values without a known dequeue,
+    /// sorted by the return of their enqueue. If this leaves one of these values certainly in the queue at
+    /// some time, then at least one of them was in the queue at that time, whichever values those dequeues
+    /// took.
     pub fn match_missing(mut self) -> Intervals {
         let mut missing: Vec<&mut Interval> =
             self.all.iter_mut().filter(|interval| interval.taken.is_none()).collect();
@@ -138,8 +143,8 @@ fn future(interval: &Interval, taken: &Span) -> Violation {
         .with_text(": no enqueue of that value had begun.")
 }
 
-/// Returns the spans of time in which the queue was certainly not empty, ascending: begin, end, and the indexes in
-/// `intervals` of values that together cover this time.
+/// Returns the spans of time in which the queue was certainly not empty, ascending: begin, end, and the
+/// indexes in `intervals` of values that together cover this time.
 pub(crate) fn covered(intervals: &[Interval]) -> Vec<(LogicalTime, LogicalTime, Vec<usize>)> {
     let mut certain: Vec<(LogicalTime, LogicalTime, usize)> = (intervals.iter().enumerate())
         .filter_map(|(at, l)| l.certainly_inside().map(|(b, c)| (b, c, at)))
@@ -161,8 +166,8 @@ pub(crate) fn covered(intervals: &[Interval]) -> Vec<(LogicalTime, LogicalTime, 
     joined
 }
 
-/// Checks that for each dequeue that found the queue empty, there was an instant at which the queue may have been
-/// empty.
+/// Checks that for each dequeue that found the queue empty, there was an instant at which the queue may have
+/// been empty.
 pub(crate) fn empties(intervals: &Intervals) -> Result<(), Violation> {
     if intervals.empties.is_empty() {
         return Ok(());

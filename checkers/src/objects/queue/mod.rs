@@ -38,7 +38,8 @@ pub enum Action {
     Put(Value),
     /// Dequeued this value, or `None` if the queue was empty.
     Take(Option<Value>),
-    /// Dequeued the next value, if there was any. It is unknown which value that was, such as after a timeout.
+    /// Dequeued the next value, if there was any. It is unknown which value that was, such as after a
+    /// timeout.
     TakeAny,
     /// Dequeued all values in a single call, which returned these.
     Drain(Box<[Value]>),
@@ -56,7 +57,13 @@ impl Queue {
 
     fn take(&self, state: &mut Vec<Value>) -> Option<Value> {
         match self.order {
-            Order::First => (!state.is_empty()).then(|| state.remove(0)),
+            Order::First => {
+                if !state.is_empty() {
+                    Some(state.remove(0))
+                } else {
+                    None
+                }
+            }
             Order::Last | Order::Largest => state.pop(),
         }
     }

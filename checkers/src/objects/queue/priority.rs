@@ -1,16 +1,16 @@
 //! Decides linearizability of a priority queue of unique values, in O(n log n).
 //!
-//! In descending order, each dequeued value needs an instant at which it could be dequeued: no larger value was
-//! certainly inside. The choice of that instant does not restrict smaller values, because only the time in which a
-//! value is *certainly* inside blocks them. Compare Lee and Mathur, *Efficient Linearizability Monitoring* (OOPSLA
-//! 2025).
+//! In descending order, each dequeued value needs an instant at which it could be dequeued: no larger value
+//! was certainly inside. The choice of that instant does not restrict smaller values, because only the time
+//! in which a value is *certainly* inside blocks them. Compare Lee and Mathur, *Efficient Linearizability
+//! Monitoring* (OOPSLA 2025).
 
 use super::drains::{LogicalTime, QueueOps};
 use super::intervals::{Interval, Intervals, empties};
 use crate::Violation;
 
-/// Decides whether the history of a priority queue is linearizable. Returns `None` if a value was enqueued twice, if a
-/// dequeue has an unknown outcome, or if no violation was found and `queue_ops` is not exact.
+/// Decides whether the history of a priority queue is linearizable. Returns `None` if a value was enqueued
+/// twice, if a dequeue has an unknown outcome, or if no violation was found and `queue_ops` is not exact.
 pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
     let intervals = match Intervals::of(queue_ops)? {
         Ok(intervals) => intervals,
@@ -21,7 +21,13 @@ pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
     }
     let result = in_order(&intervals).and_then(|()| empties(&intervals));
     match result {
-        Ok(()) => queue_ops.exact.then_some(Ok(())),
+        Ok(()) => {
+            if queue_ops.exact {
+                Some(Ok(()))
+            } else {
+                None
+            }
+        }
         Err(violation) => Some(Err(violation)),
     }
 }
@@ -85,7 +91,8 @@ fn in_order(intervals: &Intervals) -> Result<(), Violation> {
             }
         }
         if let Some((from, to)) = interval.certainly_inside() {
-            let (from, to) = (gaps.number(from), gaps.number(to));
+            let from = gaps.number(from);
+            let to = gaps.number(to);
             gaps.block_range(from, to);
         }
     }
@@ -94,13 +101,15 @@ fn in_order(intervals: &Intervals) -> Result<(), Violation> {
 
 fn overtook(interval: &Interval, larger: &[&Interval]) -> Violation {
     let Some(taken) = &interval.taken else { return Violation::new("overtaken") };
-    let (from, to) = (interval.put.from.max(taken.from), taken.to);
+    let from = interval.put.from.max(taken.from);
+    let to = taken.to;
     let mut beside: Vec<&&Interval> = (larger.iter())
         .filter(|other| other.certainly_inside().is_some_and(|(b, c)| b < to && from < c))
         .collect();
     beside.sort_unstable_by_key(|other| other.put.to);
     // At each step, take the value that stays longest.
-    let (mut reached, mut needed): (LogicalTime, Vec<u32>) = (from, Vec::new());
+    let mut reached: LogicalTime = from;
+    let mut needed: Vec<u32> = Vec::new();
     while reached < to {
         let next = beside
             .iter()

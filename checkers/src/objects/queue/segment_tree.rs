@@ -74,7 +74,8 @@ impl SegmentTree {
         if node >= self.size {
             return Some(begin);
         }
-        let (middle, limit) = ((begin + end) / 2, limit - self.added[node]);
+        let middle = (begin + end) / 2;
+        let limit = limit - self.added[node];
         self.first_below(2 * node, begin, middle, (from, to), limit)
             .or_else(|| self.first_below(2 * node + 1, middle, end, (from, to), limit))
     }
@@ -96,7 +97,9 @@ mod tests {
                 let from = rng.below(len as u64) as usize;
                 let to = rng.between(from as u64, len as u64) as usize;
                 let by = rng.below(7) as i64 - 3;
-                row[from..to].iter_mut().for_each(|number| *number += by);
+                for number in row[from..to].iter_mut() {
+                    *number += by;
+                }
                 tree.add(from, to, by);
                 let from = rng.below(len as u64) as usize;
                 let to = rng.between(from as u64, len as u64) as usize;

@@ -1,19 +1,20 @@
 //! Decides linearizability of a stack of unique values, in O(n log n).
 //!
-//! Values that may have been pushed and popped at the same instant have no influence. For the others: if there is an
-//! instant at which no value is certainly inside, the values before and after it are checked separately. Otherwise
-//! one value was at the bottom all the time: pushed before any other was certainly inside, and popped after them.
-//! Without such a value there is no order; with one, it is removed and the rest is checked in the same way. Segment
-//! trees of minima keep this fast. Compare Abdulla and others, *Efficient Linearizability Monitoring for Concurrent
-//! Data Structures* (PLDI 2025), and Lee and Mathur (OOPSLA 2025).
+//! Values that may have been pushed and popped at the same instant have no influence. For the others: if
+//! there is an instant at which no value is certainly inside, the values before and after it are checked
+//! separately. Otherwise one value was at the bottom all the time: pushed before any other was certainly
+//! inside, and popped after them. Without such a value there is no order; with one, it is removed and the
+//! rest is checked in the same way. Segment trees of minima keep this fast. Compare Abdulla and others,
+//! *Efficient Linearizability Monitoring for Concurrent Data Structures* (PLDI 2025), and Lee and Mathur
+//! (OOPSLA 2025).
 
 use super::drains::{LogicalTime, NOT_YET, QueueOps};
 use super::intervals::{Interval, Intervals, empties};
 use super::segment_tree::{HUGE, SegmentTree};
 use crate::Violation;
 
-/// Decides whether the history of a stack is linearizable. Returns `None` if a value was pushed twice, if a pop has an
-/// unknown outcome, or if no violation was found and `queue_ops` is not exact.
+/// Decides whether the history of a stack is linearizable. Returns `None` if a value was pushed twice, if a
+/// pop has an unknown outcome, or if no violation was found and `queue_ops` is not exact.
 pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
     let intervals = match Intervals::of(queue_ops)? {
         Ok(intervals) => intervals,
@@ -26,7 +27,13 @@ pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
         intervals.all.iter().filter(|interval| interval.certainly_inside().is_some()).collect();
     let result = Stack::of(&certain).check(&certain).and_then(|()| empties(&intervals));
     match result {
-        Ok(()) => queue_ops.exact.then_some(Ok(())),
+        Ok(()) => {
+            if queue_ops.exact {
+                Some(Ok(()))
+            } else {
+                None
+            }
+        }
         Err(violation) => Some(Err(violation)),
     }
 }
@@ -42,7 +49,8 @@ struct Ends {
     interval: usize,
 }
 
-/// Intervals that are still to be checked, between two instants at which the stack may be empty: a range in `ends`.
+/// Intervals that are still to be checked, between two instants at which the stack may be empty: a range in
+/// `ends`.
 #[derive(Debug, Clone, Copy)]
 struct Part {
     first: usize,
@@ -60,11 +68,11 @@ struct Stack {
     removed: Vec<bool>,
     /// The number of intervals that cover each gap.
     cover: SegmentTree,
-    /// The earliest time at which each value may have been pushed, unless it is known to be early enough for the
-    /// bottom of its part.
+    /// The earliest time at which each value may have been pushed, unless it is known to be early enough for
+    /// the bottom of its part.
     begins: SegmentTree,
-    /// For those that are early enough, the latest time at which they may have been popped; negated, so that the
-    /// latest is the minimum.
+    /// For those that are early enough, the latest time at which they may have been popped; negated, so that
+    /// the latest is the minimum.
     lasts: SegmentTree,
 }
 
@@ -90,9 +98,12 @@ impl Stack {
         let mut by_end: Vec<usize> = (0..ends.len()).collect();
         by_end.sort_by_key(|at| ends[*at].taken_from);
         let mut cover = SegmentTree::of(&vec![0; instants.len() + 1]);
-        ends.iter().for_each(|ends| cover.add(ends.put_to, ends.taken_from, 1));
+        for ends in ends.iter() {
+            cover.add(ends.put_to, ends.taken_from, 1);
+        }
         let begins: Vec<i64> = ends.iter().map(|ends| ends.put_from as i64).collect();
-        let (removed, lasts) = (vec![false; ends.len()], SegmentTree::of(&vec![HUGE; ends.len()]));
+        let removed = vec![false; ends.len()];
+        let lasts = SegmentTree::of(&vec![HUGE; ends.len()]);
         Stack { by_end, removed, cover, begins: SegmentTree::of(&begins), lasts, ends }
     }
 
@@ -124,8 +135,8 @@ impl Stack {
         Ok(())
     }
 
-    /// Returns the part without removed intervals at its ends, and the times at which it begins and ends; `None` if
-    /// it is empty.
+    /// Returns the part without removed intervals at its ends, and the times at which it begins and ends;
+    /// `None` if it is empty.
     fn without_removed(&self, mut part: Part) -> Option<(Part, usize, usize)> {
         while part.first < part.last && self.removed[part.first] {
             part.first += 1;

@@ -1,9 +1,9 @@
 //! Checks that a queue loses no acknowledged value and, if it guarantees that, dequeues none twice.
 //!
-//! The semantics are those of Jepsen's `total-queue` checker: it compares multisets and ignores the order, which is a
-//! matter of linearizability. An acknowledged value that was never dequeued is lost only if the queue was drained
-//! afterwards and no call that may have dequeued a value has an unknown outcome. Otherwise it is *unaccounted for*,
-//! which is no anomaly. Takes O(n log n).
+//! The semantics are those of Jepsen's `total-queue` checker: it compares multisets and ignores the order,
+//! which is a matter of linearizability. An acknowledged value that was never dequeued is lost only if the
+//! queue was drained afterwards and no call that may have dequeued a value has an unknown outcome. Otherwise
+//! it is *unaccounted for*, which is no anomaly. Takes O(n log n).
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
@@ -51,14 +51,16 @@ impl Checker for TotalQueue {
         true
     }
 
-    /// A value that is enqueued once and dequeued twice is a violation whatever follows. A value that was never
-    /// enqueued may be enqueued later, and one that seems lost may be dequeued.
+    /// A value that is enqueued once and dequeued twice is a violation whatever follows. A value that was
+    /// never enqueued may be enqueued later, and one that seems lost may be dequeued.
     fn is_final(&self, anomaly: &str) -> bool {
         matches!(anomaly, "aborted read" | "duplicate value")
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut unknown_reasons, mut counts) = (Vec::new(), Vec::new(), Counts::default());
+        let mut anomalies = Vec::new();
+        let mut unknown_reasons = Vec::new();
+        let mut counts = Counts::default();
         for (key, ops) in history.by_key() {
             unknown_reasons.extend(self.check_key(key, &ops, &mut anomalies, &mut counts));
         }
@@ -97,7 +99,8 @@ impl TotalQueue {
                     copies.out.iter().copied().chain(copies.put),
                 ));
             };
-            let (possible, out) = (copies.acked + copies.unknown, copies.out.len());
+            let possible = copies.acked + copies.unknown;
+            let out = copies.out.len();
             counts.acked += copies.acked;
             counts.out += out;
             counts.recovered += out.min(possible).saturating_sub(copies.acked);
@@ -159,8 +162,8 @@ impl TotalQueue {
     }
 }
 
-/// Explains that `count` copies of an acknowledged value never came out. `drained` has the events of the call that found the queue
-/// empty, and `ones` is the number of dequeues of unknown outcome.
+/// Explains that `count` copies of an acknowledged value never came out. `drained` has the events of the call
+/// that found the queue empty, and `ones` is the number of dequeues of unknown outcome.
 fn lost_value(
     key: Key,
     value: Value,
@@ -190,11 +193,12 @@ struct UnknownDequeues {
     drains: usize,
 }
 
-/// Returns the copies of each value, the events of the last call that found the queue empty, and the number of
-/// calls of unknown outcome.
+/// Returns the copies of each value, the events of the last call that found the queue empty, and the number
+/// of calls of unknown outcome.
 fn follow<'h>(ops: &[Op<'h>]) -> (BTreeMap<Value, Copies<'h>>, Option<[usize; 2]>, UnknownDequeues) {
     let mut values: BTreeMap<Value, Copies<'h>> = BTreeMap::new();
-    let (mut drained, mut unknown_dequeues) = (None, UnknownDequeues::default());
+    let mut drained = None;
+    let mut unknown_dequeues = UnknownDequeues::default();
     for op in ops {
         let events = [op.invoked, op.completed.unwrap_or(op.invoked)];
         match (op.call, op.outcome) {
@@ -220,7 +224,9 @@ fn follow<'h>(ops: &[Op<'h>]) -> (BTreeMap<Value, Copies<'h>>, Option<[usize; 2]
             }
             (Call::Drain { .. }, Outcome::Ok(Reply::List(all))) => {
                 drained = Some(events);
-                all.iter().for_each(|value| values.entry(*value).or_default().out.push(op.invoked));
+                for value in all.iter() {
+                    values.entry(*value).or_default().out.push(op.invoked);
+                }
             }
             (Call::Dequeue { .. }, Outcome::Unknown(_)) => unknown_dequeues.single_dequeues += 1,
             (Call::Drain { .. }, Outcome::Unknown(_)) => unknown_dequeues.drains += 1,

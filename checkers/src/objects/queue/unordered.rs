@@ -1,14 +1,16 @@
 //! Decides linearizability of a queue without an order, like Knossos' `unordered-queue`.
 //!
-//! A value is dequeued at most as often as it was enqueued, and not before; and a dequeue finds the queue empty only
-//! at an instant at which no value is certainly inside. Values that remain inside are ignored here;
-//! [`TotalQueue`](crate::TotalQueue) finds lost ones.
+//! A value is dequeued at most as often as it was enqueued, and not before; and a dequeue finds the queue
+//! empty only at an instant at which no value is certainly inside. Values that remain inside are ignored
+//! here; [`TotalQueue`](crate::TotalQueue) finds lost ones.
 //!
-//! A drain takes all values at one instant, after the enqueues of these values began, and leaves the queue empty.
+//! A drain takes all values at one instant, after the enqueues of these values began, and leaves the queue
+//! empty.
 //!
-//! Exact if each value is enqueued once, no dequeue has an unknown outcome, and no drain overlaps another dequeue.
-//! Otherwise an empty queue is accepted if a dequeue of unknown outcome may have taken the value, or if the value was
-//! enqueued several times. Takes O(n log n), plus O(log n) for each event during a call that found the queue empty.
+//! Exact if each value is enqueued once, no dequeue has an unknown outcome, and no drain overlaps another
+//! dequeue. Otherwise an empty queue is accepted if a dequeue of unknown outcome may have taken the value, or
+//! if the value was enqueued several times. Takes O(n log n), plus O(log n) for each event during a call that
+//! found the queue empty.
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
@@ -112,8 +114,8 @@ impl<'h> QueueHistory<'h> {
         self.values.iter_mut().filter_map(check).collect()
     }
 
-    /// Returns for each drain, by its invocation, the event before which it cannot have taken effect: the last enqueue of a
-    /// value that it returned began then.
+    /// Returns for each drain, by its invocation, the event before which it cannot have taken effect: the
+    /// last enqueue of a value that it returned began then.
     fn drains_from(&self) -> BTreeMap<usize, usize> {
         let enqueued = |value: &Value| match self.values.get(value).map(|copies| &copies.put[..]) {
             Some([(invoked, _)]) => Some(*invoked),
@@ -129,8 +131,8 @@ impl<'h> QueueHistory<'h> {
     fn not_empty(&self, key: Key) -> Vec<Anomaly> {
         let drains = self.drains_from();
         let begin = |invoked: &usize| drains.get(invoked).copied().unwrap_or(*invoked);
-        // The time in which each value was certainly inside, if it was enqueued as late and dequeued as early as
-        // possible.
+        // The time in which each value was certainly inside, if it was enqueued as late and dequeued as early
+        // as possible.
         let inside = |(value, copies): (&Value, &Copies<'_>)| match (&copies.put[..], &copies.out[..]) {
             ([(_, Some(from))], []) => Some((*from, usize::MAX, *value)),
             ([(_, Some(from))], [(_, taken)]) if *from < begin(taken) => Some((*from, begin(taken), *value)),
@@ -186,7 +188,9 @@ impl Checker for UnorderedQueue {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut out, mut empty) = (Vec::new(), 0, 0);
+        let mut anomalies = Vec::new();
+        let mut out = 0;
+        let mut empty = 0;
         for (key, ops) in history.by_key() {
             let mut queue = QueueHistory::of(&ops);
             out += queue.values.values().map(|copies| copies.out.len()).sum::<usize>();
@@ -194,7 +198,8 @@ impl Checker for UnorderedQueue {
             anomalies.extend(queue.surplus(key));
             anomalies.extend(queue.not_empty(key));
         }
-        let unknown_reason = (out + empty == 0).then(|| hints::too_little("no dequeue succeeded"));
+        let unknown_reason =
+            if out + empty == 0 { Some(hints::too_little("no dequeue succeeded")) } else { None };
         Report::conclude(
             self.name(),
             anomalies,
@@ -287,9 +292,12 @@ mod tests {
 
     #[test]
     fn the_verdict_agrees_with_brute_force() {
-        let (mut rng, mut counts) = (Rng::new(3), [0, 0]);
+        let mut rng = Rng::new(3);
+        let mut counts = [0, 0];
         for round in 0..crate::testing::cases::cases(6_000) {
-            let (mut lines, mut open, mut stopped) = (Vec::new(), [false; 3], [false; 3]);
+            let mut lines = Vec::new();
+            let mut open = [false; 3];
+            let mut stopped = [false; 3];
             let mut value = 0;
             for _ in 0..rng.between(2, 11) {
                 let place = rng.below(3) as usize;
@@ -322,7 +330,8 @@ mod tests {
             let valid = UnorderedQueue.check(&history, &Budget::default()).verdict != Verdict::Invalid;
             let takes = |op: &Op<'_>| matches!(op.call, Call::Dequeue { .. }) && op.outcome.is_unknown();
             let unknown = history.ops().any(|op| takes(&op));
-            // With dequeues of unknown outcome the checker may miss a violation, but never reports a false one.
+            // With dequeues of unknown outcome the checker may miss a violation, but never reports a false
+            // one.
             assert!(valid == expected || unknown && valid, "round {round}: {lines:?}: {expected}");
             counts[usize::from(valid)] += 1;
         }

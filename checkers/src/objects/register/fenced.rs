@@ -1,13 +1,13 @@
 //! The model of a register that rejects writes with an old fencing token.
 //!
-//! Acknowledged writes must come in the order of their tokens, which is checked in O(n log n). That decides histories
-//! without reads and without unknown outcomes; others need a search as well.
+//! Acknowledged writes must come in the order of their tokens, which is checked in O(n log n). That decides
+//! histories without reads and without unknown outcomes; others need a search as well.
 
 use crate::{FastPath, Interpretation, Item, Model, Object, stages};
 use history::{Call, Op, Outcome, Reply, Value};
 
-/// The model of a register that the holders of a lock write, initially empty. It rejects a write with a smaller fencing
-/// token than an earlier one.
+/// The model of a register that the holders of a lock write, initially empty. It rejects a write with a
+/// smaller fencing token than an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Guarded;
 
@@ -36,8 +36,20 @@ impl Model for Guarded {
 
     fn step(&self, state: &Self::State, action: &Action) -> Option<Self::State> {
         match action {
-            Action::Read(seen) => (*seen == state.0).then_some(*state),
-            Action::Write { value, token } => (*token >= state.1).then_some((Some(*value), *token)),
+            Action::Read(seen) => {
+                if *seen == state.0 {
+                    Some(*state)
+                } else {
+                    None
+                }
+            }
+            Action::Write { value, token } => {
+                if *token >= state.1 {
+                    Some((Some(*value), *token))
+                } else {
+                    None
+                }
+            }
         }
     }
 

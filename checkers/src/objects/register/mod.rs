@@ -39,7 +39,8 @@ pub enum Action {
 }
 
 impl Hash for Action {
-    /// A single number distinguishes most actions; this matters because every operation of a history is hashed.
+    /// A single number distinguishes most actions; this matters because every operation of a history is
+    /// hashed.
     fn hash<H: Hasher>(&self, state: &mut H) {
         let (kind, saw, written) = match *self {
             Action::Read(None) => (0, 0, 0),
@@ -53,8 +54,8 @@ impl Hash for Action {
 }
 
 impl Action {
-    /// Returns the value that the action found. The outer `None` means that the action does not read, the inner one
-    /// that the register had no value yet.
+    /// Returns the value that the action found. The outer `None` means that the action does not read, the
+    /// inner one that the register had no value yet.
     pub fn saw(self) -> Option<Option<Value>> {
         match self {
             Action::Read(value) | Action::Cas { expected: value, .. } => Some(value),
@@ -81,7 +82,10 @@ impl Model for Register {
 
     fn step(&self, state: &Option<Value>, action: &Action) -> Option<Option<Value>> {
         let possible = action.saw().is_none_or(|saw| saw == *state);
-        possible.then(|| action.written_value().map_or(*state, Some))
+        if !possible {
+            return None;
+        }
+        Some(action.written_value().map_or(*state, Some))
     }
 
     fn observes(&self, action: &Action) -> bool {
@@ -146,8 +150,8 @@ impl Object for Register {
     }
 }
 
-/// Interprets a compare-and-set. From a value to itself, it is a read. One that failed because it found another value
-/// is a read of that value.
+/// Interprets a compare-and-set. From a value to itself, it is a read. One that failed because it found
+/// another value is a read of that value.
 #[inline]
 fn cas(invoked: u32, expected: Option<Value>, new: Value, outcome: &Outcome) -> Interpretation<Action> {
     match outcome {
@@ -175,7 +179,8 @@ mod tests {
 
     #[test]
     fn steps_follow_the_semantics_of_a_register() {
-        let (model, one) = (Register::default(), Some(Value(1)));
+        let model = Register::default();
+        let one = Some(Value(1));
         let cas = |expected, new| Action::Cas { expected, new: Value(new) };
         assert_eq!(model.step(&None, &Action::Write(Value(1))), Some(one));
         assert_eq!(model.step(&one, &Action::Read(one)), Some(one));
@@ -186,7 +191,8 @@ mod tests {
 
     #[test]
     fn only_actions_that_never_change_the_state_observe() {
-        let (model, one) = (Register::default(), Some(Value(1)));
+        let model = Register::default();
+        let one = Some(Value(1));
         assert!(model.observes(&Action::Read(None)));
         assert!(model.observes(&Action::Cas { expected: one, new: Value(1) }));
         assert!(!model.observes(&Action::Cas { expected: one, new: Value(2) }));

@@ -1,5 +1,5 @@
-//! A necessary condition for registers with repeated values, in O(n): every value read was written before. Violations
-//! of it are the easiest to explain.
+//! A necessary condition for registers with repeated values, in O(n): every value read was written before.
+//! Violations of it are the easiest to explain.
 
 use super::unique::{RegisterViolation, Zone};
 use super::value_map::ValueMap;
@@ -14,8 +14,8 @@ pub(crate) struct Source {
     pub writers: u32,
     /// The first invocation of one that wrote it.
     begun: u32,
-    /// The time from the first return of an operation that wrote or read the value to the last invocation of one. If
-    /// the value was written once, the register held it in between.
+    /// The time from the first return of an operation that wrote or read the value to the last invocation of
+    /// one. If the value was written once, the register held it in between.
     pub zone: Zone,
 }
 
@@ -27,8 +27,8 @@ pub(crate) struct Sources {
     others: ValueMap<Source>,
 }
 
-/// Collects the operations on each value. Fails with the first operation that returned a value which no write had
-/// begun to write.
+/// Collects the operations on each value. Fails with the first operation that returned a value which no write
+/// had begun to write.
 pub(crate) fn check(initial: Option<Value>, items: &[Item<Action>]) -> Result<Sources, RegisterViolation> {
     let mut sources = Sources::of(initial, items);
     for item in items.iter().filter(|item| item.returned != NEVER) {
@@ -76,8 +76,8 @@ impl Sources {
         .filter(|source| source.writers > 0)
     }
 
-    /// Returns each value with the operations that wrote or read it. The first value is the initial one, which is
-    /// `None` if the register had no value at first. Entries with zero `writers` are to be ignored.
+    /// Returns each value with the operations that wrote or read it. The first value is the initial one,
+    /// which is `None` if the register had no value at first. Entries with zero `writers` are to be ignored.
     pub fn all(&self) -> impl Iterator<Item = (Option<Value>, Source)> {
         let others = self.others.all().map(|(value, source)| (Some(value), source));
         std::iter::once((self.start, self.initial)).chain(others)

@@ -1,38 +1,39 @@
-//! Decides linearizability of a register to which every value is written at most once, in O(n log n) whatever the
-//! concurrency.
+//! Decides linearizability of a register to which every value is written at most once, in O(n log n) whatever
+//! the concurrency.
 //!
-//! Gibbons and Korach (*Testing Shared Memories*, SIAM J. Comput. 26(4), 1997) decide reads and writes of unique
-//! values by *zones*. This module extends that to chains of compare-and-set. Their theorem does not cover the
-//! extension, so the tests compare it with brute force.
+//! Gibbons and Korach (*Testing Shared Memories*, SIAM J. Comput. 26(4), 1997) decide reads and writes of
+//! unique values by *zones*. This module extends that to chains of compare-and-set. Their theorem does not
+//! cover the extension, so the tests compare it with brute force.
 //!
-//! Every value has one writer, so it is known which write each read returned. A write, the reads of its value, the
-//! compare-and-set that replaced it, the reads of *its* value, and so on, form a **block**: no other operation can
-//! take effect in between. Let `first` be the earliest return in a block and `last` its latest invocation. If `first`
-//! is before `last`, the block certainly holds the register from `first` to `last`: a **forward zone**. Otherwise all
-//! its operations were open together from `last` to `first`, and may take effect at any instant in between: a
-//! **backward zone**. The history is linearizable exactly if blocks keep their inner order, forward zones do not
-//! overlap, and no backward zone is within a forward one.
+//! Every value has one writer, so it is known which write each read returned. A write, the reads of its
+//! value, the compare-and-set that replaced it, the reads of *its* value, and so on, form a **block**: no
+//! other operation can take effect in between. Let `first` be the earliest return in a block and `last` its
+//! latest invocation. If `first` is before `last`, the block certainly holds the register from `first` to
+//! `last`: a **forward zone**. Otherwise all its operations were open together from `last` to `first`, and
+//! may take effect at any instant in between: a **backward zone**. The history is linearizable exactly if
+//! blocks keep their inner order, forward zones do not overlap, and no backward zone is within a forward one.
 
 use super::value_map::ValueMap;
 use crate::objects::register::Action;
 use crate::{Item, NEVER};
 use history::Value;
 
-/// The time that belongs to a block, as event indexes. A *block* consists of operations that must take effect directly
-/// after one another: a write, the reads of its value, the compare-and-set that replaced this value, and so on.
+/// The time that belongs to a block, as event indexes. A *block* consists of operations that must take effect
+/// directly after one another: a write, the reads of its value, the compare-and-set that replaced this value,
+/// and so on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Zone {
     /// The earliest return in the block; 0 for the block of the initial value, which precedes all events.
     pub first: u32,
     /// The latest invocation in the block; 0 if there is none.
     pub last: u32,
-    /// The invocation of the write that began the block; `None` for the initial value, and for a read of a value with
-    /// several writes.
+    /// The invocation of the write that began the block; `None` for the initial value, and for a read of a
+    /// value with several writes.
     pub root: Option<u32>,
 }
 
-/// Why the history of a register is not linearizable. Operations are given by the index of one of their events, and
-/// blocks (see [`Zone`]) by their time.
+/// Why the history of a register is not linearizable. Operations are given by the index of one of their
+/// events, and blocks (see [`Zone`]) by their time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RegisterViolation {
     /// An operation returned a value that was never written.
@@ -75,8 +76,8 @@ pub enum RegisterViolation {
     },
 }
 
-/// Decides whether the history of a register is linearizable. Returns `None` if a value was written twice, or if the
-/// initial value was written.
+/// Decides whether the history of a register is linearizable. Returns `None` if a value was written twice, or
+/// if the initial value was written.
 pub(crate) fn check(initial: Option<Value>, items: &[Item<Action>]) -> Option<Result<(), RegisterViolation>> {
     let mut writers = Writers::of(initial, items)?;
     Some(Blocks::of(&mut writers, items).and_then(|blocks| in_place(blocks.zones(items)?)))
@@ -123,7 +124,8 @@ impl Writers {
     }
 }
 
-/// The reads of one writer's value. A writer is `real` unless its outcome is unknown and no operation observed it.
+/// The reads of one writer's value. A writer is `real` unless its outcome is unknown and no operation
+/// observed it.
 #[derive(Clone, Copy)]
 struct Written {
     real: bool,
@@ -148,7 +150,8 @@ impl Blocks {
         let blank = Written { real: false, replaced_by: NONE, first: NEVER, last: 0 };
         let mut blocks = Blocks { written: vec![blank; items.len() + 1], replacing: 0 };
         blocks.written[INITIAL as usize].real = true;
-        // Compare-and-sets of unknown outcome that were observed: they took effect, so they found their expected value.
+        // Compare-and-sets of unknown outcome that were observed: they took effect, so they found their
+        // expected value.
         let mut proven = Vec::new();
         for (place, item) in (1..).zip(items).filter(|(_, item)| item.returned != NEVER) {
             blocks.written[place as usize].real = true;
@@ -178,7 +181,9 @@ impl Blocks {
     fn prove(&mut self, source: u32, items: &[Item<Action>], proven: &mut Vec<u32>) {
         if source != INITIAL && items[source as usize - 1].returned == NEVER {
             let real = &mut self.written[source as usize].real;
-            proven.extend((!*real).then_some(source));
+            if !*real {
+                proven.push(source);
+            }
             *real = true;
         }
     }
@@ -208,7 +213,8 @@ impl Blocks {
         if met < self.replacing { Err(self.cycle(items)) } else { Ok(zones) }
     }
 
-    /// Follows a block from its root: the reads of a value, then the compare-and-set that replaced it, and so on.
+    /// Follows a block from its root: the reads of a value, then the compare-and-set that replaced it, and so
+    /// on.
     fn walk(
         &self,
         mut zone: Zone,

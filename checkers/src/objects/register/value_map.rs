@@ -6,8 +6,8 @@ use rustc_hash::FxHashMap;
 /// The size in bytes up to which a table is used however few values there are: it stays in the cache.
 const TABLE: usize = 1 << 17;
 
-/// A map from values to entries. Values are usually consecutive numbers, for which a plain table is several times
-/// faster than a hash map.
+/// A map from values to entries. Values are usually consecutive numbers, for which a plain table is several
+/// times faster than a hash map.
 pub(crate) enum ValueMap<T> {
     /// A table, for values that are close together.
     Dense {
@@ -74,7 +74,9 @@ mod tests {
     /// Counts the values in a map, and returns whether it is a table.
     fn counts(values: &[i64]) -> bool {
         let mut counts = ValueMap::new(values.iter().map(|value| Value(*value)), values.len(), 0u32);
-        values.iter().for_each(|value| *counts.known(Value(*value)) += 1);
+        for value in values.iter() {
+            *counts.known(Value(*value)) += 1;
+        }
         let often = |value: i64| values.iter().filter(|other| **other == value).count() as u32;
         for value in
             values.iter().flat_map(|value| [value.saturating_sub(1), *value, value.saturating_add(1)])

@@ -1,8 +1,8 @@
 //! A necessary condition for registers with repeated values, in O(n log n).
 //!
-//! A value that was written once cannot come back. So from the first return of an operation that wrote or read it,
-//! until the last invocation of one that read it, the register held no other value. This finds most violations
-//! without a search.
+//! A value that was written once cannot come back. So from the first return of an operation that wrote or
+//! read it, until the last invocation of one that read it, the register held no other value. This finds most
+//! violations without a search.
 
 use super::sources::Sources;
 use super::unique::{RegisterViolation, Zone};
@@ -10,8 +10,8 @@ use crate::objects::register::Action;
 use crate::{Item, NEVER};
 use history::Value;
 
-/// Checks that nothing else was in the register while it must have held a value that was written only once. Fails with
-/// two [`Zone`]s that contradict each other.
+/// Checks that nothing else was in the register while it must have held a value that was written only once.
+/// Fails with two [`Zone`]s that contradict each other.
 pub(crate) fn check(sources: &Sources, items: &[Item<Action>]) -> Result<(), RegisterViolation> {
     let once =
         sources.all().filter(|(_, source)| source.writers == 1 && source.zone.first < source.zone.last);

@@ -11,12 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct Addition<'h> {
     /// The event index of the first invocation of an addition.
     pub called: usize,
-    /// The event index of the first invocation of an addition that did not certainly fail; `None` if all failed.
+    /// The event index of the first invocation of an addition that did not certainly fail; `None` if all
+    /// failed.
     pub possible: Option<usize>,
-    /// The event indexes of the first acknowledgement and of its invocation; `None` if no addition was acknowledged.
+    /// The event indexes of the first acknowledgement and of its invocation; `None` if no addition was
+    /// acknowledged.
     pub acked: Option<(usize, usize)>,
-    /// The reason of a recorded failure after which the addition may still have taken effect, such as a timeout; `None`
-    /// if there was no such failure.
+    /// The reason of a recorded failure after which the addition may still have taken effect, such as a
+    /// timeout; `None` if there was no such failure.
     pub unclear: Option<&'h str>,
 }
 
@@ -67,14 +69,16 @@ pub(crate) fn is_impossible(anomaly: &str) -> bool {
     matches!(anomaly, "duplicate element" | "unexpected element" | "future read" | "aborted read")
 }
 
-/// Finds reads with an impossible result: an element twice, or one that cannot have been in the set by then, because no
-/// addition had begun or all of them certainly failed. Reports each kind of anomaly once for each element.
+/// Finds reads with an impossible result: an element twice, or one that cannot have been in the set by then,
+/// because no addition had begun or all of them certainly failed. Reports each kind of anomaly once for each
+/// element.
 pub(crate) fn impossible(
     key: Key,
     additions: &BTreeMap<Value, Addition<'_>>,
     set_reads: &[SetRead<'_>],
 ) -> Vec<Anomaly> {
-    let (mut anomalies, mut reported) = (Vec::new(), BTreeSet::new());
+    let mut anomalies = Vec::new();
+    let mut reported = BTreeSet::new();
     let possible = |of: &Addition<'_>| of.possible.unwrap_or(usize::MAX);
     let places: FxHashMap<Value, (usize, usize)> =
         additions.iter().enumerate().map(|(place, (value, of))| (*value, (place, possible(of)))).collect();

@@ -1,14 +1,17 @@
-//! Checks a set of a system that syncs only now and then: it may lose what it has acknowledged shortly before it was stopped.
+//! Checks a set of a system that syncs only now and then: it may lose what it has acknowledged shortly before
+//! it was stopped.
 
 use crate::{Budget, Checker, FaultSpan, FinalSet, Report, fault_spans};
 use history::{Fault, History, Time};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Like [`FinalSet`], but allows the loss of elements that were acknowledged at most this long before a kill or a power cut.
+/// Like [`FinalSet`], but allows the loss of elements that were acknowledged at most this long before a kill
+/// or a power cut.
 ///
-/// The time in which the victim was down or paused does not count, since it could not sync. If the system is a single node, a fault
-/// does not excuse an element that a later read has still returned. With replicas, another node may have had the element then.
+/// The time in which the victim was down or paused does not count, since it could not sync. If the system is
+/// a single node, a fault does not excuse an element that a later read has still returned. With replicas,
+/// another node may have had the element then.
 #[derive(Debug, Clone, Copy)]
 pub struct BoundedLoss(pub Duration);
 
@@ -27,7 +30,8 @@ impl Checker for BoundedLoss {
         let nodes = history.ops().map(|op| op.node).chain(halts.iter().flat_map(|it| it.fault.victims()));
         let is_single = BTreeSet::from_iter(nodes).len() == 1;
 
-        // A fault takes effect between its request and its result. An acknowledgement may still be on its way then.
+        // A fault takes effect between its request and its result. An acknowledgement may still be on its way
+        // then.
         FinalSet.check_with(history, &|called, acked, last_seen| {
             let existed = if is_single { last_seen().unwrap_or(called).max(called) } else { called };
             let mut later =
@@ -41,14 +45,16 @@ fn can_lose(span: &FaultSpan<'_>) -> bool {
     matches!(span.fault, Fault::Kill { .. } | Fault::Crash { .. })
 }
 
-/// Returns how long all victims of a stop have certainly run between the time `from` and that stop, which is one of the `halts`.
+/// Returns how long all victims of a stop have certainly run between the time `from` and that stop, which is
+/// one of the `halts`.
 fn running_time(
     history: &History,
     halts: &[FaultSpan<'_>],
     mut from: Time,
     stop: &FaultSpan<'_>,
 ) -> Duration {
-    let (victims, mut running) = (stop.fault.victims(), Duration::ZERO);
+    let victims = stop.fault.victims();
+    let mut running = Duration::ZERO;
     for halt in halts.iter().take_while(|it| it.requested_at <= stop.requested_at) {
         if halt.fault.victims().iter().any(|it| victims.contains(it)) {
             running += history.entries()[halt.requested_at].time.since(from);
@@ -64,10 +70,14 @@ mod tests {
     use crate::Verdict;
     use history::{Call, Event, Evidence, Injection, Key, NodeId, Outcome, ProcessId, Reply, Value};
 
-    /// Returns the history in which an element is added, these steps follow, and a last read lacks it. The steps are a second of
-    /// running (`t`), a read that returns it (`r`), and five seconds of a kill (`k`), a power cut (`c`) or a pause (`p`).
+    /// Returns the history in which an element is added, these steps follow, and a last read lacks it. The
+    /// steps are a second of running (`t`), a read that returns it (`r`), and five seconds of a kill (`k`), a
+    /// power cut (`c`) or a pause (`p`).
     fn losing(steps: &[char]) -> History {
-        let (process, node, key, nodes) = (ProcessId(0), NodeId(1), Key(0), || vec![NodeId(1)]);
+        let process = ProcessId(0);
+        let node = NodeId(1);
+        let key = Key(0);
+        let nodes = || vec![NodeId(1)];
         let op = |call, reply| {
             [Event::Invoke { process, node, call }, Event::Complete { process, outcome: Outcome::Ok(reply) }]
         };
@@ -75,10 +85,13 @@ mod tests {
             let result = Box::new(Injection::Installed(Evidence(String::new())));
             [Event::Inject(it.clone().into()), Event::Injected { fault: it.into(), result }]
         };
-        let (mut history, mut now) = (History::new(), Time::ZERO);
+        let mut history = History::new();
+        let mut now = Time::ZERO;
         let mut add = |seconds, events: &[Event]| {
             now = now + Duration::from_secs(seconds);
-            events.iter().for_each(|event| history.push(now, event.clone()).unwrap());
+            for event in events.iter() {
+                history.push(now, event.clone()).unwrap();
+            }
         };
 
         add(0, &op(Call::Add { key, value: Value(7) }, Reply::Done));
@@ -116,9 +129,8 @@ mod tests {
     #[test]
     fn a_loss_is_excused_exactly_if_a_store_with_that_promise_can_have_it() {
         for number in 0..5_usize.pow(5) {
-            let steps = Vec::from_iter(
-                (0..5).map(|place| ['t', 'r', 'k', 'c', 'p'][number / 5_usize.pow(place) % 5]),
-            );
+            let steps: Vec<_> =
+                (0..5).map(|place| ['t', 'r', 'k', 'c', 'p'][number / 5_usize.pow(place) % 5]).collect();
             let report = BoundedLoss(Duration::from_secs(1)).check(&losing(&steps), &Budget::default());
             assert_eq!(report.verdict == Verdict::Valid, can_end_without(&steps, 0, true), "{steps:?}");
         }
@@ -127,7 +139,9 @@ mod tests {
     #[test]
     fn only_what_was_acknowledged_shortly_before_a_stop_may_be_lost() {
         let verdict = |stopped_at: u64, result: Injection| {
-            let (process, node, key) = (ProcessId(0), NodeId(1), Key(0));
+            let process = ProcessId(0);
+            let node = NodeId(1);
+            let key = Key(0);
             let fault = Box::new(Fault::Crash { nodes: vec![node], unsynced: None });
             let mut events = [
                 (1_000, Event::Invoke { process, node, call: Call::Add { key, value: Value(7) } }),
@@ -140,9 +154,9 @@ mod tests {
             events.sort_by_key(|(time, _)| *time);
 
             let mut history = History::new();
-            events
-                .into_iter()
-                .for_each(|(time, event)| history.push(Time::from_millis(time), event).unwrap());
+            for (time, event) in events {
+                history.push(Time::from_millis(time), event).unwrap();
+            }
             BoundedLoss(Duration::from_secs(1)).check(&history, &Budget::default()).verdict
         };
 

@@ -1,7 +1,8 @@
 //! Stores the reads of a set with a bit for each element.
 //!
-//! A set that is read throughout a run returns the same elements again and again, so that the reads together grow with
-//! the square of the length of the run. As bits they take a thirty-second of the memory, and 64 elements are compared at once.
+//! A set that is read throughout a run returns the same elements again and again, so that the reads together
+//! grow with the square of the length of the run. As bits they take a thirty-second of the memory, and 64
+//! elements are compared at once.
 
 use super::additions::SetRead;
 use history::Value;
@@ -16,8 +17,8 @@ pub(super) struct CompactReads {
     /// The reads in the order of their completions.
     pub reads: Vec<CompactRead>,
     numbers: FxHashMap<Value, u32>,
-    /// Each element, with the number of the one that followed it when it was last read. Most systems return elements in
-    /// the same order each time, so this saves looking them up.
+    /// Each element, with the number of the one that followed it when it was last read. Most systems return
+    /// elements in the same order each time, so this saves looking them up.
     elements: Vec<(Value, u32)>,
     /// The bits of the read that is being added; all zero in between.
     scratch: Vec<u64>,
@@ -30,7 +31,8 @@ pub(super) struct CompactRead {
     /// The event index of the completion.
     pub completed: usize,
     bits: Bits,
-    /// The elements that no read had returned before, and two more copies of those that this one returned twice.
+    /// The elements that no read had returned before, and two more copies of those that this one returned
+    /// twice.
     notable: Vec<Value>,
 }
 
@@ -39,14 +41,18 @@ impl CompactReads {
     pub fn of(mut reads: Vec<SetRead<'_>>) -> CompactReads {
         reads.sort_unstable_by_key(|read| read.completed);
         let mut compact = CompactReads::default();
-        reads.iter().for_each(|read| compact.push(read));
+        for read in reads.iter() {
+            compact.push(read);
+        }
         compact
     }
 
     /// Adds the read that completed next.
     pub fn push(&mut self, read: &SetRead<'_>) {
-        let (mut notable, mut words) = (Vec::new(), Vec::new());
-        let (mut previous, mut guess) = (usize::MAX, 0);
+        let mut notable = Vec::new();
+        let mut words = Vec::new();
+        let mut previous = usize::MAX;
+        let mut guess = 0;
         for value in read.returned_values {
             if self.elements.get(guess).is_none_or(|(guessed, _)| guessed != value) {
                 guess = self.number_or_new(*value, &mut notable);
@@ -54,7 +60,8 @@ impl CompactReads {
                     *next = guess as u32;
                 }
             }
-            let (word, bit) = (&mut self.scratch[guess / 64], 1 << (guess % 64));
+            let word = &mut self.scratch[guess / 64];
+            let bit = 1 << (guess % 64);
             if *word == 0 {
                 words.push((guess / 64) as u32);
             } else if *word & bit != 0 {
@@ -65,7 +72,8 @@ impl CompactReads {
         }
         words.sort_unstable();
         let bits = words.iter().map(|word| (*word, std::mem::take(&mut self.scratch[*word as usize])));
-        let (invoked, completed) = (read.invoked, read.completed);
+        let invoked = read.invoked;
+        let completed = read.completed;
         self.reads.push(CompactRead { invoked, completed, bits: bits.collect(), notable });
     }
 
@@ -78,8 +86,8 @@ impl CompactReads {
         }) as usize
     }
 
-    /// Returns the reads with only those elements that can show an impossible result: the first to complete of the reads
-    /// with an element, and each read that returned one twice.
+    /// Returns the reads with only those elements that can show an impossible result: the first to complete
+    /// of the reads with an element, and each read that returned one twice.
     pub fn notable(&self) -> Vec<SetRead<'_>> {
         let reads = self.reads.iter().map(|read| SetRead {
             invoked: read.invoked,
@@ -89,8 +97,8 @@ impl CompactReads {
         reads.collect()
     }
 
-    /// Returns for each of the `wanted` elements the first read of `order` that `contains` it, or that does not. Each element
-    /// is given with an event; only reads that completed after it count.
+    /// Returns for each of the `wanted` elements the first read of `order` that `contains` it, or that does
+    /// not. Each element is given with an event; only reads that completed after it count.
     pub fn first_of<'r>(
         &self,
         order: &[&'r CompactRead],
@@ -107,9 +115,12 @@ impl CompactReads {
             all[number / 64] |= 1 << (number % 64);
         }
 
-        // The last completion of each read and those after it: no later read counts for an element that was added after that.
+        // The last completion of each read and those after it: no later read counts for an element that was
+        // added after that.
         let mut ends: Vec<usize> = order.iter().map(|read| read.completed).collect();
-        (1..ends.len()).rev().for_each(|at| ends[at - 1] = ends[at - 1].max(ends[at]));
+        for at in (1..ends.len()).rev() {
+            ends[at - 1] = ends[at - 1].max(ends[at]);
+        }
 
         // Decides the `matching` elements of a word by a read, and returns those that need no further read.
         let mut found = vec![None; wanted.len()];

@@ -1,4 +1,5 @@
-//! Decides linearizability of a single element that is never removed, in O(n): from some instant on it is in the set.
+//! Decides linearizability of a single element that is never removed, in O(n): from some instant on it is in
+//! the set.
 
 use crate::objects::set::Action;
 use crate::{Item, NEVER, Violation};
@@ -16,8 +17,8 @@ struct Bounds {
     seen: Option<(u32, u32)>,
 }
 
-/// Decides whether the history of a set is linearizable. Returns `None` if it contains other operations than `Add` and
-/// `Contains`, or several elements.
+/// Decides whether the history of a set is linearizable. Returns `None` if it contains other operations than
+/// `Add` and `Contains`, or several elements.
 pub(crate) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
     let mut bounds = Bounds::default();
     let mut element = None;

@@ -1,13 +1,14 @@
 //! Checks that the last read of a set contains exactly the acknowledged elements.
 //!
-//! The last successful read counts for every element with an addition that ended before it began. The semantics are
-//! those of Jepsen's `set` checker, with three corrections: an element is not allowed if its addition certainly
-//! failed (*aborted read*), no element may be returned twice, and an addition that ended after the last read began
-//! may be missing. Results that are impossible in any read are reported for all reads. Sets with removals need the
-//! model `exact-set`. Takes O(n log n) in the total size of the reads.
+//! The last successful read counts for every element with an addition that ended before it began. The
+//! semantics are those of Jepsen's `set` checker, with three corrections: an element is not allowed if its
+//! addition certainly failed (*aborted read*), no element may be returned twice, and an addition that ended
+//! after the last read began may be missing. Results that are impossible in any read are reported for all
+//! reads. Sets with removals need the model `exact-set`. Takes O(n log n) in the total size of the reads.
 //!
-//! A run reads each set through all nodes, and one of them can have lost what the others have. So the last read of every
-//! node counts too, if it began when the nodes had had time to recover. Histories without a final phase have no such time.
+//! A run reads each set through all nodes, and one of them can have lost what the others have. So the last
+//! read of every node counts too, if it began when the nodes had had time to recover. Histories without a
+//! final phase have no such time.
 
 use crate::explanation::hints;
 use crate::faults::settled;
@@ -47,13 +48,15 @@ impl Checker for FinalSet {
     }
 }
 
-/// Whether an element may be lost, given the events of its call and its acknowledgement. The function returns the call of the last
-/// read that has still seen the effect of this addition.
+/// Whether an element may be lost, given the events of its call and its acknowledgement. The function returns
+/// the call of the last read that has still seen the effect of this addition.
 type MayBeLost<'m> = &'m dyn Fn(usize, usize, &dyn Fn() -> Option<usize>) -> bool;
 
 impl FinalSet {
     pub(super) fn check_with(self, history: &History, may_be_lost: MayBeLost<'_>) -> Report {
-        let (mut anomalies, mut unknown_reasons, mut counts) = (Vec::new(), Vec::new(), Counts::default());
+        let mut anomalies = Vec::new();
+        let mut unknown_reasons = Vec::new();
+        let mut counts = Counts::default();
         let settled_at = settled(history, Converged::default().grace).unwrap_or(Time::NEVER);
         let settled_from = history.entries().partition_point(|entry| entry.time < settled_at);
         let keys = history.by_key();
@@ -73,10 +76,9 @@ impl FinalSet {
         }
         let mut summary =
             format!("{} acknowledged elements are in the last read", counts.added - counts.excused);
-        summary.extend(
-            (counts.excused > 0)
-                .then(|| format!(", and {} were lost within the promised time", counts.excused)),
-        );
+        if counts.excused > 0 {
+            summary.push_str(&format!(", and {} were lost within the promised time", counts.excused));
+        }
         Report::conclude(self.name(), anomalies, unknown_reasons.into_iter().next(), summary)
             .measure("sets", keys.len())
             .measure("acknowledged elements", counts.added)
@@ -85,7 +87,8 @@ impl FinalSet {
     }
 }
 
-/// Checks one set. `settled_from` is the index of the first event at which the nodes have had time to recover.
+/// Checks one set. `settled_from` is the index of the first event at which the nodes have had time to
+/// recover.
 fn check(
     key: Key,
     ops: &[Op<'_>],
@@ -94,7 +97,8 @@ fn check(
     anomalies: &mut Vec<Anomaly>,
     counts: &mut Counts,
 ) -> Result<(), String> {
-    let (additions, set_reads) = (additions(ops), set_reads(ops));
+    let additions = additions(ops);
+    let set_reads = set_reads(ops);
     anomalies.extend(impossible(key, &additions, &set_reads));
 
     let last = set_reads.last().ok_or_else(|| hints::too_little(format!("no read of {key} succeeded")))?;
@@ -202,7 +206,8 @@ mod tests {
 
     #[test]
     fn the_last_read_of_each_node_counts_once_the_nodes_have_had_time_to_recover() {
-        let (lacking, whole) = ("B#2 elements []", "C#3 elements [1]");
+        let lacking = "B#2 elements []";
+        let whole = "C#3 elements [1]";
         let report = checked_run(&[(9, lacking), (9, whole)]);
         assert_eq!(report.verdict, Verdict::Invalid);
         assert!(report.anomalies[0].story.contains("the last read through n2"), "{report:?}");

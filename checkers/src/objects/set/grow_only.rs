@@ -1,8 +1,9 @@
-//! Decides linearizability of a set without removals that is read as a whole, in O(n log n) plus the size of all
-//! reads.
+//! Decides linearizability of a set without removals that is read as a whole, in O(n log n) plus the size of
+//! all reads.
 //!
-//! Of two reads, the smaller must come first, and the larger must contain all its elements. So the sizes give the
-//! order of the reads. An element was added before the first read that contains it, and after the read before that.
+//! Of two reads, the smaller must come first, and the larger must contain all its elements. So the sizes give
+//! the order of the reads. An element was added before the first read that contains it, and after the read
+//! before that.
 
 use super::element;
 use crate::objects::set::Action;
@@ -11,20 +12,21 @@ use crate::{Item, NEVER, Violation};
 use history::Value;
 use rustc_hash::FxHashMap;
 
-/// Decides whether the history of a set is linearizable. Returns `None` if it contains other operations than `Add` and
-/// `Elements`, unless `element::check` decides it.
+/// Decides whether the history of a set is linearizable. Returns `None` if it contains other operations than
+/// `Add` and `Elements`, unless `element::check` decides it.
 pub(crate) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
     if let Some(result) = element::check(items) {
         return Some(result);
     }
-    let (mut adds, mut reads): (FxHashMap<Value, Add>, Vec<Read<'_>>) = (FxHashMap::default(), Vec::new());
+    let mut adds: FxHashMap<Value, Add> = FxHashMap::default();
+    let mut reads: Vec<Read<'_>> = Vec::new();
     for item in items {
         match &item.action {
             Action::Add(value) => {
                 let add =
                     adds.entry(*value).or_insert(Add { invoked: item.invoked, returned: NEVER, stage: None });
-                // However often the element is added, it is new once: after the first invocation and before the first
-                // return.
+                // However often the element is added, it is new once: after the first invocation and before
+                // the first return.
                 add.invoked = add.invoked.min(item.invoked);
                 add.returned = add.returned.min(item.returned);
             }

@@ -138,7 +138,8 @@ impl Object for Set {
     }
 }
 
-/// Interprets a read of the whole set. The order of the elements does not matter, but none may be there twice.
+/// Interprets a read of the whole set. The order of the elements does not matter, but none may be there
+/// twice.
 fn elements(invoked: u32, all: &[Value]) -> Interpretation<Action> {
     let mut all: Box<[Value]> = all.into();
     all.sort_unstable();

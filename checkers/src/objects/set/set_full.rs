@@ -1,14 +1,15 @@
 //! Checks when each element of a set becomes visible, and whether it stays.
 //!
-//! The semantics are those of Jepsen's `set-full` checker. An element is *known* from its acknowledgement, or from
-//! the end of the first read that returns it, whichever is first. Let *present* and *absent* be the latest reads, by
-//! invocation, with and without it, among those that ended after it was added. The element is *stable* if present is
-//! later than absent; *lost* if it was known before a read began that misses it and no later read returns it; and
-//! *never read* otherwise. A stable element is *stale* if a read that began after it was known missed it.
+//! The semantics are those of Jepsen's `set-full` checker. An element is *known* from its acknowledgement, or
+//! from the end of the first read that returns it, whichever is first. Let *present* and *absent* be the
+//! latest reads, by invocation, with and without it, among those that ended after it was added. The element
+//! is *stable* if present is later than absent; *lost* if it was known before a read began that misses it and
+//! no later read returns it; and *never read* otherwise. A stable element is *stale* if a read that began
+//! after it was known missed it.
 //!
-//! In addition to Jepsen's checker, these are anomalies: an element that one read returns twice, that a read returns
-//! before its addition began, or for which there is no addition or only one that certainly failed. Takes time in the
-//! total size of all reads, of which only a bit for each element is kept.
+//! In addition to Jepsen's checker, these are anomalies: an element that one read returns twice, that a read
+//! returns before its addition began, or for which there is no addition or only one that certainly failed.
+//! Takes time in the total size of all reads, of which only a bit for each element is kept.
 
 use crate::explanation::hints;
 use crate::objects::set::additions::{Addition, SetRead, additions, impossible, is_impossible, set_reads};
@@ -19,7 +20,8 @@ use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Checks all reads of a set for lost elements: those that were acknowledged or read, and that later reads miss for good.
+/// Checks all reads of a set for lost elements: those that were acknowledged or read, and that later reads
+/// miss for good.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SetFull {
     /// Whether the set must be linearizable: then it is also an anomaly if a read misses an element that was
@@ -63,8 +65,8 @@ pub(crate) struct Tally {
     lost: usize,
     never_read: usize,
     stale: usize,
-    /// For each stable element, the time in ms from when it was known to the end of the last read that began later
-    /// and missed it.
+    /// For each stable element, the time in ms from when it was known to the end of the last read that began
+    /// later and missed it.
     latencies: Vec<u64>,
 }
 
@@ -73,7 +75,8 @@ impl Checker for SetFull {
         "set-full"
     }
 
-    /// A missing element may be returned by a later read. For a linearizable set that is a violation all the same.
+    /// A missing element may be returned by a later read. For a linearizable set that is a violation all the
+    /// same.
     fn supports_online(&self) -> bool {
         true
     }
@@ -155,7 +158,9 @@ impl SetFull {
 
     /// Checks the additions of `history` against the reads of `sets`.
     fn check_reads(self, history: &History, sets: &BTreeMap<Key, CompactReads>) -> Report {
-        let (mut anomalies, mut tally, unread) = (Vec::new(), Tally::default(), CompactReads::default());
+        let mut anomalies = Vec::new();
+        let mut tally = Tally::default();
+        let unread = CompactReads::default();
         let keys = history.by_key();
         for (key, ops) in &keys {
             if ops.iter().any(|op| matches!(op.call, Call::Remove { .. })) {
@@ -163,14 +168,18 @@ impl SetFull {
                     format!("{key} has removals, which are not supported here: use the model exact-set");
                 return Report::unknown(self.name(), unknown_reason);
             }
-            let (additions, reads) = (additions(ops), sets.get(key).unwrap_or(&unread));
+            let additions = additions(ops);
+            let reads = sets.get(key).unwrap_or(&unread);
             anomalies.extend(impossible(*key, &additions, &reads.notable()));
             for element in elements(&additions, reads) {
                 self.classify(*key, &element, history, &mut anomalies, &mut tally);
             }
         }
-        let unknown_reason =
-            (tally.stable == 0).then(|| hints::too_little("no element became visible and stayed"));
+        let unknown_reason = if tally.stable == 0 {
+            Some(hints::too_little("no element became visible and stayed"))
+        } else {
+            None
+        };
         let summary = format!("{} elements became visible and stayed, none was lost", tally.stable);
         tally.latencies.sort_unstable();
         let quantile = |part: f64| {
@@ -309,9 +318,12 @@ mod tests {
     #[test]
     fn missing_elements_are_final_only_for_a_linearizable_set() {
         let violation = |text: &str, linearizable: bool| {
-            let (check, history) = (SetFull { linearizable }, script(text));
+            let check = SetFull { linearizable };
+            let history = script(text);
             let mut online = crate::online(&check);
-            history.entries().iter().enumerate().for_each(|(index, entry)| online.observe(index, entry));
+            for (index, entry) in history.entries().iter().enumerate() {
+                online.observe(index, entry);
+            }
             online.violation(&Budget::default())
         };
         let lost = "A add 1 ok; B elements []; C add 2 ok (";
@@ -343,7 +355,8 @@ mod tests {
                 .filter(|read| read.returned_values.contains(&value) == with && read.completed > added);
             those.map(|read| read.invoked as i64).max().unwrap_or(-1)
         };
-        let (present, absent) = (latest(true), latest(false));
+        let present = latest(true);
+        let absent = latest(false);
         match known {
             _ if absent < present => "stable",
             Some(known) if present < absent && (known as i64) < absent => "lost",
@@ -391,7 +404,9 @@ mod tests {
             let report = SetFull::default().check(&history, &Budget::default());
             let checker = SetFull::default();
             let mut online = crate::online(&checker);
-            history.entries().iter().enumerate().for_each(|(index, entry)| online.observe(index, entry));
+            for (index, entry) in history.entries().iter().enumerate() {
+                online.observe(index, entry);
+            }
             assert_eq!(online.finish(&Budget::default()), report, "{text}");
             let count_of =
                 |all: &[Anomaly]| all.iter().filter(|anomaly| is_impossible(&anomaly.name)).count();

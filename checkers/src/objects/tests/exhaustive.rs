@@ -78,14 +78,16 @@ fn labels(kind: Kind) -> Vec<Label> {
 fn check_all_objects(kind: Kind, most: usize) -> (u64, u64) {
     let labels = labels(kind);
     let check = |shape: &Vec<(usize, usize)>| {
-        let (at, mut count) = (indexes(shape), (0, 0));
+        let at = indexes(shape);
+        let mut count = (0, 0);
         let ends_last = |i: usize| shape.iter().all(|(a, _)| *a <= shape[i].1);
         let certain = labels.iter().filter(|(_, reply)| reply.is_some()).count();
         let many = |i| if ends_last(i) { labels.len() } else { certain };
         label(shape, &many, &mut |chosen| {
             let mut events = vec![None; 2 * shape.len()];
             for (i, (l, (from, to))) in chosen.iter().zip(&at).enumerate() {
-                let (process, (call, reply)) = (ProcessId(i as u32), labels[*l].clone());
+                let process = ProcessId(i as u32);
+                let (call, reply) = labels[*l].clone();
                 let outcome = reply.map_or(Outcome::Unknown(UnknownReason::Timeout), Outcome::Ok);
                 events[*from] = Some(Event::Invoke { process, node: NodeId(1), call });
                 events[*to] = Some(Event::Complete { process, outcome });

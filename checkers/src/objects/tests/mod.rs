@@ -1,4 +1,5 @@
-//! Tests that compare the fast algorithms with brute force, with the search, and with a table of named histories.
+//! Tests that compare the fast algorithms with brute force, with the search, and with a table of named
+//! histories.
 
 mod exhaustive;
 mod oracle;

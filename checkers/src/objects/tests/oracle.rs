@@ -100,7 +100,7 @@ fn apply(kind: Kind, state: &mut Vec<i64>, op: &OracleOp) -> Option<Reply> {
             Kind::Stack => state.len().wrapping_sub(1),
             _ => (0..state.len()).max_by_key(|i| state[*i]).unwrap_or(0),
         };
-        (!state.is_empty()).then(|| history::Value(state.remove(at)))
+        if !state.is_empty() { Some(history::Value(state.remove(at))) } else { None }
     };
     Some(match &op.call {
         Call::Enqueue { value, .. } | Call::Append { value, .. } => {

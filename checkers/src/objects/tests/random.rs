@@ -7,7 +7,8 @@ use crate::testing::cases::cases;
 use history::{Call, Event, FailReason, History, Outcome, ProcessId, Reply, Rng, Value};
 use rayon::prelude::*;
 
-/// Returns the history with some random changes: to results, or to the order of events of different processes.
+/// Returns the history with some random changes: to results, or to the order of events of different
+/// processes.
 pub(super) fn corrupted(history: &History, rng: &mut Rng) -> History {
     let mut events: Vec<Event> = history.entries().iter().map(|entry| entry.event.clone()).collect();
     let is_known =
@@ -65,8 +66,8 @@ fn corrupt(event: &mut Event, releases: bool, rng: &mut Rng) {
     }
 }
 
-/// Checks many histories. Returns the number of valid and of invalid ones, and how many of each the fast algorithms
-/// decided.
+/// Checks many histories. Returns the number of valid and of invalid ones, and how many of each the fast
+/// algorithms decided.
 fn try_all(kind: Kind) -> [u64; 4] {
     let one = |seed: u64| {
         let mut rng = Rng::new(seed).split("objects");
@@ -87,15 +88,16 @@ fn try_all(kind: Kind) -> [u64; 4] {
         let found = verdicts(kind, &history);
         assert_eq!(found.valid, expected, "{kind:?}: {}", shown(&history));
         let by_quick = u64::from(found.quick.is_some());
-        let (yes, no) = (u64::from(expected), u64::from(!expected));
+        let yes = u64::from(expected);
+        let no = u64::from(!expected);
         [yes, no, yes * by_quick, no * by_quick]
     };
     let sum = |one: [u64; 4], other: [u64; 4]| std::array::from_fn(|at| one[at] + other[at]);
     (0..cases(10_000)).into_par_iter().map(one).reduce(|| [0; 4], sum)
 }
 
-/// Checks `cases` histories. At least a tenth must be valid and a tenth invalid, and the fast algorithms must decide
-/// at least `quick` percent of each.
+/// Checks `cases` histories. At least a tenth must be valid and a tenth invalid, and the fast algorithms must
+/// decide at least `quick` percent of each.
 fn holds(kind: Kind, quick: u64) {
     let [yes, no, quick_yes, quick_no] = try_all(kind);
     let counts = format!("{kind:?}: valid {yes}, invalid {no}, decided fast {quick_yes} and {quick_no}");
@@ -168,7 +170,9 @@ fn with_few_pieces(history: &History, count: i64) -> History {
                 value.0 %= count
             }
             Event::Complete { outcome: Outcome::Ok(Reply::List(all)), .. } => {
-                all.iter_mut().for_each(|value| value.0 %= count);
+                for value in all.iter_mut() {
+                    value.0 %= count;
+                }
             }
             _ => {}
         }
@@ -180,8 +184,10 @@ fn with_few_pieces(history: &History, count: i64) -> History {
 #[test]
 fn verdicts_on_texts_with_repeated_pieces_agree_with_brute_force() {
     let one = |seed: u64| {
-        let (kind, mut rng) = (Kind::Text, Rng::new(seed).split("pieces"));
-        let (ops, clients) = (rng.between(4, 8) as usize, rng.between(2, 4) as u32);
+        let kind = Kind::Text;
+        let mut rng = Rng::new(seed).split("pieces");
+        let ops = rng.between(4, 8) as usize;
+        let clients = rng.between(2, 4) as u32;
         let unknown = [0, 150][rng.below(2) as usize];
         let history =
             simulate(Shape { kind, ops, clients, unknown, looks: 400, elements: 4, drains: false }, seed);

@@ -1,5 +1,5 @@
-//! Tests with histories that are too long for brute force: valid ones must be found valid, and the fast algorithms
-//! must agree with the search.
+//! Tests with histories that are too long for brute force: valid ones must be found valid, and the fast
+//! algorithms must agree with the search.
 
 use super::random::corrupted;
 use super::verdicts;

@@ -1,4 +1,5 @@
-//! The model of texts that are overwritten, appended to and read as a whole, like the values of a string store.
+//! The model of texts that are overwritten, appended to and read as a whole, like the values of a string
+//! store.
 
 mod pieces;
 mod repeated;
@@ -49,7 +50,13 @@ impl Model for Text {
         match action {
             Action::Put(value) => Some(vec![*value]),
             Action::Append(value) => Some(state.iter().chain([value]).copied().collect()),
-            Action::Get(all) => (**all == **state).then(|| state.clone()),
+            Action::Get(all) => {
+                if **all == **state {
+                    Some(state.clone())
+                } else {
+                    None
+                }
+            }
         }
     }
 

@@ -1,10 +1,10 @@
-//! Decides linearizability of a text to which each piece is written or appended at most once, in O(n log n) plus the
-//! length of all reads.
+//! Decides linearizability of a text to which each piece is written or appended at most once, in O(n log n)
+//! plus the length of all reads.
 //!
-//! Such a text is a register with unique values, because its last piece identifies its state: a put is a write; an
-//! append that was read replaced the piece before it, so it is a compare-and-set; a read returns the last piece. An
-//! append that was never read can be treated like a put, because its result was never read either. It remains to
-//! check that all reads agree on the piece before each one; [`unique`] does the rest.
+//! Such a text is a register with unique values, because its last piece identifies its state: a put is a
+//! write; an append that was read replaced the piece before it, so it is a compare-and-set; a read returns
+//! the last piece. An append that was never read can be treated like a put, because its result was never read
+//! either. It remains to check that all reads agree on the piece before each one; [`unique`] does the rest.
 
 use crate::objects::register::Action as Access;
 use crate::objects::register::{RegisterViolation, ValueMap, unique};

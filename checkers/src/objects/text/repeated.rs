@@ -1,9 +1,9 @@
 //! Decides most histories of a text to which some pieces are written more than once, without a search.
 //!
-//! The times mostly show which write of a piece a read returned: that write began before the read ended, was not replaced
-//! before the read began, and fits between the writes of the pieces around it. Then every write gets a piece of its own,
-//! and [`pieces`] decides. If several writes fit, an order for one choice of them is an order of the history, and a
-//! violation without such reads is a violation with them.
+//! The times mostly show which write of a piece a read returned: that write began before the read ended, was
+//! not replaced before the read began, and fits between the writes of the pieces around it. Then every write
+//! gets a piece of its own, and [`pieces`] decides. If several writes fit, an order for one choice of them is
+//! an order of the history, and a violation without such reads is a violation with them.
 
 use super::{Action, pieces};
 use crate::{Item, NEVER, Violation};
@@ -16,7 +16,9 @@ const MOST_WRITES: usize = 16;
 /// Decides whether the history of a text is linearizable. Returns `None` if that needs a search.
 pub(super) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
     let writes = Writes::of(items)?;
-    let (mut certain, mut ambiguous, mut impossible) = (Vec::new(), Vec::new(), None);
+    let mut certain = Vec::new();
+    let mut ambiguous = Vec::new();
+    let mut impossible = None;
     for (place, item) in items.iter().enumerate() {
         let renamed = |action| Item { action, invoked: item.invoked, returned: item.returned };
         match &item.action {
@@ -40,7 +42,7 @@ pub(super) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
         all.sort_unstable_by_key(|item| item.invoked);
         pieces::check(&all) == Some(Ok(()))
     };
-    (ambiguous.is_empty() || has_order(1) || has_order(0)).then_some(Ok(()))
+    if ambiguous.is_empty() || has_order(1) || has_order(0) { Some(Ok(())) } else { None }
 }
 
 /// Returns the piece that stands for the write at this place of the items.
@@ -78,8 +80,8 @@ impl<'a> Writes<'a> {
         Some(Writes { items, of_piece, replaced })
     }
 
-    /// Returns the result of a read twice: with the first write that fits each of its pieces, and with the last. Fails if
-    /// none fits one of them.
+    /// Returns the result of a read twice: with the first write that fits each of its pieces, and with the
+    /// last. Fails if none fits one of them.
     fn sources(&self, read: &Item<Action>, all: &[Value]) -> Result<[Box<[Value]>; 2], Violation> {
         let writes = |piece: &Value| {
             self.of_piece
@@ -109,7 +111,8 @@ impl<'a> Writes<'a> {
                 fitting(at, after, read.returned).next().ok_or_else(|| no_write_fits(read, *piece))?;
             after = after.max(self.items[first].invoked);
         }
-        let (mut first, mut last) = (Box::<[Value]>::from(all), Box::<[Value]>::from(all));
+        let mut first = Box::<[Value]>::from(all);
+        let mut last = Box::<[Value]>::from(all);
         let mut before = read.returned;
         for (at, piece) in all.iter().enumerate().rev() {
             let fit = fitting(at, earliest[at], before);

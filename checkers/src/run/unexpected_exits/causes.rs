@@ -1,10 +1,12 @@
 //! Which injected fault explains the exit of a node.
 //!
-//! A fault explains an exit only if it has reached that node, and only for as long as it can act on the process that exits:
+//! A fault explains an exit only if it has reached that node, and only for as long as it can act on the
+//! process that exits:
 //!
-//! * A failing disk explains exits until its repair. A process that ran during the errors may notice them a moment later. One that
-//!   was started after the repair has seen none.
-//! * Damage stays in the files, unless its repair restores them. It explains that a node does not start, and an exit that names it.
+//! * A failing disk explains exits until its repair. A process that ran during the errors may notice them a
+//!   moment later. One that was started after the repair has seen none.
+//! * Damage stays in the files, unless its repair restores them. It explains that a node does not start, and
+//!   an exit that names it.
 //! * A memory limit explains a SIGKILL, with which the kernel enforces it, and nothing else.
 
 use super::losses::Losses;
@@ -108,8 +110,9 @@ impl<'h> Injections<'h> {
         explanations.into_iter().flatten().min_by_key(|it| matches!(it, Explanation::Perhaps(_)))
     }
 
-    /// Returns what a power cut before an exit has taken from its node, and whether the node has run well since. Of several,
-    /// it is the first with losses from which the node has not recovered, or else the last.
+    /// Returns what a power cut before an exit has taken from its node, and whether the node has run well
+    /// since. Of several, it is the first with losses from which the node has not recovered, or else the
+    /// last.
     pub fn power_cut_before(&self, exit: &Exit<'_>) -> Option<(Losses<'h>, bool)> {
         let reported = self.before(exit).iter().filter(|request| is_reported_before(request, exit.index));
         let mut cuts = reported.filter_map(|request| Losses::of(request, exit.node));
@@ -155,7 +158,7 @@ impl<'h> Injections<'h> {
 
         let is_first_start = process.born == repair.requested_at || process.exit_before.is_some();
         let left_files = Explanation::Perhaps("files that disk errors had left incomplete");
-        (process.is_starting && is_first_start).then_some(left_files)
+        if process.is_starting && is_first_start { Some(left_files) } else { None }
     }
 
     fn by_damage(&self, exit: &Exit<'_>, process: &Process) -> Option<Explanation> {
@@ -175,8 +178,8 @@ impl<'h> Injections<'h> {
         is_enforced.then_some(Explanation::Fault(ExitCause::MemoryLimit))
     }
 
-    /// Returns whether the repair of some damage had restored the files before an exit. It does so if the node did not start with
-    /// them. Bit rot stays.
+    /// Returns whether the repair of some damage had restored the files before an exit. It does so if the
+    /// node did not start with them. Bit rot stays.
     fn is_restored(&self, damage: &FaultSpan<'h>, exit: &Exit<'_>) -> bool {
         let Some((reported, _)) = damage.result else { return false };
         let during_start = damage.requested_at..reported;
@@ -213,8 +216,8 @@ impl<'h> Injections<'h> {
         }
     }
 
-    /// Returns until when a process may exit because of an error that it got by the time `error`. It cannot do so while it is paused
-    /// or lacks processor time.
+    /// Returns until when a process may exit because of an error that it got by the time `error`. It cannot
+    /// do so while it is paused or lacks processor time.
     fn reaction_end(&self, exit: &Exit<'_>, error: Time) -> Time {
         let holds_up = |request: &&FaultSpan<'h>| match request.fault {
             Fault::Pause { nodes }
@@ -247,8 +250,8 @@ impl<'h> Injections<'h> {
         })
     }
 
-    /// Returns the first request before an exit that repairs or replaces a fault on its node. A doubtful repair counts: it is so
-    /// whenever a node that it starts exits again.
+    /// Returns the first request before an exit that repairs or replaces a fault on its node. A doubtful
+    /// repair counts: it is so whenever a node that it starts exits again.
     fn repair_of(&self, fault: &FaultSpan<'h>, exit: &Exit<'_>) -> Option<&FaultSpan<'h>> {
         let before = self.before(exit);
         let later = &before[before.partition_point(|request| request.requested_at <= fault.requested_at)..];
@@ -371,7 +374,8 @@ mod tests {
 
     #[test]
     fn a_process_that_started_after_the_repair_of_its_disk_has_no_excuse() {
-        let (faulty, repair) = (Run::new().inject(&errors()), errors().repair());
+        let faulty = Run::new().inject(&errors());
+        let repair = errors().repair();
         let kill = Fault::Kill { nodes: n1() };
         let noticed_late = faulty.clone().request(&repair).exit(GIVES_UP).report(&repair, installed());
         for run in [
@@ -393,10 +397,13 @@ mod tests {
     #[test]
     fn an_exit_is_excused_exactly_if_its_process_has_just_met_a_fault() {
         let memory = Fault::Press { nodes: n1(), pressure: Pressure::Memory { spare_kib: 1 } };
-        let (kill, other_kill) = (Fault::Kill { nodes: n1() }, Fault::Kill { nodes: vec![NodeId(2)] });
+        let kill = Fault::Kill { nodes: n1() };
+        let other_kill = Fault::Kill { nodes: vec![NodeId(2)] };
         for (fault, how) in [(errors(), ABORT), (memory, KILLED)] {
             for steps in (0..6_u32.pow(5)).map(|it| [0, 1, 2, 3, 4].map(|place| it / 6_u32.pow(place) % 6)) {
-                let (mut run, mut is_in_force, mut is_recent) = (Run::new(), false, false);
+                let mut run = Run::new();
+                let mut is_in_force = false;
+                let mut is_recent = false;
                 for step in steps {
                     run = match step {
                         0 => run.inject(&fault),
@@ -418,7 +425,8 @@ mod tests {
 
     #[test]
     fn a_process_that_had_disk_errors_may_react_after_their_repair() {
-        let (faulty, kill) = (Run::new().inject(&errors()), Fault::Kill { nodes: n1() });
+        let faulty = Run::new().inject(&errors());
+        let kill = Fault::Kill { nodes: n1() };
         assert_eq!(faulty.after(60, ABORT), Valid);
 
         let slow = Fault::Sicken { nodes: n1(), illness: DiskFault::SlowSyncs { delay_ms: 5 } };
@@ -459,7 +467,8 @@ mod tests {
     #[test]
     fn faults_that_are_stored_like_damage_change_no_verdict() {
         let named = |name| {
-            let (kind, parameters) = (Kind::built_in(name), Default::default());
+            let kind = Kind::built_in(name);
+            let parameters = Default::default();
             let open = history::internal::OpenFault { kind, variant: None, nodes: n1(), parameters };
             Fault::from(history::internal::Fault::Open(open))
         };
@@ -472,7 +481,8 @@ mod tests {
             [named("connection"), named("request"), Fault::own("backup", n1()), Fault::own("damage", n1())]
         {
             for (run, verdict) in [(&damaged, Unknown), (&restarted, Invalid)] {
-                let (begun, done) = (run.clone().request(&fault), run.clone().inject(&fault));
+                let begun = run.clone().request(&fault);
+                let done = run.clone().inject(&fault);
                 let repairing = done.clone().request(&fault.repair());
                 assert_eq!(
                     [run, &begun, &done, &repairing].map(|it| it.after(0, ABORT)),
@@ -518,10 +528,8 @@ mod tests {
         let restored = refused(&flip()).inject(&flip().repair());
         assert_eq!([restored.verdict(), restored.after(7, ABORT)], [Valid, Invalid]);
 
-        let (rot, start) = (
-            Fault::Damage { nodes: n1(), damage: FileCorruption::Rot { file: None } },
-            Fault::Start { nodes: n1() },
-        );
+        let rot = Fault::Damage { nodes: n1(), damage: FileCorruption::Rot { file: None } };
+        let start = Fault::Start { nodes: n1() };
         assert_eq!(refused(&rot).inject(&rot.repair()).wait(60).request(&start).after(9, ABORT), Valid);
 
         // It has started with the damage, so nothing is restored.

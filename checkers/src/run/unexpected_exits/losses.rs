@@ -1,4 +1,5 @@
-//! Reads from the evidence of a power cut what it has taken from one node. A history has evidence only as words.
+//! Reads from the evidence of a power cut what it has taken from one node. A history has evidence only as
+//! words.
 
 use crate::faults::FaultSpan;
 use history::internal::FIRST_START_LOSSES;

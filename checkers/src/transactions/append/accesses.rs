@@ -6,15 +6,18 @@ use super::versions::ListVersions;
 use crate::transactions::direct_anomalies::NONE;
 use crate::transactions::visibility::accesses::{Access, Accesses, INITIAL};
 
-/// Returns the accesses of a history that is read committed. The appends of a transaction to one list are then
-/// adjacent, and form one version.
+/// Returns the accesses of a history that is read committed. The appends of a transaction to one list are
+/// then adjacent, and form one version.
 pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) -> Accesses<'h> {
     let table = &recorded.table;
-    let (mut writers, mut base, mut unordered) = (Vec::new(), vec![0], Vec::new());
+    let mut writers = Vec::new();
+    let mut base = vec![0];
+    let mut unordered = Vec::new();
     // The version of each list at each length.
     let mut version_at = vec![INITIAL; versions.slots()];
     for key in 0..table.keys() as u32 {
-        let (mut last, mut slot) = (NONE, versions.slot(key, 0));
+        let mut last = NONE;
+        let mut slot = versions.slot(key, 0);
         for append in versions.writers(key) {
             let txn = recorded.txn_of_append[*append as usize];
             if txn != last {
@@ -29,9 +32,11 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
     }
 
     let written = |txn: u32, key: u32, append: u32| {
-        let (begin, end) = (unordered[key as usize], base[key as usize + 1]);
+        let begin = unordered[key as usize];
+        let end = base[key as usize + 1];
         match versions.position[append as usize] {
-            // If the transaction is not among the unordered writers, it continues the last version that was read.
+            // If the transaction is not among the unordered writers, it continues the last version that was
+            // read.
             NONE => match writers[begin as usize..end as usize].binary_search(&txn) {
                 Ok(at) => begin + at as u32,
                 Err(_) => begin - 1,
@@ -45,11 +50,13 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
         own => own - 1,
     };
 
-    let (mut all, mut starts) = (Vec::with_capacity(table.all_mops().len()), vec![0]);
+    let mut all = Vec::with_capacity(table.all_mops().len());
+    let mut starts = vec![0];
     for txn in 0..table.len() as u32 {
         let mops = if versions.committed[txn as usize] { table.mops(txn) } else { &[] };
         for (at, mop) in (0..).zip(mops) {
-            let (key, is_write) = (mop.key(), mop.is_write());
+            let key = mop.key();
+            let is_write = mop.is_write();
             let version = match ListReadResult::of(mop.arg) {
                 _ if is_write && versions.is_final[mop.arg as usize] => written(txn, key, mop.arg),
                 ListReadResult::Length(length) if !is_write => read(txn, key, length),
@@ -60,6 +67,7 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
         starts.push(all.len() as u32);
     }
 
-    let (committed, certain) = (&versions.committed, Vec::new());
+    let committed = &versions.committed;
+    let certain = Vec::new();
     Accesses { table, committed, are_lists: true, all, starts, writers, base, unordered, certain }
 }

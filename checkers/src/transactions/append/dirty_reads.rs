@@ -1,7 +1,7 @@
 //! Removes the elements of failed transactions from the reads of lists.
 //!
-//! Under read uncommitted, such an element may appear in a list and vanish again. The reads are then no prefixes of one
-//! another, and show the order of the versions only without these elements.
+//! Under read uncommitted, such an element may appear in a list and vanish again. The reads are then no
+//! prefixes of one another, and show the order of the versions only without these elements.
 
 use super::lists::{ListReadResult, ListReads};
 use super::recorded::RecordedLists;
@@ -9,8 +9,9 @@ use crate::transactions::txn_table::TxnOutcome;
 use history::Value;
 use rustc_hash::FxHashMap;
 
-/// Returns the history without the elements that only failed transactions appended. Returns `None` if the reads agree
-/// with one another as they are, if none has such an element, or if the result of a read was not kept.
+/// Returns the history without the elements that only failed transactions appended. Returns `None` if the
+/// reads agree with one another as they are, if none has such an element, or if the result of a read was not
+/// kept.
 pub(super) fn without_failed(recorded: &RecordedLists) -> Option<RecordedLists> {
     recorded.lists.divergent_reads().first()?;
 
@@ -20,7 +21,9 @@ pub(super) fn without_failed(recorded: &RecordedLists) -> Option<RecordedLists> 
         *only_failed.entry((append.key(), recorded.values[append.arg as usize])).or_insert(true) &= failed;
     }
 
-    let (mut table, mut lists, mut is_changed) = (recorded.table.clone(), ListReads::default(), false);
+    let mut table = recorded.table.clone();
+    let mut lists = ListReads::default();
+    let mut is_changed = false;
     for txn in recorded.table.completions() {
         for read in table.mops_mut(*txn).iter_mut().filter(|mop| !mop.is_write()) {
             let key = read.key();
@@ -37,6 +40,10 @@ pub(super) fn without_failed(recorded: &RecordedLists) -> Option<RecordedLists> 
         }
     }
 
-    let (values, txn_of_append) = (recorded.values.clone(), recorded.txn_of_append.clone());
-    is_changed.then_some(RecordedLists { table, lists, values, txn_of_append, unsupported: None })
+    let values = recorded.values.clone();
+    let txn_of_append = recorded.txn_of_append.clone();
+    if !is_changed {
+        return None;
+    }
+    Some(RecordedLists { table, lists, values, txn_of_append, unsupported: None })
 }

@@ -52,10 +52,17 @@ impl<'h> ListExplainer<'h> {
         reads.filter_map(|at| Some((mops[at], self.seen(mops[at])?)))
     }
 
-    /// Returns the append by which `to` follows the first `length` elements of a list, and whether it was ever read.
+    /// Returns the append by which `to` follows the first `length` elements of a list, and whether it was
+    /// ever read.
     fn follows(&self, key: u32, length: u32, to: u32) -> Option<(u32, bool)> {
         match self.versions.next(self.recorded, key, length) {
-            Some(next) => (self.recorded.txn_of_append[next as usize] == to).then_some((next, true)),
+            Some(next) => {
+                if self.recorded.txn_of_append[next as usize] == to {
+                    Some((next, true))
+                } else {
+                    None
+                }
+            }
             None if !self.versions.unseen(key).contains(&to) => None,
             None => {
                 let mops = self.recorded.table.mops(to).iter();
@@ -75,8 +82,11 @@ impl<'h> ListExplainer<'h> {
                 return None;
             }
             let (next, seen) = self.follows(mop.key(), position + 1, to.0)?;
-            let (name, value) = (self.recorded.table.key(mop.key()), self.value(mop.arg));
-            let (one, other, next) = (from.1, to.1, self.value(next));
+            let name = self.recorded.table.key(mop.key());
+let value = self.value(mop.arg);
+            let one = from.1;
+let other = to.1;
+let next = self.value(next);
             let why = match seen {
                 true => {
                     let seen = self.longer_read(mop.key(), position + 2);
@@ -96,8 +106,11 @@ impl<'h> ListExplainer<'h> {
         self.external(from.0).find_map(|(mop, seen)| {
             let ListReadResult::Length(length) = ListReadResult::of(mop.arg) else { return None };
             let (next, was_seen) = self.follows(mop.key(), length, to.0)?;
-            let (name, seen, next) = (self.recorded.table.key(mop.key()), list(seen), self.value(next));
-            let (one, other) = (from.1, to.1);
+            let name = self.recorded.table.key(mop.key());
+            let seen = list(seen);
+            let next = self.value(next);
+            let one = from.1;
+            let other = to.1;
             let why = match was_seen {
                 true => format!(
                     "{one} read {seen} of {name} without the next element {next}, which {other} appended"
@@ -121,7 +134,8 @@ impl<'h> ListExplainer<'h> {
             if last == NONE || self.recorded.txn_of_append[last as usize] != from.0 {
                 return None;
             }
-            let (name, value) = (self.recorded.table.key(mop.key()), self.value(last));
+            let name = self.recorded.table.key(mop.key());
+            let value = self.value(last);
             Some((
                 mop.key(),
                 format!("{} read {} of {name}, of which {value} is {}'s", to.1, list(seen), from.1),
@@ -131,7 +145,8 @@ impl<'h> ListExplainer<'h> {
 
     /// Names a read that returned at least this many elements of a list.
     fn longer_read(&self, key: u32, length: u32) -> String {
-        let (table, reader) = (&self.recorded.table, self.reader(key, length));
+        let table = &self.recorded.table;
+        let reader = self.reader(key, length);
         let Some(mop) = (reader != NONE).then(|| table.mops(reader)).and_then(|mops| {
             let long = |mop: &&MicroOp| match ListReadResult::of(mop.arg) {
                 ListReadResult::Length(seen) => !mop.is_write() && mop.key() == key && seen >= length,
@@ -141,12 +156,13 @@ impl<'h> ListExplainer<'h> {
         }) else {
             return String::new();
         };
-        let (process, at) = (table.process_name(reader), EventNumber::from(table.completed(reader)));
+        let process = table.process_name(reader);
+        let at = EventNumber::from(table.completed(reader));
         format!(", for {process} read {} at event {at}", self.seen(*mop).map(list).unwrap_or_default())
     }
 
-    /// Explains `from` before `to` by appends to one list that were never read: it holds if the append of `from` came
-    /// first.
+    /// Explains `from` before `to` by appends to one list that were never read: it holds if the append of
+    /// `from` came first.
     fn either(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
         let unseen = |txn: u32| {
             let mops = self.recorded.table.mops(txn).iter();
@@ -154,9 +170,11 @@ impl<'h> ListExplainer<'h> {
         };
         unseen(from.0).find_map(|mop| {
             let next = unseen(to.0).find(|other| other.key() == mop.key())?;
-            let (name, value, next) =
-                (self.recorded.table.key(mop.key()), self.value(mop.arg), self.value(next.arg));
-            let (one, other) = (from.1, to.1);
+            let name = self.recorded.table.key(mop.key());
+            let value = self.value(mop.arg);
+            let next = self.value(next.arg);
+            let one = from.1;
+            let other = to.1;
             let why = format!(
                 "if {value}, which {one} appended to {name}, came before {next}, which {other} appended"
             );
@@ -187,7 +205,8 @@ impl<'h> ListExplainer<'h> {
 
     /// Creates the anomaly for the report, with its explanation, for one that is visible without a cycle.
     pub fn explain_direct(&self, anomaly: &DirectAnomaly) -> Anomaly {
-        let (table, key) = (&self.recorded.table, self.recorded.table.key(anomaly.key));
+        let table = &self.recorded.table;
+        let key = self.recorded.table.key(anomaly.key);
         let [mut first, mut second] = anomaly.txns;
         if first == NONE {
             first = self.reader(anomaly.key, anomaly.at + 1);
@@ -256,7 +275,8 @@ impl<'h> ListExplainer<'h> {
         direct_anomaly(self, key, anomaly.what, &what, [first, second])
     }
 
-    /// Returns whether no read returned the append before the element that a `cyclic-versions` anomaly is about.
+    /// Returns whether no read returned the append before the element that a `cyclic-versions` anomaly is
+    /// about.
     fn follows_gap(&self, anomaly: &DirectAnomaly) -> bool {
         let append = self.versions.writers(anomaly.key)[anomaly.at as usize];
         let mut mops = self.recorded.table.mops(anomaly.txns[1]).iter();
@@ -281,7 +301,8 @@ impl<'h> ListExplainer<'h> {
 
     /// Returns the element of the list that the anomaly is about, as text.
     fn at(&self, anomaly: &DirectAnomaly) -> String {
-        let (lists, at) = (&self.recorded.lists, anomaly.at as usize);
+        let lists = &self.recorded.lists;
+        let at = anomaly.at as usize;
         let element = match anomaly.txns[0] {
             NONE => lists.longest(anomaly.key).get(at),
             _ => lists.divergent_reads().iter().flat_map(|read| &read.list).nth(at),

@@ -8,11 +8,13 @@ const DIVERGENT: u32 = 1 << 31;
 /// The argument of such a read if it was too large to keep.
 const NOT_KEPT: u32 = u32::MAX - 1;
 
-/// The most bytes of such reads that are kept. The first one is kept whatever its size, because it proves the anomaly.
+/// The most bytes of such reads that are kept. The first one is kept whatever its size, because it proves the
+/// anomaly.
 const KEPT: usize = 64 << 20;
 
-/// The results of all reads of lists. Lists only grow, so every read should be a prefix of the longest one, and its
-/// length is enough to store it. A read that is no prefix is evidence of an anomaly, and is kept as it is.
+/// The results of all reads of lists. Lists only grow, so every read should be a prefix of the longest one,
+/// and its length is enough to store it. A read that is no prefix is evidence of an anomaly, and is kept as
+/// it is.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ListReads {
     longest: Vec<Vec<Value>>,
@@ -38,7 +40,8 @@ pub(crate) struct DivergentRead {
 pub(crate) enum ListReadResult {
     /// The read returned this many elements, which are the first ones of the longest read.
     Length(u32),
-    /// The read returned a list that is not a prefix of the longest read. This is its index in [`ListReads::divergent_reads`].
+    /// The read returned a list that is not a prefix of the longest read. This is its index in
+    /// [`ListReads::divergent_reads`].
     Divergent(u32),
     /// The read returned a list that is not a prefix of the longest read, and was not kept, to save memory.
     NotKept,
@@ -59,8 +62,8 @@ impl ListReadResult {
 }
 
 impl ListReads {
-    /// Records that the transaction `txn` read these elements of the list with the number `key`. Returns a number that
-    /// encodes the result; [`ListReadResult::of`] decodes it.
+    /// Records that the transaction `txn` read these elements of the list with the number `key`. Returns a
+    /// number that encodes the result; [`ListReadResult::of`] decodes it.
     pub fn record_read(&mut self, key: u32, txn: u32, list: &[Value]) -> u32 {
         if self.longest.len() <= key as usize {
             self.longest.resize_with(key as usize + 1, Vec::new);
@@ -85,8 +88,8 @@ impl ListReads {
         self.longest.get(key as usize).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the reads that are not a prefix of the longest read of their list, in the order of their completions.
-    /// Those that were not kept, to save memory, are missing.
+    /// Returns the reads that are not a prefix of the longest read of their list, in the order of their
+    /// completions. Those that were not kept, to save memory, are missing.
     pub fn divergent_reads(&self) -> &[DivergentRead] {
         &self.divergent
     }

@@ -1,30 +1,31 @@
 //! Checks transactions of reads and appends of lists.
 //!
-//! After Kingsbury and Alvaro, *Elle: Inferring Isolation Anomalies from Experimental Observations* (VLDB 14(3),
-//! 2020). A list contains its whole history: a read of `[1 2 3]` shows that 2 was appended after 1 and 3 after 2. So
-//! the longest read of a list gives the order of its versions, and every other read must be a prefix of it. One pass
-//! over the elements and one over the transactions find:
+//! After Kingsbury and Alvaro, *Elle: Inferring Isolation Anomalies from Experimental Observations* (VLDB
+//! 14(3), 2020). A list contains its whole history: a read of `[1 2 3]` shows that 2 was appended after 1 and
+//! 3 after 2. So the longest read of a list gives the order of its versions, and every other read must be a
+//! prefix of it. One pass over the elements and one over the transactions find:
 //!
-//! * anomalies that need no cycle: `duplicate-elements`, `garbage-read`, `incompatible-order`, `cyclic-versions`,
-//!   `dirty-update`, `G1a`, `G1b`, `internal`, `future-read`, `lost-update`;
-//! * dependencies: `ww` from the writer of an element to the writer of the next, `wr` from the writer of the last
-//!   element read to the reader, `rw` from the reader to the writer of the next element. Appends that were never read
-//!   come after all that were;
+//! * anomalies that need no cycle: `duplicate-elements`, `garbage-read`, `incompatible-order`,
+//!   `cyclic-versions`, `dirty-update`, `G1a`, `G1b`, `internal`, `future-read`, `lost-update`;
+//! * dependencies: `ww` from the writer of an element to the writer of the next, `wr` from the writer of the
+//!   last element read to the reader, `rw` from the reader to the writer of the next element. Appends that
+//!   were never read come after all that were;
 //! * the order of each process, and real time by a chain of moments: three edges a transaction, whatever the
 //!   concurrency.
 //!
-//! Tarjan's algorithm (in Pearce's form) finds the components with cycles. Only in those are the classes of cycles
-//! decided, each by another run in linear time: `G0` on `ww`; `G1c` on `ww` and `wr`; snapshot isolation on the
-//! *doubled* graph, in which no two `rw` may follow one another; `G2-item` on all edges; each without order, with
-//! process order and with real time. Where snapshot isolation is violated, `G-single` is distinguished from
-//! `G-nonadjacent` by a search between the ends of each `rw` edge, which has a limit of 50 million steps. Then a
-//! short cycle is found for each anomaly reported, and every edge of it is explained.
+//! Tarjan's algorithm (in Pearce's form) finds the components with cycles. Only in those are the classes of
+//! cycles decided, each by another run in linear time: `G0` on `ww`; `G1c` on `ww` and `wr`; snapshot
+//! isolation on the *doubled* graph, in which no two `rw` may follow one another; `G2-item` on all edges;
+//! each without order, with process order and with real time. Where snapshot isolation is violated,
+//! `G-single` is distinguished from `G-nonadjacent` by a search between the ends of each `rw` edge, which has
+//! a limit of 50 million steps. Then a short cycle is found for each anomaly reported, and every edge of it
+//! is explained.
 //!
-//! A serial order proves every level. Without one, the levels between read committed and snapshot isolation are decided
-//! by their rules of [`visibility`].
+//! A serial order proves every level. Without one, the levels between read committed and snapshot isolation
+//! are decided by their rules of [`visibility`].
 //!
-//! If a history has snapshots but no serial order, the order of appends that were never read may matter. It is
-//! searched for, which is NP-complete ([`polygraph`](super::search::polygraph)).
+//! If a history has snapshots but no serial order, the order of appends that were never read may matter. It
+//! is searched for, which is NP-complete ([`polygraph`](super::search::polygraph)).
 
 mod accesses;
 mod dirty_reads;
@@ -64,9 +65,10 @@ const BYTES: usize = 70;
 
 /// Checks transactions of reads and appends of lists against a consistency model.
 ///
-/// Every value must be appended at most once to each list. The verdict is invalid if an anomaly was found that the model
-/// forbids, valid if some order of the versions satisfies the definition of the model, and unknown if neither could be
-/// shown. For serializable models and those of snapshot isolation, the execution that was found is verified.
+/// Every value must be appended at most once to each list. The verdict is invalid if an anomaly was found
+/// that the model forbids, valid if some order of the versions satisfies the definition of the model, and
+/// unknown if neither could be shown. For serializable models and those of snapshot isolation, the execution
+/// that was found is verified.
 ///
 /// ```
 /// # use tribunal_checkers as checkers;
@@ -112,7 +114,9 @@ impl TxnChecker for ListAppend {
         }
         let needed = BYTES * (recorded.table.len() + recorded.table.all_mops().len());
         if needed > budget.bytes {
-            let (txns, needed, have) = (recorded.table.len(), needed >> 20, budget.bytes >> 20);
+            let txns = recorded.table.len();
+            let needed = needed >> 20;
+            let have = budget.bytes >> 20;
             let why = format!("{txns} transactions need {needed} MiB, but --memory-budget allows {have} MiB");
             return Report::unknown(self.name(), why);
         }
@@ -130,8 +134,10 @@ impl TxnChecker for ListAppend {
         let mut report_builder =
             ReportBuilder::new(self.name(), level, &recorded.table, [&direct.counts, &analysis.counts]);
         let explainer = ListExplainer { recorded, versions: &versions };
-        let (expect, has_internal) = (level.base(), direct.counts.contains_key(&Phenomenon::Internal));
-        let (execution, respects) = (expect.execution(), expect.respects());
+        let expect = level.base();
+        let has_internal = direct.counts.contains_key(&Phenomenon::Internal);
+        let execution = expect.execution();
+        let respects = expect.respects();
         let lists = replay::ListLengths::new(recorded);
         let stamps = TimestampCheck::check_order(&explainer, &versions.committed, execution, respects, lists);
         let analysed =
@@ -193,13 +199,16 @@ struct Analysed<'a> {
 }
 
 impl Analysed<'_> {
-    /// Confirms a level after no anomaly was found that it forbids. `is_proved` says whether timestamps prove it.
+    /// Confirms a level after no anomaly was found that it forbids. `is_proved` says whether timestamps prove
+    /// it.
     fn confirm(&self, level: Level, is_proved: bool, budget: &Budget) -> Result<(), Failure> {
-        let (recorded, versions) = (self.explainer.recorded, self.explainer.versions);
+        let recorded = self.explainer.recorded;
+        let versions = self.explainer.versions;
         if let Some(unknown_reason) = unknown_reason(recorded, versions) {
             return Err(Failure::Undecided(unknown_reason));
         }
-        // The levels that do not require even this are defined by cycles that no order of the unread appends adds.
+        // The levels that do not require even this are defined by cycles that no order of the unread appends
+        // adds.
         if is_proved || !level.requires_own_writes() {
             return Ok(());
         }
@@ -225,7 +234,8 @@ impl Analysed<'_> {
     /// Looks for an execution with snapshots, and verifies it.
     fn find_snapshots(&self, respects: Order, budget: &Budget) -> Result<(), Failure> {
         let Analysed { explainer, vertices, edges, .. } = *self;
-        let (recorded, versions) = (explainer.recorded, explainer.versions);
+        let recorded = explainer.recorded;
+        let versions = explainer.versions;
         // There is no serial order, so the order of appends that were never read may matter.
         let groups = unseen(recorded, versions);
         match Polygraph::new(vertices as usize, edges, &groups, ExecutionKind::Snapshots, respects)
@@ -284,7 +294,8 @@ fn unknown_reason(recorded: &RecordedLists, versions: &ListVersions) -> Option<S
 fn unseen(recorded: &RecordedLists, versions: &ListVersions) -> Vec<VersionGroup> {
     let several = (0..recorded.table.keys() as u32).filter(|key| versions.unseen(*key).len() > 1);
     let group = |key: u32| {
-        // Under snapshot isolation the writers of a list do not overlap, and a snapshot is taken soon after the invocation.
+        // Under snapshot isolation the writers of a list do not overlap, and a snapshot is taken soon after
+        // the invocation.
         let version =
             |txn: &u32| Version { writer: *txn, guessed_time: u64::from(*txn), readers: Vec::new() };
         VersionGroup { versions: versions.unseen(key).iter().map(version).collect(), certain: Vec::new() }

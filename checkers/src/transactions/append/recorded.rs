@@ -5,7 +5,8 @@ use crate::transactions::recorder::TxnRecorder;
 use crate::transactions::txn_table::{MicroOp, TxnOutcome, TxnTable};
 use history::{Call, Key, Mop, MopResult, Reply, Value};
 
-/// The recorded part of a history: every transaction, every appended value, and the longest read of each list.
+/// The recorded part of a history: every transaction, every appended value, and the longest read of each
+/// list.
 #[derive(Debug, Default)]
 pub(crate) struct RecordedLists {
     /// All transactions.
@@ -16,7 +17,8 @@ pub(crate) struct RecordedLists {
     pub values: Vec<Value>,
     /// The number of the transaction that made each append.
     pub txn_of_append: Vec<u32>,
-    /// The index of the first event that cannot be checked, with the reason; `None` if there is no such event.
+    /// The index of the first event that cannot be checked, with the reason; `None` if there is no such
+    /// event.
     pub unsupported: Option<(usize, String)>,
 }
 

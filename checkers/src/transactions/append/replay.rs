@@ -8,20 +8,23 @@ use crate::transactions::search::snapshots::{self, ExecutionStep, ObjectState};
 use crate::transactions::txn_table::{MicroOp, NEVER, TxnOutcome, UNREAD};
 use history::Value;
 
-/// Returns whether a serial order of the transactions explains the history: every read returns its recorded result,
-/// every append ends at the position where it was read, no `ok` transaction is missing, and processes or real time are
-/// respected.
+/// Returns whether a serial order of the transactions explains the history: every read returns its recorded
+/// result, every append ends at the position where it was read, no `ok` transaction is missing, and processes
+/// or real time are respected.
 pub(crate) fn explains(recorded: &RecordedLists, order: &[u32], respects: Order) -> bool {
-    let (table, keys) = (&recorded.table, recorded.table.keys());
+    let table = &recorded.table;
+    let keys = recorded.table.keys();
     // The length of each list. Beyond its longest read this counts appends that were never read.
     let mut lengths = vec![0usize; keys];
     let mut done = vec![false; table.len()];
-    let (mut latest_call, mut last_call) = (0, vec![0; table.processes()]);
+    let mut latest_call = 0;
+    let mut last_call = vec![0; table.processes()];
     for txn in order {
         if std::mem::replace(&mut done[*txn as usize], true) || table.outcome_of(*txn) == TxnOutcome::Fail {
             return false;
         }
-        let (invoked, completed) = (table.invoked(*txn), table.completed(*txn));
+        let invoked = table.invoked(*txn);
+        let completed = table.completed(*txn);
         let end = if table.outcome_of(*txn) == TxnOutcome::Ok { completed } else { NEVER };
         let last_call = &mut last_call[table.process(*txn) as usize];
         if (respects == Order::Realtime && end < latest_call)
@@ -32,7 +35,8 @@ pub(crate) fn explains(recorded: &RecordedLists, order: &[u32], respects: Order)
         latest_call = latest_call.max(invoked);
         *last_call = (*last_call).max(invoked);
         for mop in table.mops(*txn) {
-            let (length, longest) = (&mut lengths[mop.key() as usize], recorded.lists.longest(mop.key()));
+            let length = &mut lengths[mop.key() as usize];
+            let longest = recorded.lists.longest(mop.key());
             let fits = if mop.is_write() {
                 let value: Value = recorded.values[mop.arg as usize];
                 *length += 1;
@@ -50,8 +54,8 @@ pub(crate) fn explains(recorded: &RecordedLists, order: &[u32], respects: Order)
     (0..table.len()).all(|txn| done[txn] || table.outcome_of(txn as u32) != TxnOutcome::Ok)
 }
 
-/// Returns whether an execution with snapshots, given by its beginnings and commits, explains every read and respects
-/// the order `respects`.
+/// Returns whether an execution with snapshots, given by its beginnings and commits, explains every read and
+/// respects the order `respects`.
 pub(crate) fn explains_snapshots(recorded: &RecordedLists, steps: &[ExecutionStep], respects: Order) -> bool {
     snapshots::explains(
         &recorded.table,
@@ -62,8 +66,8 @@ pub(crate) fn explains_snapshots(recorded: &RecordedLists, steps: &[ExecutionSte
     .is_ok()
 }
 
-/// The contents of all lists while an execution is verified. Only their lengths are stored: each list consists of the
-/// elements of its longest read, followed by appends that were never read.
+/// The contents of all lists while an execution is verified. Only their lengths are stored: each list
+/// consists of the elements of its longest read, followed by appends that were never read.
 pub(crate) struct ListLengths<'h> {
     recorded: &'h RecordedLists,
     lengths: Vec<usize>,

@@ -14,8 +14,8 @@ use crate::transactions::txn_table::{TxnOutcome, UNREAD};
 struct ListState {
     /// The last micro-operation that used the list. If that is older than the transaction, nothing is known.
     touched: u32,
-    /// The length that the list must have now; [`NONE`] if the transaction's own appends are not at their expected
-    /// positions.
+    /// The length that the list must have now; [`NONE`] if the transaction's own appends are not at their
+    /// expected positions.
     now: u32,
     /// The length of the longest read within the transaction.
     longest: u32,
@@ -23,7 +23,8 @@ struct ListState {
     external: u32,
 }
 
-/// Scans the committed transactions one by one, for contradictions within each and for dependencies between them.
+/// Scans the committed transactions one by one, for contradictions within each and for dependencies between
+/// them.
 pub(crate) struct Scan<'h> {
     recorded: &'h RecordedLists,
     versions: &'h ListVersions,
@@ -34,8 +35,8 @@ pub(crate) struct Scan<'h> {
     unseen: Vec<FanOut<'h>>,
     /// The dependencies found.
     pub edges: Vec<Edge>,
-    /// The number of vertices of the dependency graph so far: the transactions, and auxiliary vertices that replace
-    /// many edges by a few (see [`FanOut`]).
+    /// The number of vertices of the dependency graph so far: the transactions, and auxiliary vertices that
+    /// replace many edges by a few (see [`FanOut`]).
     pub vertices: u32,
 }
 
@@ -53,7 +54,9 @@ impl<'h> Scan<'h> {
             edges: Vec::with_capacity(recorded.table.all_mops().len() * 2 + recorded.table.len() * 3),
             vertices: recorded.table.len() as u32,
         };
-        (0..keys as u32).for_each(|key| scan.link_key(key));
+        for key in 0..keys as u32 {
+            scan.link_key(key);
+        }
         scan
     }
 
@@ -85,11 +88,13 @@ impl<'h> Scan<'h> {
         self.unseen[key as usize].link(from, kind, &mut self.edges);
     }
 
-    /// Scans one committed transaction: adds the anomalies within it to `direct`, and its dependencies to `edges`.
+    /// Scans one committed transaction: adds the anomalies within it to `direct`, and its dependencies to
+    /// `edges`.
     pub fn scan_txn(&mut self, txn: u32, direct: &mut DirectAnomalies) {
         let table = &self.recorded.table;
         let span = table.span(txn);
-        let (first, ok) = (span.start as u32, table.outcome_of(txn) == TxnOutcome::Ok);
+        let first = span.start as u32;
+        let ok = table.outcome_of(txn) == TxnOutcome::Ok;
         for at in span {
             let mop = table.all_mops()[at];
             if self.versions.is_ambiguous(mop.key()) {
@@ -105,7 +110,8 @@ impl<'h> Scan<'h> {
 
     fn write(&mut self, txn: u32, first: u32, at: u32, direct: &mut DirectAnomalies) {
         let mop = self.recorded.table.all_mops()[at as usize];
-        let (key, position) = (mop.key(), self.versions.position[mop.arg as usize]);
+        let key = mop.key();
+        let position = self.versions.position[mop.arg as usize];
         let known = &mut self.known[key as usize];
         let fresh = known.touched == NONE || known.touched < first;
         if fresh {
@@ -130,8 +136,8 @@ impl<'h> Scan<'h> {
         }
     }
 
-    /// Whether a transaction that read a version of a list and appended to it replaced that version. It did not if it
-    /// read its own append, which is reported as such.
+    /// Whether a transaction that read a version of a list and appended to it replaced that version. It did
+    /// not if it read its own append, which is reported as such.
     fn is_update(&self, key: u32, length: u32, txn: u32) -> bool {
         let last = self.versions.last(self.recorded, key, length);
         last.is_none_or(|last| self.recorded.txn_of_append[last as usize] != txn)
@@ -139,7 +145,8 @@ impl<'h> Scan<'h> {
 
     fn read(&mut self, txn: u32, first: u32, at: u32, direct: &mut DirectAnomalies) {
         let mop = self.recorded.table.all_mops()[at as usize];
-        let (key, seen) = (mop.key(), ListReadResult::of(mop.arg));
+        let key = mop.key();
+        let seen = ListReadResult::of(mop.arg);
         let known = self.known[key as usize];
         let fresh = known.touched == NONE || known.touched < first;
         let length = if let ListReadResult::Length(length) = seen { length } else { NONE };
@@ -161,9 +168,9 @@ impl<'h> Scan<'h> {
         }
     }
 
-    /// Handles a read of a version of other transactions: the reader depends on the writer of the last element, and the
-    /// writer of the next one depends on the reader. The latter is left out if the reader had `appended` to the list:
-    /// then it should have read its own version, which is reported.
+    /// Handles a read of a version of other transactions: the reader depends on the writer of the last
+    /// element, and the writer of the next one depends on the reader. The latter is left out if the reader
+    /// had `appended` to the list: then it should have read its own version, which is reported.
     fn external(
         &mut self,
         txn: u32,
@@ -172,7 +179,8 @@ impl<'h> Scan<'h> {
         appended: bool,
         direct: &mut DirectAnomalies,
     ) {
-        let (recorded, versions) = (self.recorded, self.versions);
+        let recorded = self.recorded;
+        let versions = self.versions;
         let key = recorded.table.all_mops()[at as usize].key();
         let last = match seen {
             ListReadResult::Length(length) => versions.last(recorded, key, length),
@@ -188,7 +196,8 @@ impl<'h> Scan<'h> {
                 if !versions.is_final[last as usize] {
                     let what = Phenomenon::IntermediateRead;
                     direct.add(DirectAnomaly { what, key, txns: [txn, writer], at });
-                    // The next version is the writer's own. It was missed for that reason, which is reported already.
+                    // The next version is the writer's own. It was missed for that reason, which is reported
+                    // already.
                     return;
                 }
             }

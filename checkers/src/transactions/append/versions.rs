@@ -7,15 +7,16 @@ use crate::transactions::txn_table::TxnOutcome;
 use history::Value;
 use rustc_hash::FxHashMap;
 
-/// The versions of every list, taken from its longest read: which append made each element, and which appends were
-/// never read.
+/// The versions of every list, taken from its longest read: which append made each element, and which appends
+/// were never read.
 #[derive(Debug)]
 pub(crate) struct ListVersions {
     /// Where the elements of each key begin in `writer`, and one more.
     base: Vec<u32>,
     /// The append that made each element; [`NONE`] if there is none, or the element is a duplicate.
     writer: Vec<u32>,
-    /// For each append, the index of its element in the list, from 0; [`NONE`] if no read returned the element.
+    /// For each append, the index of its element in the list, from 0; [`NONE`] if no read returned the
+    /// element.
     pub position: Vec<u32>,
     /// For each append, whether it is the last one of its transaction to that list.
     pub is_final: Vec<bool>,
@@ -23,8 +24,8 @@ pub(crate) struct ListVersions {
     pub divergent_last: Vec<u32>,
     /// For each transaction, whether it certainly took effect: it is ok, or one of its appends was read.
     pub committed: Vec<bool>,
-    /// The lists that cannot be checked, because one value was appended twice: the number of each list, and of the two
-    /// appends.
+    /// The lists that cannot be checked, because one value was appended twice: the number of each list, and
+    /// of the two appends.
     pub ambiguous: Vec<(u32, u32, u32)>,
     is_ambiguous: Vec<bool>,
     /// By key, the transactions with appends that were never read, each once, ascending.
@@ -37,7 +38,8 @@ pub(crate) struct ListVersions {
 impl ListVersions {
     /// Derives the versions from the recorded reads, and adds the anomalies that this shows to `direct`.
     pub fn of(recorded: &RecordedLists, direct: &mut DirectAnomalies) -> ListVersions {
-        let (table, keys) = (&recorded.table, recorded.table.keys());
+        let table = &recorded.table;
+        let keys = recorded.table.keys();
         let (starts, by_key) = grouped(recorded);
         let mut base = Vec::with_capacity(keys + 1);
         base.push(0);
@@ -59,7 +61,8 @@ impl ListVersions {
         };
         let mut divergent: Vec<u32> = (0..recorded.lists.divergent_reads().len() as u32).collect();
         divergent.sort_by_key(|divergent| recorded.lists.divergent_reads()[*divergent as usize].key);
-        let (mut lookup, mut divergent) = (Lookup::default(), divergent.as_slice());
+        let mut lookup = Lookup::default();
+        let mut divergent = divergent.as_slice();
         for key in 0..keys as u32 {
             let appends = &by_key[starts[key as usize] as usize..starts[key as usize + 1] as usize];
             let here = divergent
@@ -79,9 +82,9 @@ impl ListVersions {
                     if own.is_empty() {
                         versions.find_gaps(recorded, key, appends, direct);
                     }
-                    own.iter().for_each(|divergent| {
-                        versions.check_divergent(recorded, *divergent, &lookup, direct)
-                    });
+                    for divergent in own.iter() {
+                        versions.check_divergent(recorded, *divergent, &lookup, direct);
+                    }
                 }
                 Err((one, other)) => {
                     versions.is_ambiguous[key as usize] = true;
@@ -97,15 +100,16 @@ impl ListVersions {
     fn key(&mut self, recorded: &RecordedLists, key: u32, lookup: &Lookup, direct: &mut DirectAnomalies) {
         let base = self.base[key as usize];
         let mut report = |what, txns, at| direct.add(DirectAnomaly { what, key, txns, at });
-        let (mut dirty, mut before) = (None, NONE);
+        let mut dirty = None;
+        let mut before = NONE;
         for (at, value) in recorded.lists.longest(key).iter().enumerate() {
             let at = at as u32;
             let Some(append) = lookup.get(*value) else {
                 report(Phenomenon::GarbageRead, [NONE, NONE], at);
                 continue;
             };
-            let (position, txn) =
-                (&mut self.position[append as usize], recorded.txn_of_append[append as usize]);
+            let position = &mut self.position[append as usize];
+            let txn = recorded.txn_of_append[append as usize];
             if *position != NONE {
                 report(Phenomenon::DuplicateElements, [NONE, txn], at);
                 continue;
@@ -137,11 +141,13 @@ impl ListVersions {
     /// Reports the elements of a list that were read without the previous append of their transaction.
     fn find_gaps(&self, recorded: &RecordedLists, key: u32, appends: &[u32], direct: &mut DirectAnomalies) {
         for pair in appends.windows(2) {
-            let (earlier, later) = (pair[0] as usize, pair[1] as usize);
+            let earlier = pair[0] as usize;
+            let later = pair[1] as usize;
             let is_gap =
                 !self.is_final[earlier] && self.position[earlier] == NONE && self.position[later] != NONE;
             if is_gap && recorded.outcome_of_append(pair[1]) != TxnOutcome::Fail {
-                let (txns, at) = ([NONE, recorded.txn_of_append[later]], self.position[later]);
+                let txns = [NONE, recorded.txn_of_append[later]];
+                let at = self.position[later];
                 direct.add(DirectAnomaly { what: Phenomenon::CyclicVersions, key, txns, at });
             }
         }
@@ -212,32 +218,33 @@ impl ListVersions {
         self.is_ambiguous[key as usize]
     }
 
-    /// Returns the append that made each element in the longest read of a list, or [`NONE`] where there is no such
-    /// append.
+    /// Returns the append that made each element in the longest read of a list, or [`NONE`] where there is no
+    /// such append.
     pub fn writers(&self, key: u32) -> &[u32] {
         &self.writer[self.base[key as usize] as usize..self.base[key as usize + 1] as usize]
     }
 
-    /// Returns the index of a version, given by its list and its length, in tables with an entry for every version of
-    /// every list.
+    /// Returns the index of a version, given by its list and its length, in tables with an entry for every
+    /// version of every list.
     pub fn slot(&self, key: u32, length: u32) -> usize {
         (self.base[key as usize] + key + length) as usize
     }
 
-    /// Returns the length of tables with an entry for every version of every list (see [`ListVersions::slot`]).
+    /// Returns the length of tables with an entry for every version of every list (see
+    /// [`ListVersions::slot`]).
     pub fn slots(&self) -> usize {
         self.writer.len() + self.base.len()
     }
 
-    /// Returns the last append that did not fail among the first `length` elements of a list, or `None` if there is
-    /// none.
+    /// Returns the last append that did not fail among the first `length` elements of a list, or `None` if
+    /// there is none.
     pub fn last(&self, recorded: &RecordedLists, key: u32, length: u32) -> Option<u32> {
         let writers = self.writers(key)[..length as usize].iter().rev();
         writers.copied().find(|append| self.counts(recorded, *append))
     }
 
-    /// Returns the first append that did not fail after the first `length` elements of a list, or `None` if no read
-    /// returned such an append.
+    /// Returns the first append that did not fail after the first `length` elements of a list, or `None` if
+    /// no read returned such an append.
     pub fn next(&self, recorded: &RecordedLists, key: u32, length: u32) -> Option<u32> {
         let writers = self.writers(key)[length as usize..].iter();
         writers.copied().find(|append| self.counts(recorded, *append))
@@ -247,8 +254,8 @@ impl ListVersions {
         append != NONE && recorded.outcome_of_append(append) != TxnOutcome::Fail
     }
 
-    /// Returns the committed transactions with appends to this list that no read returned. The result is empty if
-    /// the list is ambiguous, or if two reads contradict each other about its order.
+    /// Returns the committed transactions with appends to this list that no read returned. The result is
+    /// empty if the list is ambiguous, or if two reads contradict each other about its order.
     pub fn unseen(&self, key: u32) -> &[u32] {
         &self.unseen[self.unseen_base[key as usize] as usize..self.unseen_base[key as usize + 1] as usize]
     }
@@ -258,7 +265,9 @@ impl ListVersions {
 fn grouped(recorded: &RecordedLists) -> (Vec<u32>, Vec<u32>) {
     let mut starts = vec![0u32; recorded.table.keys() + 2];
     let appends = || recorded.table.all_mops().iter().filter(|mop| mop.is_write());
-    appends().for_each(|mop| starts[mop.key() as usize + 2] += 1);
+    for mop in appends() {
+        starts[mop.key() as usize + 2] += 1;
+    }
     for i in 2..starts.len() {
         starts[i] += starts[i - 1];
     }
@@ -282,14 +291,15 @@ struct Lookup {
 }
 
 impl Lookup {
-    /// Loads the appends of one key. An append that did not fail takes precedence over a failed one of the same
-    /// value.
+    /// Loads the appends of one key. An append that did not fail takes precedence over a failed one of the
+    /// same value.
     ///
     /// # Errors
     /// If one value was, or may have been, appended twice.
     fn fill(&mut self, recorded: &RecordedLists, appends: &[u32]) -> Result<(), (u32, u32)> {
         let values = || appends.iter().map(|append| recorded.values[*append as usize].0);
-        let (least, most) = (values().min().unwrap_or(0), values().max().unwrap_or(0));
+        let least = values().min().unwrap_or(0);
+        let most = values().max().unwrap_or(0);
         let range = most.abs_diff(least);
         self.dense.clear();
         self.sparse.clear();

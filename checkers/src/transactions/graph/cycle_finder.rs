@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 /// The most edges that one search for a shorter cycle may follow, once there is one.
 const STEPS: usize = 1_000_000;
 
-/// A cycle of dependent transactions: the number of each, with the [`kind`] of the edge to the next one. The last edge
-/// leads to the first transaction.
+/// A cycle of dependent transactions: the number of each, with the [`kind`] of the edge to the next one. The
+/// last edge leads to the first transaction.
 pub(crate) type Cycle = Vec<(u32, u32)>;
 
 /// Finds short cycles of transactions in a dependency graph.
@@ -18,7 +18,8 @@ pub(crate) struct CycleFinder<'t> {
     /// The vertices of each component, ascending: where they begin, and all of them.
     starts: Vec<u32>,
     members: Vec<u32>,
-    /// By vertex and layer: the search that reached it, the distance, and the previous vertex with the kind of edge.
+    /// By vertex and layer: the search that reached it, the distance, and the previous vertex with the kind
+    /// of edge.
     reached: Vec<(u32, u32, u32, u32)>,
     search: u32,
     cache: Option<((Class, Order), Components)>,
@@ -28,7 +29,9 @@ impl<'t> CycleFinder<'t> {
     /// Prepares the search in the part of a dependency graph that lies on cycles.
     pub fn new(cyclic: &'t CyclicPart) -> CycleFinder<'t> {
         let mut starts = vec![0; cyclic.components + 2];
-        cyclic.component.iter().for_each(|component| starts[*component as usize + 2] += 1);
+        for component in cyclic.component.iter() {
+            starts[*component as usize + 2] += 1;
+        }
         for component in 2..starts.len() {
             starts[component] += starts[component - 1];
         }
@@ -43,8 +46,8 @@ impl<'t> CycleFinder<'t> {
         CycleFinder { cyclic, starts, members, reached, search: 0, cache: None }
     }
 
-    /// Returns the shortest cycle of this finding's class, or a short one if its component is large. Returns `None` if
-    /// there is none.
+    /// Returns the shortest cycle of this finding's class, or a short one if its component is large. Returns
+    /// `None` if there is none.
     pub fn find(&mut self, finding: &CycleFinding) -> Option<Cycle> {
         let doubled = finding.class == Class::GNonadjacent;
         let mut best: Option<Cycle> = None;
@@ -70,11 +73,12 @@ impl<'t> CycleFinder<'t> {
         best.map(|cycle| self.without_auxiliary(cycle))
     }
 
-    /// Returns up to `limit` short cycles in the component of `finding` that share no transaction. If the class of
-    /// `finding` is [`Class::G2Item`], these are any cycles; if it is [`Class::GNonadjacent`], cycles without two
-    /// adjacent `rw` edges.
+    /// Returns up to `limit` short cycles in the component of `finding` that share no transaction. If the
+    /// class of `finding` is [`Class::G2Item`], these are any cycles; if it is [`Class::GNonadjacent`],
+    /// cycles without two adjacent `rw` edges.
     pub fn several(&mut self, finding: &CycleFinding, limit: usize) -> Vec<Cycle> {
-        let (mut cycles, mut taken) = (Vec::new(), vec![false; self.cyclic.graph.len()]);
+        let mut cycles = Vec::new();
+        let mut taken = vec![false; self.cyclic.graph.len()];
         let candidates: Vec<(u32, u32, u32)> = [kind::RW, kind::WW, kind::WR]
             .into_iter()
             .flat_map(|kind| {
@@ -93,7 +97,9 @@ impl<'t> CycleFinder<'t> {
             let mut unlimited = usize::MAX;
             let left = if cycles.is_empty() { &mut unlimited } else { &mut steps };
             if let Some(cycle) = self.cycle(finding, (from, to, first), u32::MAX, left) {
-                cycle.iter().for_each(|(vertex, _)| taken[*vertex as usize] = true);
+                for (vertex, _) in cycle.iter() {
+                    taken[*vertex as usize] = true;
+                }
                 cycles.push(self.without_auxiliary(cycle));
             }
         }
@@ -102,7 +108,8 @@ impl<'t> CycleFinder<'t> {
 
     /// Returns the edges of a kind on which a cycle of the class may lie.
     fn candidates(&mut self, finding: &CycleFinding, wanted: u32, doubled: bool) -> Vec<(u32, u32)> {
-        let (graph, wanted_for) = (&self.cyclic.graph, (finding.class, finding.order));
+        let graph = &self.cyclic.graph;
+        let wanted_for = (finding.class, finding.order);
         if self.cache.as_ref().is_none_or(|(known, _)| *known != wanted_for) {
             let components = match finding.class {
                 Class::GSingle | Class::GNonadjacent => {
@@ -165,7 +172,8 @@ impl<'t> CycleFinder<'t> {
                     kind::CONTINUATION => at & 1,
                     _ => 0,
                 };
-                let (next, cost) = (2 * next + layer, u32::from(kind != kind::CONTINUATION));
+                let next = 2 * next + layer;
+                let cost = u32::from(kind != kind::CONTINUATION);
                 let (search, known, _, _) = self.reached[next as usize];
                 let far = far + cost;
                 if far >= shortest || (search == self.search && known <= far) {
@@ -183,7 +191,8 @@ impl<'t> CycleFinder<'t> {
 
     /// Follows a search back from its end to its beginning, and returns the path in forward order.
     fn back(&self, end: u32, start: u32, from: u32, first: u32) -> Cycle {
-        let (mut cycle, mut at) = (Vec::new(), end);
+        let mut cycle = Vec::new();
+        let mut at = end;
         while at != start {
             let (_, _, before, kind) = self.reached[at as usize];
             cycle.push((before / 2, kind));
@@ -194,8 +203,8 @@ impl<'t> CycleFinder<'t> {
         cycle
     }
 
-    /// Returns the cycle by the transactions' own numbers, without auxiliary vertices, beginning with the first
-    /// transaction.
+    /// Returns the cycle by the transactions' own numbers, without auxiliary vertices, beginning with the
+    /// first transaction.
     fn without_auxiliary(&self, cycle: Cycle) -> Cycle {
         let own = cycle.iter().filter(|(_, kind)| *kind != kind::CONTINUATION);
         let mut own: Cycle = own.map(|(v, kind)| (self.cyclic.original[*v as usize], *kind)).collect();

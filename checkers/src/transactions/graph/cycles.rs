@@ -1,5 +1,5 @@
-//! Decides which classes of cycles (G0, G1c, and so on) a dependency graph contains, in linear time and without finding
-//! a single cycle.
+//! Decides which classes of cycles (G0, G1c, and so on) a dependency graph contains, in linear time and
+//! without finding a single cycle.
 
 use super::{Components, CyclicPart, Graph, kind, mask_of};
 use crate::transactions::phenomenon::{Class, Order, Phenomenon};
@@ -8,24 +8,24 @@ use crate::transactions::phenomenon::{Class, Order, Phenomenon};
 /// on it: the levels that forbid only the former have a rule of visibility.
 const STEPS: usize = 50_000_000;
 
-/// The worst class of cycles in one strongly connected component of a dependency graph, if the edges that `order` adds
-/// may be part of the cycles.
+/// The worst class of cycles in one strongly connected component of a dependency graph, if the edges that
+/// `order` adds may be part of the cycles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CycleFinding {
     /// The number of the component, as in [`CyclicPart::component`].
     pub component: u32,
     /// The worst class of the cycles in this component.
     pub class: Class,
-    /// The order of transactions (none, process order or real time) whose edges may be part of the cycles, besides the
-    /// dependencies between reads and writes.
+    /// The order of transactions (none, process order or real time) whose edges may be part of the cycles,
+    /// besides the dependencies between reads and writes.
     pub order: Order,
-    /// The source and the target of an `rw` edge that lies on a cycle of this class, if the classification found one.
-    /// The search for a short cycle starts there.
+    /// The source and the target of an `rw` edge that lies on a cycle of this class, if the classification
+    /// found one. The search for a short cycle starts there.
     pub hint: Option<(u32, u32)>,
 }
 
-/// Returns the kinds of edges that cycles of a class may contain, as a bit mask (see [`mask_of`]). `order` adds edges
-/// of process order or real time.
+/// Returns the kinds of edges that cycles of a class may contain, as a bit mask (see [`mask_of`]). `order`
+/// adds edges of process order or real time.
 pub(crate) fn mask(class: Class, order: Order) -> u32 {
     let data = match class {
         Class::G0 => mask_of(&[kind::WW]),
@@ -39,15 +39,15 @@ pub(crate) fn mask(class: Class, order: Order) -> u32 {
     }
 }
 
-/// Returns the worst class of cycles in each component: first with dependencies between reads and writes only, then
-/// with process order and with real time if these show a worse class.
+/// Returns the worst class of cycles in each component: first with dependencies between reads and writes
+/// only, then with process order and with real time if these show a worse class.
 pub(crate) fn classify(cyclic: &CyclicPart) -> Vec<CycleFinding> {
     let mut worst: Vec<Option<Phenomenon>> = vec![None; cyclic.components];
     let mut findings = Vec::new();
     for order in Order::ALL {
         for finding in worst_classes(cyclic, order) {
-            let (worst, what) =
-                (&mut worst[finding.component as usize], Phenomenon::Cycle(finding.class, order));
+            let worst = &mut worst[finding.component as usize];
+            let what = Phenomenon::Cycle(finding.class, order);
             let says_more =
                 |worst: Phenomenon| what.refutes().iter().any(|model| !worst.forbidden_by(*model));
             if worst.is_none_or(says_more) {
@@ -108,8 +108,8 @@ struct GSingleSearch {
 }
 
 impl GSingleSearch {
-    /// Looks for such a cycle in every wanted component. There the edges of `mask` form no cycle, so only vertices
-    /// that lie between the ends of an `rw` edge in their order can lead back.
+    /// Looks for such a cycle in every wanted component. There the edges of `mask` form no cycle, so only
+    /// vertices that lie between the ends of an `rw` edge in their order can lead back.
     fn search(
         &mut self,
         cyclic: &CyclicPart,
@@ -120,7 +120,8 @@ impl GSingleSearch {
     ) {
         let graph = &cyclic.graph;
         let mut seen = vec![0u32; graph.len()];
-        let (mut stamp, mut stack) = (0, Vec::new());
+        let mut stamp = 0;
+        let mut stack = Vec::new();
         for from in 0..graph.len() as u32 {
             let component = cyclic.component[from as usize] as usize;
             if !wanted[component] || self.hints[component].is_some() || !doubled.is_on_cycle(2 * from) {

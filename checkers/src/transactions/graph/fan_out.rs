@@ -5,9 +5,9 @@ use super::{Edge, kind};
 /// Sets of at most this size are linked directly, larger ones through chains of auxiliary vertices.
 const ONE_BY_ONE: usize = 8;
 
-/// A set of transactions that others come before in the dependency graph. For a large set, two chains of auxiliary
-/// vertices replace an edge to every member: an edge to the rest of the ascending chain and one to the rest of the
-/// descending chain reach all members except the transaction itself.
+/// A set of transactions that others come before in the dependency graph. For a large set, two chains of
+/// auxiliary vertices replace an edge to every member: an edge to the rest of the ascending chain and one to
+/// the rest of the descending chain reach all members except the transaction itself.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FanOut<'m> {
     /// The transactions, ascending.
@@ -17,17 +17,20 @@ pub(crate) struct FanOut<'m> {
 }
 
 impl<'m> FanOut<'m> {
-    /// Creates a set of transactions, to which [`FanOut::link`] then adds edges. `members` contains their numbers,
-    /// ascending. `vertices` is the number of vertices of the graph so far. If there are more than [`ONE_BY_ONE`]
-    /// members, it is increased by the auxiliary vertices, and the edges of these are added to `edges`.
+    /// Creates a set of transactions, to which [`FanOut::link`] then adds edges. `members` contains their
+    /// numbers, ascending. `vertices` is the number of vertices of the graph so far. If there are more than
+    /// [`ONE_BY_ONE`] members, it is increased by the auxiliary vertices, and the edges of these are added to
+    /// `edges`.
     pub fn new(members: &'m [u32], vertices: &mut u32, edges: &mut Vec<Edge>) -> FanOut<'m> {
         if members.len() <= ONE_BY_ONE {
             return FanOut { members, chains: None };
         }
-        let (begin, count) = (*vertices, members.len() as u32);
+        let begin = *vertices;
+        let count = members.len() as u32;
         *vertices += 2 * count;
         for (place, txn) in members.iter().enumerate() {
-            let (up, down) = (begin + place as u32, begin + count + place as u32);
+            let up = begin + place as u32;
+            let down = begin + count + place as u32;
             edges.push(Edge::new(up, *txn, kind::CONTINUATION));
             edges.push(Edge::new(down, *txn, kind::CONTINUATION));
             if place > 0 {
@@ -68,7 +71,8 @@ mod tests {
 
     /// Returns the transactions that `from` comes before.
     fn after(graph: &Graph, from: u32, txns: u32) -> Vec<u32> {
-        let (mut stack, mut reached) = (vec![from], Vec::new());
+        let mut stack = vec![from];
+        let mut reached = Vec::new();
         while let Some(vertex) = stack.pop() {
             for (to, kind) in graph.out(vertex) {
                 assert_eq!(
@@ -89,7 +93,8 @@ mod tests {
         for count in 0..20 {
             let members: Vec<u32> = (0..count).map(|member| 3 * member + 1).collect();
             for from in 0..txns {
-                let (mut vertices, mut edges) = (txns, Vec::new());
+                let mut vertices = txns;
+                let mut edges = Vec::new();
                 let fan = FanOut::new(&members, &mut vertices, &mut edges);
                 fan.link(from, kind::RW, &mut edges);
                 let graph = Graph::new(vertices as usize, &edges);

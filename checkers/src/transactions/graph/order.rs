@@ -3,13 +3,14 @@
 use super::{Edge, kind};
 use crate::transactions::txn_table::{NEVER, TxnOutcome, TxnTable};
 
-/// Adds edges for the process order and the real-time order of the `committed` transactions to `edges`. They use
-/// auxiliary vertices for moments, numbered from `vertices`; returns the first number after them.
+/// Adds edges for the process order and the real-time order of the `committed` transactions to `edges`. They
+/// use auxiliary vertices for moments, numbered from `vertices`; returns the first number after them.
 ///
-/// Instead of an edge for every two transactions of which one completed before the other was invoked, there is a
-/// chain of moments: a transaction leads to the moment of its completion, each moment leads to the next one, and to
-/// the transactions that were invoked before that. That is three edges a transaction, whatever the concurrency. A
-/// transaction of unknown outcome may take effect at any later time, so nothing comes after it.
+/// Instead of an edge for every two transactions of which one completed before the other was invoked, there
+/// is a chain of moments: a transaction leads to the moment of its completion, each moment leads to the next
+/// one, and to the transactions that were invoked before that. That is three edges a transaction, whatever
+/// the concurrency. A transaction of unknown outcome may take effect at any later time, so nothing comes
+/// after it.
 pub(crate) fn add_order_edges(
     table: &TxnTable,
     committed: &[bool],

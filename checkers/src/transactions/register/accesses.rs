@@ -18,18 +18,22 @@ pub(super) fn of<'h>(recorded: &'h RecordedRegisters, versions: &'h RegisterVers
     let base: Vec<u32> = (0..=table.keys() as u32).map(start).collect();
 
     let mut number = vec![INITIAL; recorded.versions.len()];
-    (0..).zip(&by_key).for_each(|(new, old)| number[*old as usize] = new);
+    for (new, old) in (0..).zip(&by_key) {
+        number[*old as usize] = new;
+    }
     let updates = versions.updates.iter().map(|(old, new, _)| (number[*old as usize], number[*new as usize]));
     let mut certain: Vec<(u32, u32)> = updates.filter(|(old, _)| *old != INITIAL).collect();
     certain.sort_unstable();
     certain.dedup();
 
-    let (mut all, mut starts) = (Vec::with_capacity(table.all_mops().len()), vec![0]);
+    let mut all = Vec::with_capacity(table.all_mops().len());
+    let mut starts = vec![0];
     let mut last_writer = vec![NONE; table.keys()];
     for txn in 0..table.len() as u32 {
         let mops = if versions.committed[txn as usize] { table.mops(txn) } else { &[] };
         for (at, mop) in (0..).zip(mops) {
-            let (key, is_write) = (mop.key(), mop.is_write());
+            let key = mop.key();
+            let is_write = mop.is_write();
             let counts = if is_write {
                 last_writer[key as usize] = txn;
                 versions.is_final[mop.arg as usize]
@@ -43,6 +47,7 @@ pub(super) fn of<'h>(recorded: &'h RecordedRegisters, versions: &'h RegisterVers
         starts.push(all.len() as u32);
     }
 
-    let (committed, unordered) = (&versions.committed, base[..table.keys()].to_vec());
+    let committed = &versions.committed;
+    let unordered = base[..table.keys()].to_vec();
     Accesses { table, committed, are_lists: false, all, starts, writers, base, unordered, certain }
 }

@@ -41,20 +41,23 @@ impl RegisterExplainer<'_> {
     /// Explains a `wr` dependency: `to` read a value that `from` wrote.
     fn read_from(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
         let read = self.reads(to.0).find(|mop| self.versions.writer[mop.arg as usize] == from.0)?;
-        let (key, value) = (self.recorded.table.key(read.key()), self.value(read.arg));
+        let key = self.recorded.table.key(read.key());
+        let value = self.value(read.arg);
         Some((read.key(), format!("{} read {value} of {key}, which {} wrote", to.1, from.1)))
     }
 
     /// Explains an `rw` dependency: `from` read a version that `to` replaced.
     fn missed(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
-        let (one, other) = (from.1, to.1);
+        let one = from.1;
+        let other = to.1;
         let explain = |certain: bool| {
             self.reads(from.0).find_map(|read| {
                 let new = self.written(to.0, read.key()).filter(|new| *new != read.arg)?;
                 let replaced = self.reads(to.0).any(|mop| mop.arg == read.arg);
                 let initial = self.versions.is_initial[read.arg as usize];
-                let (key, old, new) =
-                    (self.recorded.table.key(read.key()), self.value(read.arg), self.value(new));
+                let key = self.recorded.table.key(read.key());
+                let old = self.value(read.arg);
+                let new = self.value(new);
                 let why = match (initial, replaced) {
                     (true, _) => {
                         format!("{one} read the initial {old} of {key}, which {other} replaced by {new}")
@@ -77,9 +80,13 @@ impl RegisterExplainer<'_> {
     fn overwrote(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
         let mut writes = self.recorded.table.mops(from.0).iter().filter(|mop| mop.is_write());
         writes.find_map(|mop| {
-            let (old, new) = (self.written(from.0, mop.key())?, self.written(to.0, mop.key())?);
-            let (key, old, new) = (self.recorded.table.key(mop.key()), self.value(old), self.value(new));
-            let (one, other) = (from.1, to.1);
+            let old = self.written(from.0, mop.key())?;
+            let new = self.written(to.0, mop.key())?;
+            let key = self.recorded.table.key(mop.key());
+            let old = self.value(old);
+            let new = self.value(new);
+            let one = from.1;
+            let other = to.1;
             Some((
                 mop.key(),
                 format!("{one} wrote {old} to {key} and {other} wrote {new}, if {old} came before {new}"),
@@ -87,8 +94,8 @@ impl RegisterExplainer<'_> {
         })
     }
 
-    /// Returns `anomalies`, some with an additional hint to use `--initial`: those with a read that returned a value which
-    /// no write explains, and that began before any write of the register had completed.
+    /// Returns `anomalies`, some with an additional hint to use `--initial`: those with a read that returned
+    /// a value which no write explains, and that began before any write of the register had completed.
     pub fn hinted(&self, mut anomalies: Vec<Anomaly>) -> Vec<Anomaly> {
         let table = &self.recorded.table;
         let ok = || (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) == TxnOutcome::Ok);
@@ -122,7 +129,8 @@ impl RegisterExplainer<'_> {
 
     /// Explains an anomaly that is visible without a cycle, and returns it as the report contains it.
     pub fn explain_direct(&self, anomaly: &DirectAnomaly) -> Anomaly {
-        let (table, key) = (&self.recorded.table, self.recorded.table.key(anomaly.key));
+        let table = &self.recorded.table;
+        let key = self.recorded.table.key(anomaly.key);
         let [first, second] = anomaly.txns;
         let [one, other] = names(table, [first, second]);
         let arg = table.all_mops().get(anomaly.at as usize).map_or(NONE, |mop| mop.arg);
@@ -148,7 +156,8 @@ impl RegisterExplainer<'_> {
                 self.value(anomaly.at)
             ),
             _ => {
-                let (at, mops) = (anomaly.at as usize - table.span(first).start, table.mops(first));
+                let at = anomaly.at as usize - table.span(first).start;
+                let mops = table.mops(first);
                 let mop = self.describe_mop(first, at);
                 match (0..at).rev().find(|before| mops[*before].key() == mops[at].key()) {
                     Some(before) => format!(
@@ -165,8 +174,8 @@ impl RegisterExplainer<'_> {
         direct_anomaly(self, key, anomaly.what, &what, [first, second])
     }
 
-    /// Creates the anomaly `what` for a cycle of commits, each of which had to come before the next one. `forced`
-    /// contains the reasons for their order.
+    /// Creates the anomaly `what` for a cycle of commits, each of which had to come before the next one.
+    /// `forced` contains the reasons for their order.
     pub fn explain_commit_cycle(&self, what: Finding, cycle: &Cycle, forced: &[ForcedOrder]) -> Anomaly {
         let table = &self.recorded.table;
         let beginning = table.len() as u32;
@@ -191,12 +200,16 @@ impl RegisterExplainer<'_> {
             true => "the beginning".to_owned(),
             false => format!("T{}", txns.partition_point(|txn| *txn < number) + 1),
         };
-        let (mut explanation, mut links) = (Vec::new(), Vec::new());
+        let mut explanation = Vec::new();
+        let mut links = Vec::new();
         for (((from, to, kind), forced), path) in edges.into_iter().zip(&reasons).zip(&paths) {
-            let (one, other) = (name(from), name(to));
+            let one = name(from);
+            let other = name(to);
             let why = match (kind, forced) {
                 (_, Some(ForcedOrder { reader, key, .. })) => {
-                    let (reader, key, seen) = (name(*reader), table.key(*key), self.seen(path, &name));
+                    let reader = name(*reader);
+                    let key = table.key(*key);
+                    let seen = self.seen(path, &name);
                     match to == beginning {
                         true => format!(
                             "{reader} read {key} as it was in the beginning, but {one} had written it, which it had to see: \
@@ -221,7 +234,9 @@ impl RegisterExplainer<'_> {
             };
             // This edge is a derived order of commits, not a dependency.
             links.push(if kind == kind::RW { CycleStep { kind: "commit", ..step } } else { step });
-            explanation.extend((!why.is_empty()).then_some(why));
+            if !why.is_empty() {
+                explanation.push(why);
+            }
         }
         if cycle.iter().all(|(txn, _)| *txn != beginning) {
             explanation.push("So each would have committed before itself.".to_owned());
@@ -233,8 +248,8 @@ impl RegisterExplainer<'_> {
         Anomaly { circles: vec![links], ..anomaly }
     }
 
-    /// Returns the shortest path from a transaction to another that had to see it: each transaction read from the
-    /// previous one, or is later in its session.
+    /// Returns the shortest path from a transaction to another that had to see it: each transaction read from
+    /// the previous one, or is later in its session.
     fn causal_path(&self, from: u32, reader: u32) -> Vec<u32> {
         let table = &self.recorded.table;
         let mut next = vec![NONE; table.len()];
@@ -261,7 +276,8 @@ impl RegisterExplainer<'_> {
     /// Explains why the last transaction of a path had to see the first.
     fn seen(&self, path: &[u32], name: &dyn Fn(u32) -> String) -> String {
         let step = |pair: &[u32]| {
-            let (one, other) = (name(pair[0]), name(pair[1]));
+            let one = name(pair[0]);
+            let other = name(pair[1]);
             match self.read_from((pair[0], &one), (pair[1], &other)) {
                 Some((_, why)) => why,
                 None => format!("{other} came after {one} in the same session"),

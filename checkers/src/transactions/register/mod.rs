@@ -1,24 +1,27 @@
 //! Checks transactions of reads and writes of registers.
 //!
-//! A read returns only the last value of a register, so the order of its versions is known in part: the initial
-//! version was first, and a transaction that read a version and then wrote the register wrote a later one. The known
-//! dependencies are `wr`, and `rw` to the writer that replaced the initial version or one that it had read itself.
-//! Both hold under read committed and every stronger model. Anomalies and cycles of those are found as for lists, in
-//! linear time. The rest depends on the expected model:
+//! A read returns only the last value of a register, so the order of its versions is known in part: the
+//! initial version was first, and a transaction that read a version and then wrote the register wrote a later
+//! one. The known dependencies are `wr`, and `rw` to the writer that replaced the initial version or one that
+//! it had read itself. Both hold under read committed and every stronger model. Anomalies and cycles of those
+//! are found as for lists, in linear time. The rest depends on the expected model:
 //!
-//! * `rc-atomic-visibility`, `read-atomic` and `causal` are the read committed, read atomic and causal consistency of
-//!   Biswas and Enea (OOPSLA 2019), with session order. They are decided exactly, in polynomial time ([`weak`]). This
-//!   read committed is stronger than Adya's `read-committed`: within a transaction, it forbids to read a new state
-//!   and then an old one. `monotonic-atomic-view` is the same without session order.
-//! * `prefix` is the prefix consistency of Biswas and Enea, with session order: like snapshot isolation, except that
-//!   concurrent writers of one object may all commit. NP-complete, like snapshot isolation and serializability (each
-//!   plain, with session order or with real time). A serial order is looked for by execution first ([`serial_order`]), in
-//!   little more time than it takes to read the history. If none is found, the order of the versions is searched for
-//!   ([`polygraph`](super::search::polygraph)) within the budget, beyond which the verdict is unknown. Every order found is
-//!   executed again as a proof, and every negative answer is verified ([`refutation`](super::search::refutation)).
-//! * Adya's `read-committed` and `read-uncommitted` hold if the known dependencies have no forbidden cycle, because the
-//!   versions can then be in the order of these dependencies.
-//! * Every other model is proved by a serial order, or else decided by its rule of [`visibility`] within the budget.
+//! * `rc-atomic-visibility`, `read-atomic` and `causal` are the read committed, read atomic and causal
+//!   consistency of Biswas and Enea (OOPSLA 2019), with session order. They are decided exactly, in
+//!   polynomial time ([`weak`]). This read committed is stronger than Adya's `read-committed`: within a
+//!   transaction, it forbids to read a new state and then an old one. `monotonic-atomic-view` is the same
+//!   without session order.
+//! * `prefix` is the prefix consistency of Biswas and Enea, with session order: like snapshot isolation,
+//!   except that concurrent writers of one object may all commit. NP-complete, like snapshot isolation and
+//!   serializability (each plain, with session order or with real time). A serial order is looked for by
+//!   execution first ([`serial_order`]), in little more time than it takes to read the history. If none is
+//!   found, the order of the versions is searched for ([`polygraph`](super::search::polygraph)) within the
+//!   budget, beyond which the verdict is unknown. Every order found is executed again as a proof, and every
+//!   negative answer is verified ([`refutation`](super::search::refutation)).
+//! * Adya's `read-committed` and `read-uncommitted` hold if the known dependencies have no forbidden cycle,
+//!   because the versions can then be in the order of these dependencies.
+//! * Every other model is proved by a serial order, or else decided by its rule of [`visibility`] within the
+//!   budget.
 
 mod accesses;
 mod explain_registers;
@@ -60,10 +63,10 @@ const BYTES: usize = 200;
 
 /// Checks transactions of reads and writes of registers against a consistency model.
 ///
-/// Every value should be written at most once to each register, and the initial one never; otherwise a search decides
-/// strict serializability, and with it every model if it finds an order. The verdict is invalid if an anomaly
-/// was found that the model forbids, valid if some order of the versions satisfies the definition of the model, and
-/// unknown if neither could be shown.
+/// Every value should be written at most once to each register, and the initial one never; otherwise a search
+/// decides strict serializability, and with it every model if it finds an order. The verdict is invalid if an
+/// anomaly was found that the model forbids, valid if some order of the versions satisfies the definition of
+/// the model, and unknown if neither could be shown.
 ///
 /// ```
 /// # use tribunal_checkers as checkers;
@@ -103,7 +106,9 @@ impl TxnChecker for RwRegister {
         }
         let needed = BYTES * recorded.table.all_mops().len();
         if needed > budget.bytes {
-            let (txns, needed, have) = (recorded.table.len(), needed >> 20, budget.bytes >> 20);
+            let txns = recorded.table.len();
+            let needed = needed >> 20;
+            let have = budget.bytes >> 20;
             let why = format!("{txns} transactions need {needed} MiB, but --memory-budget allows {have} MiB");
             return Report::unknown(self.name(), why);
         }
@@ -114,7 +119,8 @@ impl TxnChecker for RwRegister {
         let mut report_builder =
             ReportBuilder::new(self.name(), level, &recorded.table, [&direct.counts, &analysis.counts]);
         let explainer = RegisterExplainer { recorded, versions: &versions };
-        let (execution, respects) = (self.expect.execution(), self.expect.respects());
+        let execution = self.expect.execution();
+        let respects = self.expect.respects();
         let registers = replay::Registers::new(recorded, self.initial);
         let stamps =
             TimestampCheck::check_order(&explainer, &versions.committed, execution, respects, registers);
@@ -175,8 +181,8 @@ impl RwRegister {
         if self.initial.is_none() { explainer.hinted(anomalies) } else { anomalies }
     }
 
-    /// Decides a history in which this version was written twice. Only strict serializability can be decided then; if it
-    /// holds, so does every model.
+    /// Decides a history in which this version was written twice. Only strict serializability can be decided
+    /// then; if it holds, so does every model.
     fn search_with_repeated_value(
         self,
         explainer: &RegisterExplainer<'_>,
@@ -214,7 +220,8 @@ impl RwRegister {
             own_writes::check(explainer, |read, write| read.arg == write.arg)?;
         }
 
-        let (recorded, versions) = (explainer.recorded, explainer.versions);
+        let recorded = explainer.recorded;
+        let versions = explainer.versions;
         let polynomial = |until| {
             RwRegister::explain_weak(
                 explainer,
@@ -273,7 +280,8 @@ impl RwRegister {
         known: &KnownDependencies,
         budget: &Budget,
     ) -> Result<(), Failure> {
-        let (recorded, versions) = (explainer.recorded, explainer.versions);
+        let recorded = explainer.recorded;
+        let versions = explainer.versions;
         let respects = self.expect.respects();
         let index = serial_order::build_version_index(recorded, versions);
         if serial_order::order(recorded, versions, &index, (self.initial, respects), budget).is_some() {
@@ -348,8 +356,10 @@ pub(super) fn runs(history: &History, respects: Order) -> bool {
 fn unknown_reason(recorded: &RecordedRegisters) -> Option<String> {
     let table = &recorded.table;
     let is_vacuous = !(0..table.len() as u32).any(|txn| table.has_result(txn));
-    is_vacuous
-        .then(|| hints::too_little("vacuous: no transaction that is known to have committed read anything"))
+    if !is_vacuous {
+        return None;
+    }
+    Some(hints::too_little("vacuous: no transaction that is known to have committed read anything"))
 }
 
 /// The dependencies that hold under read committed and every stronger model.
@@ -361,7 +371,8 @@ struct KnownDependencies {
 impl KnownDependencies {
     fn of(recorded: &RecordedRegisters, versions: &RegisterVersions) -> KnownDependencies {
         let table = &recorded.table;
-        let (mut edges, mut vertices) = (Vec::new(), table.len() as u32);
+        let mut edges = Vec::new();
+        let mut vertices = table.len() as u32;
         // After each version come the writers that had read it; after the initial one, all writers.
         let mut later: Vec<(u32, u32)> = Vec::new();
         let mut first = vec![NONE; table.keys()];
@@ -384,7 +395,8 @@ impl KnownDependencies {
         reads.dedup();
         let mut later = later.as_slice();
         for of_version in reads.chunk_by(|one, other| one.0 == other.0) {
-            let (version, writer) = (of_version[0].0, versions.writer[of_version[0].0 as usize]);
+            let version = of_version[0].0;
+            let writer = versions.writer[of_version[0].0 as usize];
             let skip = later.partition_point(|(old, _)| *old < version);
             let count = later[skip..].iter().take_while(|(old, _)| *old == version).count();
             let members: Vec<u32> = later[skip..skip + count].iter().map(|(_, txn)| *txn).collect();
@@ -421,7 +433,8 @@ fn groups(recorded: &RecordedRegisters, versions: &RegisterVersions) -> Vec<Vers
         groups[key as usize].versions[place[*version as usize] as usize].readers.push(*reader);
     }
     for (old, new, _) in &versions.updates {
-        let (from, to) = (place[*old as usize], place[*new as usize]);
+        let from = place[*old as usize];
+        let to = place[*new as usize];
         if from != NONE && to != NONE {
             groups[recorded.versions[*old as usize].0 as usize].certain.push((from, to));
         }
@@ -430,8 +443,8 @@ fn groups(recorded: &RecordedRegisters, versions: &RegisterVersions) -> Vec<Vers
         group.certain.sort_unstable();
         group.certain.dedup();
         for version in &mut group.versions {
-            // A version certainly existed from the first completion to the last invocation of the transactions that
-            // used it (Gibbons and Korach 1997). That orders versions with disjoint spans.
+            // A version certainly existed from the first completion to the last invocation of the
+            // transactions that used it (Gibbons and Korach 1997). That orders versions with disjoint spans.
             let involved = || version.readers.iter().chain([&version.writer]);
             let end = |txn: &u32| {
                 if table.outcome_of(*txn) == TxnOutcome::Ok { table.completed(*txn) } else { NEVER }
@@ -445,8 +458,8 @@ fn groups(recorded: &RecordedRegisters, versions: &RegisterVersions) -> Vec<Vers
     groups
 }
 
-/// Returns the place of each transaction in an order in which the transactions may have run: by time, or by the position
-/// in the session if times do not show an order.
+/// Returns the place of each transaction in an order in which the transactions may have run: by time, or by
+/// the position in the session if times do not show an order.
 fn guess_places(
     table: &TxnTable,
     index: &VersionIndex,
@@ -475,8 +488,9 @@ fn guess_places(
 /// The most concurrent writers that are compared with one another. This is only for a guess.
 const AT_ONCE: usize = 64;
 
-/// Adds an edge to the writer of a version from other writers of the object that must have come first, as far as that
-/// is obvious: a reader of the version was invoked only after they had completed, or depends on them in another way.
+/// Adds an edge to the writer of a version from other writers of the object that must have come first, as far
+/// as that is obvious: a reader of the version was invoked only after they had completed, or depends on them
+/// in another way.
 fn outlived(table: &TxnTable, index: &VersionIndex, groups: &[VersionGroup], edges: &mut Vec<Edge>) {
     for group in groups {
         let mut writers: Vec<u32> = group.versions.iter().map(|version| version.writer).collect();

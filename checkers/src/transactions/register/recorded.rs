@@ -5,8 +5,9 @@ use crate::transactions::txn_table::{MicroOp, TxnTable};
 use history::{Call, Key, Mop, MopResult, Reply, Value};
 use rustc_hash::FxHashMap;
 
-/// The recorded part of a history: every transaction, and every value that a register had or was to have. A value of
-/// a register is called a version; its number is the argument of the micro-operations that write or read it.
+/// The recorded part of a history: every transaction, and every value that a register had or was to have. A
+/// value of a register is called a version; its number is the argument of the micro-operations that write or
+/// read it.
 #[derive(Debug, Default)]
 pub(crate) struct RecordedRegisters {
     /// All transactions.
@@ -16,7 +17,8 @@ pub(crate) struct RecordedRegisters {
     numbers: FxHashMap<(u32, Option<Value>), u32>,
     /// The initial value of every register, if the history begins with writes of it.
     pub initial: Option<Value>,
-    /// The index of the first event that cannot be checked, with the reason; `None` if there is no such event.
+    /// The index of the first event that cannot be checked, with the reason; `None` if there is no such
+    /// event.
     pub unsupported: Option<(usize, String)>,
 }
 
@@ -106,8 +108,8 @@ impl RecordedRegisters {
         self.table.push(MicroOp::write(key, version));
     }
 
-    /// Returns the number of the version in which a register has this value. At its first use, the version gets the
-    /// next free number.
+    /// Returns the number of the version in which a register has this value. At its first use, the version
+    /// gets the next free number.
     pub fn version(&mut self, key: u32, value: Option<Value>) -> u32 {
         let versions = &mut self.versions;
         *self.numbers.entry((key, value)).or_insert_with(|| {

@@ -1,9 +1,10 @@
 //! Decides strict serializability of registers to which a value is written more than once, as in Knossos's
 //! `multi-register`.
 //!
-//! A read then does not show which write it returned, so no dependencies are known. But strict serializability is
-//! linearizability of one object that consists of all registers (Herlihy and Wing, TOPLAS 12(3), 1990), and that can be
-//! searched for. Registers that no chain of transactions connects are separate objects.
+//! A read then does not show which write it returned, so no dependencies are known. But strict
+//! serializability is linearizability of one object that consists of all registers (Herlihy and Wing, TOPLAS
+//! 12(3), 1990), and that can be searched for. Registers that no chain of transactions connects are separate
+//! objects.
 
 use super::explain_registers::RegisterExplainer;
 use super::recorded::RecordedRegisters;
@@ -20,8 +21,8 @@ use std::collections::BTreeMap;
 /// The most transactions that an explanation lists.
 const LISTED: usize = 16;
 
-/// The most transactions that are reduced to a few. Of more, hardly any can be left out: an earlier write that may take
-/// effect at any time explains every read of its value.
+/// The most transactions that are reduced to a few. Of more, hardly any can be left out: an earlier write
+/// that may take effect at any time explains every read of its value.
 const MOST_REDUCED: usize = 100;
 
 /// Stands for the initial value among the numbers of versions.
@@ -79,7 +80,10 @@ impl Object for Registers {
     }
 
     fn relax(&self, txn: &Vec<Access>) -> Option<Vec<Access>> {
-        (!self.observes(txn)).then(|| txn.iter().copied().filter(|access| access.is_write).collect())
+        if self.observes(txn) {
+            return None;
+        }
+        Some(txn.iter().copied().filter(|access| access.is_write).collect())
     }
 }
 
@@ -106,7 +110,8 @@ pub(super) fn find_order(
     result
 }
 
-/// Returns each group of registers that transactions connect, with the transactions that may have taken effect.
+/// Returns each group of registers that transactions connect, with the transactions that may have taken
+/// effect.
 fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registers, Vec<Item<Vec<Access>>>)> {
     let table = &recorded.table;
     let known = |txn: u32| table.mops(txn).iter().filter(|mop| mop.is_write() || mop.arg != UNREAD);
@@ -118,7 +123,8 @@ fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registe
         }
     }
     let groups = groups.into_labeling();
-    let (mut objects, mut places) = (BTreeMap::new(), Vec::new());
+    let mut objects = BTreeMap::new();
+    let mut places = Vec::new();
     for group in &groups {
         let (Registers(count), _) = objects.entry(*group).or_insert((Registers(0), Vec::new()));
         places.push(*count);
@@ -139,7 +145,8 @@ fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registe
 
 /// Lists the transactions that rule out every order: the last ones, and that at which every order fails.
 fn explain(explainer: &RegisterExplainer<'_>, what: Phenomenon, evidence: &NoOrder) -> Anomaly {
-    let (table, NoOrder { stuck, core, .. }) = (&explainer.recorded.table, evidence);
+    let table = &explainer.recorded.table;
+    let NoOrder { stuck, core, .. } = evidence;
     let last = &core[core.len().saturating_sub(LISTED)..];
     let is_listed = |txn: &u32| last.contains(&table.invoked(*txn)) || table.completed(*txn) == *stuck;
     let txns: Vec<u32> = (0..table.len() as u32).filter(is_listed).collect();

@@ -7,8 +7,8 @@ use crate::transactions::search::snapshots::{self, ExecutionStep, ObjectState};
 use crate::transactions::txn_table::{MicroOp, NEVER, TxnOutcome, UNREAD};
 use history::Value;
 
-/// Returns whether a serial order of the transactions explains the history: every read returns its recorded result, no
-/// `ok` transaction is missing, and processes or real time are respected.
+/// Returns whether a serial order of the transactions explains the history: every read returns its recorded
+/// result, no `ok` transaction is missing, and processes or real time are respected.
 pub(crate) fn explains(
     recorded: &RecordedRegisters,
     initial: Option<Value>,
@@ -18,13 +18,15 @@ pub(crate) fn explains(
     let table = &recorded.table;
     let mut held = vec![initial; table.keys()];
     let mut done = vec![false; table.len()];
-    let (mut latest_call, mut last_call) = (0, vec![0; table.processes()]);
+    let mut latest_call = 0;
+    let mut last_call = vec![0; table.processes()];
     for txn in order {
         if std::mem::replace(&mut done[*txn as usize], true) || table.outcome_of(*txn) == TxnOutcome::Fail {
             return false;
         }
         let ok = table.outcome_of(*txn) == TxnOutcome::Ok;
-        let (invoked, end) = (table.invoked(*txn), if ok { table.completed(*txn) } else { NEVER });
+        let invoked = table.invoked(*txn);
+        let end = if ok { table.completed(*txn) } else { NEVER };
         let last_call = &mut last_call[table.process(*txn) as usize];
         if (respects == Order::Realtime && end < latest_call)
             || (respects != Order::Plain && end < *last_call)
@@ -45,8 +47,8 @@ pub(crate) fn explains(
     (0..table.len()).all(|txn| done[txn] || table.outcome_of(txn as u32) != TxnOutcome::Ok)
 }
 
-/// Returns whether an execution, given by its beginnings and commits, explains every read. `promised` is the kind of
-/// execution that must exist, and the order of transactions that it must respect.
+/// Returns whether an execution, given by its beginnings and commits, explains every read. `promised` is the
+/// kind of execution that must exist, and the order of transactions that it must respect.
 pub(crate) fn explains_snapshots(
     recorded: &RecordedRegisters,
     initial: Option<Value>,

@@ -11,8 +11,8 @@ use crate::transactions::search::version_index::{Rows, VersionIndex};
 use crate::transactions::txn_table::TxnTable;
 use history::Value;
 
-/// Returns a serial order of the transactions that explains every read and respects `respects`, after executing it
-/// again. `None` means that none was found, although there may be one.
+/// Returns a serial order of the transactions that explains every read and respects `respects`, after
+/// executing it again. `None` means that none was found, although there may be one.
 pub(crate) fn order(
     recorded: &RecordedRegisters,
     versions: &RegisterVersions,
@@ -23,7 +23,7 @@ pub(crate) fn order(
     let table = &recorded.table;
     let places = session_places(table);
     // Most databases respect real time even if they need not, so it is tried first.
-    let timely = (places.is_none() && respects != Order::Realtime).then_some(Order::Realtime);
+    let timely = if places.is_none() && respects != Order::Realtime { Some(Order::Realtime) } else { None };
     timely.into_iter().chain([respects]).find_map(|order| {
         let due = |txn: &u32| match &places {
             Some(places) if order != Order::Realtime => (*txn, places[*txn as usize]),
@@ -38,7 +38,8 @@ pub(crate) fn order(
 
 /// Builds the index of versions: which transactions wrote and read each of them.
 pub(crate) fn build_version_index(recorded: &RecordedRegisters, versions: &RegisterVersions) -> VersionIndex {
-    let (txns, count) = (recorded.table.len(), recorded.versions.len());
+    let txns = recorded.table.len();
+    let count = recorded.versions.len();
     let mut reads: Vec<(u32, u32)> = Vec::with_capacity(versions.reads.len());
     for of_txn in versions.reads.chunk_by(|one, other| one.1 == other.1) {
         let begin = reads.len();
@@ -67,8 +68,8 @@ pub(crate) fn build_version_index(recorded: &RecordedRegisters, versions: &Regis
     }
 }
 
-/// Returns the place of each transaction in its session, if the sessions were recorded one after another. Otherwise
-/// returns `None`: then the events are in the order of time.
+/// Returns the place of each transaction in its session, if the sessions were recorded one after another.
+/// Otherwise returns `None`: then the events are in the order of time.
 pub(crate) fn session_places(table: &TxnTable) -> Option<Vec<u32>> {
     let txns = 0..table.len() as u32;
     let changes = txns.clone().skip(1).filter(|txn| table.process(*txn) != table.process(*txn - 1)).count();
@@ -79,5 +80,5 @@ pub(crate) fn session_places(table: &TxnTable) -> Option<Vec<u32>> {
         *done += 1;
         *done
     };
-    timeless.then(|| txns.map(place).collect())
+    if timeless { Some(txns.map(place).collect()) } else { None }
 }

@@ -9,8 +9,8 @@ use history::Value;
 /// The versions of all registers: which transaction wrote each, and which read it.
 #[derive(Debug)]
 pub(crate) struct RegisterVersions {
-    /// For each version, the transaction that wrote it, or [`NONE`]. A failed transaction is given only if no other one
-    /// wrote the version.
+    /// For each version, the transaction that wrote it, or [`NONE`]. A failed transaction is given only if no
+    /// other one wrote the version.
     pub writer: Vec<u32>,
     /// The micro-operation that wrote it, as an index into `TxnTable::all_mops`.
     mop: Vec<u32>,
@@ -20,17 +20,17 @@ pub(crate) struct RegisterVersions {
     pub is_initial: Vec<bool>,
     /// For each transaction, whether it certainly took effect: it is ok, or one of its writes was read.
     pub committed: Vec<bool>,
-    /// One version of each register that cannot be checked, because a value was written to it twice, or the initial
-    /// value was written.
+    /// One version of each register that cannot be checked, because a value was written to it twice, or the
+    /// initial value was written.
     pub ambiguous: Vec<u32>,
     is_ambiguous: Vec<bool>,
     /// The reads of registers that the transaction had not written before: the version and the transaction.
     pub reads: Vec<(u32, u32)>,
-    /// The reads that returned a version of another transaction although the reader had written the register: that other
-    /// transaction and the reader. Models from read atomic on forbid such reads.
+    /// The reads that returned a version of another transaction although the reader had written the register:
+    /// that other transaction and the reader. Models from read atomic on forbid such reads.
     pub reads_after_writes: Vec<(u32, u32)>,
-    /// The cases in which a transaction read a version and then replaced it: the old version, the new one, and the
-    /// transaction.
+    /// The cases in which a transaction read a version and then replaced it: the old version, the new one,
+    /// and the transaction.
     pub updates: Vec<(u32, u32, u32)>,
 }
 
@@ -48,14 +48,15 @@ struct RegisterState {
 }
 
 impl RegisterVersions {
-    /// Derives the versions from the recorded reads and writes, and adds the anomalies that this shows to `direct`.
-    /// `initial` is the initial value of every register, or `None` for nil.
+    /// Derives the versions from the recorded reads and writes, and adds the anomalies that this shows to
+    /// `direct`. `initial` is the initial value of every register, or `None` for nil.
     pub fn of(
         recorded: &RecordedRegisters,
         initial: Option<Value>,
         direct: &mut DirectAnomalies,
     ) -> RegisterVersions {
-        let (table, count) = (&recorded.table, recorded.versions.len());
+        let table = &recorded.table;
+        let count = recorded.versions.len();
         let mut versions = RegisterVersions {
             writer: vec![NONE; count],
             mop: vec![NONE; count],
@@ -83,7 +84,8 @@ impl RegisterVersions {
             }
         }
         let nothing = RegisterState { touched: NONE, now: NONE, external: NONE, wrote: false };
-        let (mut known, mut updater) = (vec![nothing; table.keys()], vec![NONE; count]);
+        let mut known = vec![nothing; table.keys()];
+        let mut updater = vec![NONE; count];
         for txn in (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) == TxnOutcome::Ok) {
             versions.txn(recorded, txn, &mut known, &mut updater, direct);
         }
@@ -123,7 +125,9 @@ impl RegisterVersions {
         let first = span.start as u32;
         for at in span {
             let mop = recorded.table.all_mops()[at];
-            let (key, version, at) = (mop.key(), mop.arg, at as u32);
+            let key = mop.key();
+            let version = mop.arg;
+            let at = at as u32;
             if version == UNREAD {
                 continue;
             }
@@ -163,8 +167,8 @@ impl RegisterVersions {
         self.is_initial[version as usize] || others
     }
 
-    /// Handles a read of a register. `news` says whether it returned another version than the transaction had seen before,
-    /// `wrote` whether the transaction had written the register.
+    /// Handles a read of a register. `news` says whether it returned another version than the transaction had
+    /// seen before, `wrote` whether the transaction had written the register.
     fn read(
         &mut self,
         recorded: &RecordedRegisters,
@@ -175,7 +179,8 @@ impl RegisterVersions {
         direct: &mut DirectAnomalies,
     ) {
         let mop = recorded.table.all_mops()[at as usize];
-        let (key, version) = (mop.key(), mop.arg as usize);
+        let key = mop.key();
+        let version = mop.arg as usize;
         let mut report = |what, other| {
             if news {
                 direct.add(DirectAnomaly { what, key, txns: [txn, other], at });
@@ -210,14 +215,14 @@ impl RegisterVersions {
         }
     }
 
-    /// Returns whether a register cannot be checked, because a value was written to it twice, or the initial value was
-    /// written.
+    /// Returns whether a register cannot be checked, because a value was written to it twice, or the initial
+    /// value was written.
     pub fn is_ambiguous(&self, key: u32) -> bool {
         self.is_ambiguous[key as usize]
     }
 
-    /// Returns whether a version counts when versions are ordered: a committed transaction wrote it, and did not
-    /// overwrite it itself.
+    /// Returns whether a version counts when versions are ordered: a committed transaction wrote it, and did
+    /// not overwrite it itself.
     pub fn counts(&self, version: u32) -> bool {
         let writer = self.writer[version as usize];
         writer != NONE && self.committed[writer as usize] && self.is_final[version as usize]

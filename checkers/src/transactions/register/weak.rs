@@ -1,11 +1,11 @@
 //! Read committed, read atomic and causal consistency, as Biswas and Enea define them.
 //!
-//! *On the Complexity of Checking Transactional Consistency* (OOPSLA 2019): there must be an order of commits that
-//! contains session order and the order of writers and their readers. If a transaction reads a version, no other
-//! writer of that register that the reader should have seen may stand after the version's writer in that order. The
-//! models differ in what a reader should have seen. Only the edges that every such order must have are built, as in
-//! *AWDIT* (Møldrup and Pavlogiannis, PLDI 2025); an order exists if and only if they form no cycle. Takes polynomial
-//! time.
+//! *On the Complexity of Checking Transactional Consistency* (OOPSLA 2019): there must be an order of commits
+//! that contains session order and the order of writers and their readers. If a transaction reads a version,
+//! no other writer of that register that the reader should have seen may stand after the version's writer in
+//! that order. The models differ in what a reader should have seen. Only the edges that every such order must
+//! have are built, as in *AWDIT* (Møldrup and Pavlogiannis, PLDI 2025); an order exists if and only if they
+//! form no cycle. Takes polynomial time.
 
 use super::recorded::RecordedRegisters;
 use super::versions::RegisterVersions;
@@ -17,8 +17,8 @@ use crate::transactions::graph::{Edge, Graph, kind};
 use crate::transactions::phenomenon::{Class, Order, Phenomenon};
 use rustc_hash::FxHashMap;
 
-/// An order of two commits that the expected model requires: `first` must have committed before `second`, because
-/// `reader` should have seen the write of `first` to `key`, and read the version that `second` wrote.
+/// An order of two commits that the expected model requires: `first` must have committed before `second`,
+/// because `reader` should have seen the write of `first` to `key`, and read the version that `second` wrote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ForcedOrder {
     /// The number of the transaction that committed first.
@@ -36,15 +36,16 @@ pub(crate) struct ForcedOrder {
 pub(crate) enum WeakResult {
     /// The history satisfies all models that were checked.
     Valid,
-    /// The anomaly that was found, with cycles of commits that show it and the reasons for the order of these commits.
+    /// The anomaly that was found, with cycles of commits that show it and the reasons for the order of these
+    /// commits.
     Invalid(Finding, Vec<Cycle>, Vec<ForcedOrder>),
     /// The check needs more memory than the budget allows.
     TooLarge,
 }
 
-/// Checks read committed, then read atomic, then causal consistency, and returns the first violation. `until` is the
-/// anomaly that the last model to check forbids. In cycles, the number after the last transaction stands for the
-/// initial state, which wrote every register.
+/// Checks read committed, then read atomic, then causal consistency, and returns the first violation. `until`
+/// is the anomaly that the last model to check forbids. In cycles, the number after the last transaction
+/// stands for the initial state, which wrote every register.
 pub(crate) fn check_recorded(
     recorded: &RecordedRegisters,
     versions: &RegisterVersions,
@@ -106,7 +107,8 @@ struct Facts<'h> {
 impl<'h> Facts<'h> {
     fn of(recorded: &'h RecordedRegisters, versions: &'h RegisterVersions) -> Facts<'h> {
         let table = &recorded.table;
-        let (count, start) = (table.len(), table.len() as u32);
+        let count = table.len();
+        let start = table.len() as u32;
         let mut facts = Facts {
             recorded,
             versions,
@@ -171,7 +173,8 @@ impl<'h> Facts<'h> {
         forced
     }
 
-    /// Read atomic: all writes of the previous transactions of the session, and of those read from, are visible.
+    /// Read atomic: all writes of the previous transactions of the session, and of those read from, are
+    /// visible.
     fn atomic(&self) -> Vec<ForcedOrder> {
         let mut forced = Vec::new();
         for reader in self.readers() {
@@ -194,8 +197,8 @@ impl<'h> Facts<'h> {
         forced
     }
 
-    /// Causal consistency: everything on which a transaction depends, by sessions and reads over any number of steps,
-    /// is visible.
+    /// Causal consistency: everything on which a transaction depends, by sessions and reads over any number
+    /// of steps, is visible.
     fn causal(&self, budget: &Budget) -> Option<Vec<ForcedOrder>> {
         let sessions = self.recorded.table.processes();
         if self.recorded.table.len() * sessions * size_of::<u32>() > budget.bytes {
@@ -250,7 +253,8 @@ impl<'h> Facts<'h> {
 
     /// Returns short cycles of that graph, if there are any.
     fn cycles(&self, forced: &[ForcedOrder]) -> Vec<Cycle> {
-        let (class, order) = (Class::G2Item, Order::Process);
+        let class = Class::G2Item;
+        let order = Order::Process;
         let graph = self.graph(forced);
         let all = graph.components(mask(class, order));
         if all.is_acyclic() {
@@ -265,7 +269,8 @@ impl<'h> Facts<'h> {
     }
 }
 
-/// Returns the reason in `forced` why `first` must have committed before `second`, or `None` if there is none.
+/// Returns the reason in `forced` why `first` must have committed before `second`, or `None` if there is
+/// none.
 pub(crate) fn reason(forced: &[ForcedOrder], first: u32, second: u32) -> Option<ForcedOrder> {
     forced.iter().copied().find(|one| one.first == first && one.second == second)
 }

@@ -1,10 +1,10 @@
 //! Bank accounts: transfers move money, and never create or lose any.
 //!
-//! Every complete read of all balances returns only known accounts, one balance each, and always the same total. These are the
-//! semantics of Jepsen's `bank` checker. An empty account may be left out, unless the accounts are given.
-//! If a read returns another total, the explanation names the transfers that
-//! would account for the difference if only one half of them was visible. Takes one pass over the reads, and another
-//! over the transfers for each of the first wrong totals.
+//! Every complete read of all balances returns only known accounts, one balance each, and always the same
+//! total. These are the semantics of Jepsen's `bank` checker. An empty account may be left out, unless the
+//! accounts are given. If a read returns another total, the explanation names the transfers that would
+//! account for the difference if only one half of them was visible. Takes one pass over the reads, and
+//! another over the transfers for each of the first wrong totals.
 //!
 //! A wrong total is the worst anomaly and is reported first.
 
@@ -21,11 +21,11 @@ const EXPLAINED: usize = 20;
 /// Checks that transfers between bank accounts never change the total balance.
 #[derive(Debug, Clone, Default)]
 pub struct Bank {
-    /// The expected sum of all balances. If this is `None`, the sum before the first transfer is expected, or if that was
-    /// not read, the earliest sum that lasted.
+    /// The expected sum of all balances. If this is `None`, the sum before the first transfer is expected, or
+    /// if that was not read, the earliest sum that lasted.
     pub total: Option<i64>,
-    /// The accounts that every read must return. If this is `None`, a read may return those of the first read, and
-    /// those that a transfer has named.
+    /// The accounts that every read must return. If this is `None`, a read may return those of the first
+    /// read, and those that a transfer has named.
     pub accounts: Option<BTreeSet<Key>>,
     /// Whether balances may be negative. If not, a negative balance is an anomaly.
     pub overdraft: bool,
@@ -85,7 +85,8 @@ impl Bank {
         };
         let total = self.total.map_or_else(|| initial_total(history, &reads), i128::from);
         let named = named_accounts(history, first);
-        let (mut anomalies, mut wrong_totals) = (Vec::new(), 0);
+        let mut anomalies = Vec::new();
+        let mut wrong_totals = 0;
         for (op, all) in &reads {
             let is_account = |key: &Key| match &self.accounts {
                 Some(accounts) => accounts.contains(key),
@@ -122,7 +123,8 @@ impl Bank {
     }
 }
 
-/// Returns the accounts of the first read and of all transfers, each with the event from which on it may exist.
+/// Returns the accounts of the first read and of all transfers, each with the event from which on it may
+/// exist.
 fn named_accounts(history: &History, first: &[(Key, i64)]) -> BTreeMap<Key, usize> {
     let mut accounts: BTreeMap<Key, usize> = first.iter().map(|(key, _)| (*key, 0)).collect();
     for op in history.ops() {
@@ -137,8 +139,9 @@ fn named_accounts(history: &History, first: &[(Key, i64)]) -> BTreeMap<Key, usiz
 /// A successful read of all accounts, with the balances.
 type Read<'h> = (Op<'h>, &'h [(Key, i64)]);
 
-/// Returns the total with which the accounts began. A read can be wrong for a moment, if it sees half of a transfer, and
-/// all later ones can be wrong for good, if money is lost. So neither the first nor the most frequent total is always right.
+/// Returns the total with which the accounts began. A read can be wrong for a moment, if it sees half of a
+/// transfer, and all later ones can be wrong for good, if money is lost. So neither the first nor the most
+/// frequent total is always right.
 fn initial_total(history: &History, reads: &[Read<'_>]) -> i128 {
     let moves = |op: &Op<'_>| matches!(op.call, Call::Transfer { .. }) && !op.outcome.is_fail();
     let transfers: Vec<usize> = history.ops().filter(moves).map(|op| op.invoked).collect();
@@ -181,8 +184,8 @@ fn sum(balances: &[(Key, i64)]) -> i128 {
 }
 
 impl Bank {
-    /// Returns the names and explanations of the anomalies of one read. `hint` gets the difference of a wrong total and
-    /// returns what may explain it.
+    /// Returns the names and explanations of the anomalies of one read. `hint` gets the difference of a wrong
+    /// total and returns what may explain it.
     fn anomalies_of(
         &self,
         all: &[(Key, i64)],
@@ -224,11 +227,15 @@ fn half_visible(history: &History, read: &Op<'_>, difference: i128) -> String {
         Call::Transfer { from, to, amount }
             if i128::from(*amount).abs() == difference.abs() && !op.outcome.is_fail() =>
         {
-            // A transfer that ended before the read is no candidate unless its outcome is unknown: then it can take
-            // effect later.
+            // A transfer that ended before the read is no candidate unless its outcome is unknown: then it
+            // can take effect later.
             let under_way = op.invoked < end
                 && op.completed.is_none_or(|at| at > read.invoked || op.outcome.is_unknown());
-            under_way.then(|| format!("{amount} from {from} to {to} (event {})", EventNumber(op.invoked)))
+            if under_way {
+                Some(format!("{amount} from {from} to {to} (event {})", EventNumber(op.invoked)))
+            } else {
+                None
+            }
         }
         _ => None,
     };

@@ -1,16 +1,16 @@
 //! Conditional inserts: of several inserts for one key, only one may succeed.
 //!
-//! An insert is a compare-and-set from nil, or the addition of an element under a key, by a transaction that inserts
-//! only if nothing exists for the key yet. If two succeed, each read before the other had written: an anti-dependency
-//! cycle through a predicate, Adya's G2 (*Weak Consistency*, 1999, §3.2.4), which serializability forbids. Semantics
-//! of Jepsen's `g2`. Takes linear time.
+//! An insert is a compare-and-set from nil, or the addition of an element under a key, by a transaction that
+//! inserts only if nothing exists for the key yet. If two succeed, each read before the other had written: an
+//! anti-dependency cycle through a predicate, Adya's G2 (*Weak Consistency*, 1999, §3.2.4), which
+//! serializability forbids. Semantics of Jepsen's `g2`. Takes linear time.
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Op};
 
-/// Checks that at most one conditional insert of each key succeeds. Such an insert is a compare-and-set from nil, or an
-/// addition that requires that nothing exists for the key yet.
+/// Checks that at most one conditional insert of each key succeeds. Such an insert is a compare-and-set from
+/// nil, or an addition that requires that nothing exists for the key yet.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ConditionalInsert;
 
@@ -25,7 +25,10 @@ impl Checker for ConditionalInsert {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut keys, mut contested, mut removed) = (Vec::new(), 0, 0, None);
+        let mut anomalies = Vec::new();
+        let mut keys = 0;
+        let mut contested = 0;
+        let mut removed = None;
         for (key, ops) in history.by_key() {
             let inserts: Vec<_> = ops
                 .iter()
@@ -50,7 +53,11 @@ impl Checker for ConditionalInsert {
             }
         }
         let unknown_reason = removed.or_else(|| {
-            (contested == 0).then(|| hints::too_little("no key had several inserts of which one succeeded"))
+            if contested == 0 {
+                Some(hints::too_little("no key had several inserts of which one succeeded"))
+            } else {
+                None
+            }
         });
         Report::conclude(
             self.name(),

@@ -1,16 +1,17 @@
 //! Insert order: a read that returns a later insert must return the earlier ones, too.
 //!
-//! * By real time: if an element was acknowledged before the addition of another began, no read may return the second
-//!   without the first. Strict serializability guarantees this, serializability does not: Jepsen's `causal-reverse`
-//!   (CockroachDB's `comments`).
-//! * By session: if a process added one element before another, no read may return the second without the first:
-//!   CockroachDB's `sequential`.
+//! * By real time: if an element was acknowledged before the addition of another began, no read may return
+//!   the second without the first. Strict serializability guarantees this, serializability does not: Jepsen's
+//!   `causal-reverse` (CockroachDB's `comments`).
+//! * By session: if a process added one element before another, no read may return the second without the
+//!   first: CockroachDB's `sequential`.
 //!
-//! Elements are added to a set one by one (or written: Jepsen's workload calls it that) and read as a whole. Or they
-//! are keys, each written by one transaction, and read by transactions that read several at once.
+//! Elements are added to a set one by one (or written: Jepsen's workload calls it that) and read as a whole.
+//! Or they are keys, each written by one transaction, and read by transactions that read several at once.
 //!
-//! If the acknowledged additions are sorted by their completion, each element requires a prefix of them. So one
-//! number per element and one pass over each read are enough: O(n log n) time, plus the size of the reads.
+//! If the acknowledged additions are sorted by their completion, each element requires a prefix of them. So
+//! one number per element and one pass over each read are enough: O(n log n) time, plus the size of the
+//! reads.
 
 use crate::explanation::hints;
 use crate::explanation::phrase::{removals, written_twice};
@@ -19,7 +20,8 @@ use history::{Call, History, Key, Mop, MopResult, Op, Outcome, ProcessId, Reply,
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Which inserts count as earlier than another one. A read that returns an insert must also return all earlier ones.
+/// Which inserts count as earlier than another one. A read that returns an insert must also return all
+/// earlier ones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Earlier {
     /// Real time: an insert is earlier if it was acknowledged before the other one was invoked.
@@ -29,8 +31,8 @@ pub enum Earlier {
     Session,
 }
 
-/// Checks that every read which returns an insert also returns all earlier ones. An insert adds an element to a set, or
-/// is the only write of a key, by a transaction.
+/// Checks that every read which returns an insert also returns all earlier ones. An insert adds an element to
+/// a set, or is the only write of a key, by a transaction.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct InsertOrder {
     /// Which inserts count as earlier: by real time, or only those of the same process.
@@ -56,7 +58,9 @@ impl Checker for InsertOrder {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut reads, mut unknown_reason) = (Vec::new(), 0, None);
+        let mut anomalies = Vec::new();
+        let mut reads = 0;
+        let mut unknown_reason = None;
         for (key, ops) in history.by_key() {
             if let Some(why) = removals(key, &ops) {
                 unknown_reason = Some(why);
@@ -103,12 +107,10 @@ struct Chain<'a> {
 fn addition(op: &Op<'_>) -> Option<Addition> {
     let (Call::Add { value, .. } | Call::Write { value, .. }) = op.call else { return None };
     let acked = op.completed.filter(|_| op.outcome.is_ok());
-    (!op.outcome.is_fail()).then_some(Addition {
-        value: *value,
-        process: op.process,
-        invoked: op.invoked,
-        acked,
-    })
+    if op.outcome.is_fail() {
+        return None;
+    }
+    Some(Addition { value: *value, process: op.process, invoked: op.invoked, acked })
 }
 
 impl InsertOrder {
@@ -116,7 +118,7 @@ impl InsertOrder {
     fn chains<'a>(&self, additions: &'a [Addition]) -> Vec<Chain<'a>> {
         let mut groups: BTreeMap<Option<ProcessId>, Vec<&Addition>> = BTreeMap::new();
         for addition in additions {
-            let group = (self.earlier == Earlier::Session).then_some(addition.process);
+            let group = if self.earlier == Earlier::Session { Some(addition.process) } else { None };
             groups.entry(group).or_default().push(addition);
         }
         let origins = self.origins(additions);
@@ -132,9 +134,9 @@ impl InsertOrder {
         groups.into_values().map(chain).collect()
     }
 
-    /// Returns the invocation of the first addition of each value. A value that was added again, such as after a timeout,
-    /// may be visible since its first addition, which requires the fewest others. In session order, `None` if several
-    /// processes added the value: it is unknown which of these additions a read saw.
+    /// Returns the invocation of the first addition of each value. A value that was added again, such as
+    /// after a timeout, may be visible since its first addition, which requires the fewest others. In session
+    /// order, `None` if several processes added the value: it is unknown which of these additions a read saw.
     fn origins(&self, additions: &[Addition]) -> BTreeMap<Value, Option<usize>> {
         let mut first: BTreeMap<Value, &Addition> = BTreeMap::new();
         let mut origins = BTreeMap::new();
@@ -153,7 +155,8 @@ fn missing_insert(key: Key, chain: &Chain<'_>, present: &BTreeSet<Value>, read: 
     let (missed, earlier) = chain.acked.iter().enumerate().find(|(_, one)| !present.contains(&one.value))?;
     let requiring = chain.required.iter().filter(|(one, _)| present.contains(&one.value));
     let (later, _) = requiring.max_by_key(|(_, count)| *count).filter(|(_, count)| *count > missed)?;
-    let (a, b) = (earlier.value, later.value);
+    let a = earlier.value;
+    let b = later.value;
     let explanation = format!(
         "A read of {key} returned {b} but not {a}, which was acknowledged before the addition of {b} began."
     );
@@ -162,8 +165,8 @@ fn missing_insert(key: Key, chain: &Chain<'_>, present: &BTreeSet<Value>, read: 
     Some(Anomaly::new("insert seen without an earlier one", key, explanation, events))
 }
 
-/// Returns the keys that a transaction read, each with whether it was written, if it read several and did nothing
-/// else.
+/// Returns the keys that a transaction read, each with whether it was written, if it read several and did
+/// nothing else.
 fn reading(op: Op<'_>) -> Option<(Op<'_>, Vec<(Key, bool)>)> {
     let (Call::Txn { mops }, Outcome::Ok(Reply::Txn(results))) = (op.call, op.outcome) else { return None };
     let read = |(mop, got): (&Mop, &MopResult)| match (mop, got) {
@@ -205,7 +208,7 @@ impl Inserted {
         let known = |(key, present): &(Key, bool)| Some((*key, *present, self.0.get(key)?));
         let mut groups: BTreeMap<Option<ProcessId>, [Option<(Key, Addition)>; 2]> = BTreeMap::new();
         for (key, present, addition) in results.iter().filter_map(known) {
-            let group = (earlier == Earlier::Session).then_some(addition.process);
+            let group = if earlier == Earlier::Session { Some(addition.process) } else { None };
             let [missed, latest] = groups.entry(group).or_default();
             // The missing key that was acknowledged first, and the visible key with the latest write.
             match (present, addition.acked) {
@@ -219,7 +222,8 @@ impl Inserted {
             }
         }
         groups.into_values().find_map(|[missed, latest]| {
-            let ((a, one), (b, other)) = (missed?, latest?);
+            let (a, one) = missed?;
+let (b, other) = latest?;
             let acked = one.acked.filter(|acked| *acked < other.invoked)?;
             let explanation = format!(
                 "A read returned {b} as written but not {a}, though {a} was acknowledged before the write of {b} began."
@@ -297,8 +301,8 @@ mod tests {
     fn reads_of_keys_agree_with_the_definition() {
         for code in 0..1usize << 6 {
             // A write that stays open is acknowledged only after all writes began.
-            let (open, results) =
-                (|key: usize| code >> (3 + key) & 1 == 1, |key: usize| code >> key & 1 == 1);
+            let open = |key: usize| code >> (3 + key) & 1 == 1;
+            let results = |key: usize| code >> key & 1 == 1;
             let process = |key: usize| ["A", "B", "C"][key];
             let mut lines: Vec<String> = Vec::new();
             lines

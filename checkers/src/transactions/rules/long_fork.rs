@@ -1,11 +1,12 @@
 //! Long fork: all readers must see independent writes in the same order.
 //!
-//! Every key is written once, and transactions read groups of keys. Of two reads of one group, one must contain every
-//! write that the other contains. If each contains a write that the other lacks, they saw the two writes in opposite
-//! orders: a *long fork* (Sovran et al., *Transactional storage for geo-replicated systems*, SOSP 2011, §3), which
-//! parallel snapshot isolation allows and snapshot isolation forbids. Sorted by the number of writes that they
-//! contain, only neighbours need to be compared: if each includes the one before it, all are comparable. So this
-//! takes O(n log n) time, while Jepsen's `long-fork` compares every pair.
+//! Every key is written once, and transactions read groups of keys. Of two reads of one group, one must
+//! contain every write that the other contains. If each contains a write that the other lacks, they saw the
+//! two writes in opposite orders: a *long fork* (Sovran et al., *Transactional storage for geo-replicated
+//! systems*, SOSP 2011, §3), which parallel snapshot isolation allows and snapshot isolation forbids. Sorted
+//! by the number of writes that they contain, only neighbours need to be compared: if each includes the one
+//! before it, all are comparable. So this takes O(n log n) time, while Jepsen's `long-fork` compares every
+//! pair.
 
 use crate::explanation::hints;
 use crate::explanation::phrase::written_twice;
@@ -13,8 +14,8 @@ use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Key, Mop, MopResult, Op, Outcome, Reply, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks that no two reads observe two independent writes in opposite orders, which is called a long fork. Every key
-/// must be written only once.
+/// Checks that no two reads observe two independent writes in opposite orders, which is called a long fork.
+/// Every key must be written only once.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LongFork;
 
@@ -52,7 +53,8 @@ impl Checker for LongFork {
                 groups.entry(reading.keys().copied().collect()).or_default().push((reading, op.invoked));
             }
         }
-        let (mut anomalies, mut reads) = (Vec::new(), 0);
+        let mut anomalies = Vec::new();
+        let mut reads = 0;
         for (keys, readings) in &mut groups {
             // Many systems return nil for an empty list, which does not make it a register.
             if keys.iter().filter(|key| !lists.contains(*key)).count() > 1 {
@@ -62,7 +64,7 @@ impl Checker for LongFork {
             anomalies.extend(readings.windows(2).filter_map(|pair| fork(&pair[0], &pair[1])));
         }
         let unknown_reason =
-            (reads == 0).then(|| hints::too_little("no read of several registers succeeded"));
+            if reads == 0 { Some(hints::too_little("no read of several registers succeeded")) } else { None };
         let summary = format!("{reads} reads of {} groups saw the writes in one order", groups.len());
         Report::conclude(self.name(), anomalies, unknown_reason, summary)
             .measure("groups", groups.len())
@@ -85,15 +87,16 @@ fn reading(op: &Op<'_>, mops: &[Mop]) -> Option<BTreeMap<Key, Option<Value>>> {
         _ => None,
     };
     let reading: BTreeMap<_, _> = mops.iter().zip(results).filter_map(saw).collect();
-    (all_read && reading.len() > 1).then_some(reading)
+    if all_read && reading.len() > 1 { Some(reading) } else { None }
 }
 
-/// Compares two reads; the first contains no more writes than the second. Reports a fork if it contains one that the
-/// second lacks.
+/// Compares two reads; the first contains no more writes than the second. Reports a fork if it contains one
+/// that the second lacks.
 fn fork((less, one): &Reading, (more, other): &Reading) -> Option<Anomaly> {
     let only_less = less.iter().find(|(key, value)| value.is_some() && more[*key] != **value)?;
     let only_more = more.iter().find(|(key, value)| value.is_some() && less[*key] != **value);
-    let (key, value) = (only_less.0, only_less.1.unwrap_or(Value(0)));
+    let key = only_less.0;
+    let value = only_less.1.unwrap_or(Value(0));
     Some(match (more[key], only_more) {
         (Some(changed), _) => {
             let explanation = format!("{key} was read as {value} and as {changed}, but is written once.");

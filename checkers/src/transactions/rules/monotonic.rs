@@ -1,16 +1,17 @@
 //! Monotonic timestamps: a row must not have an earlier timestamp than one that was added before it.
 //!
-//! Clients add rows, and the system gives each a timestamp. At the end all rows are read with their timestamps. If the
-//! addition of one row had returned before that of another began, the timestamps must be in this order or equal; no
-//! acknowledged row may be lost, and none may appear twice. An addition of unknown outcome, such as one that was retried
-//! without an answer, may take effect at any later time, so its row may have any later timestamp. Concurrent additions
-//! may take effect in any order.
+//! Clients add rows, and the system gives each a timestamp. At the end all rows are read with their
+//! timestamps. If the addition of one row had returned before that of another began, the timestamps must be
+//! in this order or equal; no acknowledged row may be lost, and none may appear twice. An addition of unknown
+//! outcome, such as one that was retried without an answer, may take effect at any later time, so its row may
+//! have any later timestamp. Concurrent additions may take effect in any order.
 //!
-//! In CockroachDB's test `monotonic`, each transaction reads the largest value and adds the next one. So its values show the
-//! order of the additions, also of concurrent ones. The reader of such histories puts the additions in this order.
+//! In CockroachDB's test `monotonic`, each transaction reads the largest value and adds the next one. So its
+//! values show the order of the additions, also of concurrent ones. The reader of such histories puts the
+//! additions in this order.
 //!
-//! A wrong timestamp is often caused by a skewed clock: compare the anomaly with the clock faults of that time. Takes
-//! O(n log n) time.
+//! A wrong timestamp is often caused by a skewed clock: compare the anomaly with the clock faults of that
+//! time. Takes O(n log n) time.
 
 use crate::explanation::hints;
 use crate::explanation::phrase::removals;
@@ -18,8 +19,9 @@ use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Op, Outcome, Reply, Value};
 use std::collections::BTreeMap;
 
-/// Checks that the timestamps that the system gave to the rows of a table agree with the order in which the rows were
-/// added, and that no acknowledged row is lost. Uses the last read of all rows: a [`Call::Watch`] with `after: 0`.
+/// Checks that the timestamps that the system gave to the rows of a table agree with the order in which the
+/// rows were added, and that no acknowledged row is lost. Uses the last read of all rows: a [`Call::Watch`]
+/// with `after: 0`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Monotonic;
 
@@ -46,7 +48,10 @@ impl Checker for Monotonic {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut row_count, mut known, mut reads) = (Vec::new(), 0, 0, 0);
+        let mut anomalies = Vec::new();
+        let mut row_count = 0;
+        let mut known = 0;
+        let mut reads = 0;
         let mut removed = None;
         for (key, ops) in history.by_key() {
             if let Some(why) = removals(key, &ops) {
@@ -77,7 +82,9 @@ impl Checker for Monotonic {
                 report("stamps out of order", explanation, &began);
             }
             let mut copies: BTreeMap<Value, usize> = BTreeMap::new();
-            rows.iter().for_each(|(_, value)| *copies.entry(*value).or_default() += 1);
+            for (_, value) in rows.iter() {
+                *copies.entry(*value).or_default() += 1;
+            }
             for (value, count) in copies.iter().filter(|(_, count)| **count > 1) {
                 report("duplicate row", format!("{value} appears {count} times."), &[]);
             }
@@ -116,7 +123,8 @@ impl Checker for Monotonic {
     }
 }
 
-/// Returns when each row was added, unless its addition failed. `ops` must be in the order of their invocations.
+/// Returns when each row was added, unless its addition failed. `ops` must be in the order of their
+/// invocations.
 fn additions(ops: &[Op<'_>]) -> BTreeMap<Value, Addition> {
     let mut additions: BTreeMap<Value, Addition> = BTreeMap::new();
     for op in ops.iter().filter(|op| !op.outcome.is_fail()) {
@@ -139,8 +147,9 @@ fn sorted_rows(rows: &[(u64, Value)], additions: &BTreeMap<Value, Addition>) -> 
     sorted
 }
 
-/// Returns pairs of rows with timestamps in the wrong order: the first has the earlier one, but the second had been added
-/// before the addition of the first began. `sorted` must be sorted by timestamp. No row is the first of several pairs.
+/// Returns pairs of rows with timestamps in the wrong order: the first has the earlier one, but the second
+/// had been added before the addition of the first began. `sorted` must be sorted by timestamp. No row is the
+/// first of several pairs.
 fn out_of_order(sorted: &[Row]) -> Vec<[Row; 2]> {
     let mut found: Vec<[Row; 2]> = Vec::new();
     // Of the rows with earlier timestamps, the one whose addition began last.
@@ -204,8 +213,8 @@ mod tests {
         }
     }
 
-    /// Returns whether these rows can have been added one after the other, each between the beginning and the end of its
-    /// addition, so that no later one has an earlier timestamp.
+    /// Returns whether these rows can have been added one after the other, each between the beginning and the
+    /// end of its addition, so that no later one has an earlier timestamp.
     fn has_order(rows: &[Row]) -> bool {
         let can_precede = |row: &Row, other: &Row| {
             row.stamp <= other.stamp && other.addition.ended.is_none_or(|ended| row.addition.began < ended)
@@ -215,9 +224,12 @@ mod tests {
         rows.is_empty() || (0..rows.len()).any(|next| is_first(next) && has_order(&rest(next)))
     }
 
-    /// Random additions of single clients, some of unknown outcome, and a read of the rows with random timestamps.
+    /// Random additions of single clients, some of unknown outcome, and a read of the rows with random
+    /// timestamps.
     fn random(rng: &mut Rng) -> (History, Vec<Row>) {
-        let (mut history, mut rows, mut open) = (History::new(), Vec::<Row>::new(), Vec::new());
+        let mut history = History::new();
+        let mut rows = Vec::<Row>::new();
+        let mut open = Vec::new();
         let mut push = |event| {
             let index = history.len();
             history.push(Time(index as u64), event).unwrap();
@@ -226,7 +238,8 @@ mod tests {
         let node = NodeId(1);
         for _ in 0..rng.between(4, 12) {
             if open.is_empty() || rng.below(2) == 0 {
-                let (place, value) = (rows.len(), Value(rows.len() as i64));
+                let place = rows.len();
+                let value = Value(rows.len() as i64);
                 let call = Call::Add { key: Key(0), value };
                 let began = push(Event::Invoke { process: ProcessId(place as u32), node, call });
                 let stamp = began as u64 + rng.below(12);

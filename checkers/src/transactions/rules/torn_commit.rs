@@ -1,22 +1,23 @@
 //! Torn commits: after a run, each transaction is visible as a whole or not at all.
 //!
-//! This uses only the results that clients got. After everything was repaired, the writes of a transaction must be
-//! present on every key or on none. In lists that is exact: an element is present or not. A register may have been
-//! overwritten since, so a write counts as missing only if the key still has a value that is certainly older: nil, or
-//! the value of a transaction that had completed before this one began. The latter assumes that a write replaces the
-//! writes of that key that had completed before it began. Torn commits violate atomicity at any level of isolation; a
-//! single fractured read during the run is left to the checkers of isolation. A transaction of unknown outcome may
-//! still take effect between two final reads, so it is torn only if the read that lacks its write came later. If a
-//! history has no phases, reads after the end of the last write count as final. Takes O(n log n) time, and for each
-//! transaction time in the square of its writes.
+//! This uses only the results that clients got. After everything was repaired, the writes of a transaction
+//! must be present on every key or on none. In lists that is exact: an element is present or not. A register
+//! may have been overwritten since, so a write counts as missing only if the key still has a value that is
+//! certainly older: nil, or the value of a transaction that had completed before this one began. The latter
+//! assumes that a write replaces the writes of that key that had completed before it began. Torn commits
+//! violate atomicity at any level of isolation; a single fractured read during the run is left to the
+//! checkers of isolation. A transaction of unknown outcome may still take effect between two final reads, so
+//! it is torn only if the read that lacks its write came later. If a history has no phases, reads after the
+//! end of the last write count as final. Takes O(n log n) time, and for each transaction time in the square
+//! of its writes.
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, Event, History, Key, Mop, MopResult, Op, Outcome, Phase, Reply, TimedEvent, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks that, in the reads at the end of a run, the writes of each transaction are all present or all missing. No
-/// value may be written to a key twice.
+/// Checks that, in the reads at the end of a run, the writes of each transaction are all present or all
+/// missing. No value may be written to a key twice.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TornCommit;
 
@@ -43,7 +44,8 @@ impl FinalRead {
     }
 }
 
-/// Returns the summary of a valid history with so many `visible` transactions, of which some were only partly read.
+/// Returns the summary of a valid history with so many `visible` transactions, of which some were only partly
+/// read.
 fn summary(visible: usize, partly_read: usize) -> String {
     let summary = format!("{visible} transactions are visible at the end");
     match partly_read {
@@ -59,7 +61,9 @@ impl Checker for TornCommit {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let began = final_reads_start(history);
-        let (final_values, mut writers, mut txns) = (last_reads(history, began), BTreeMap::new(), Vec::new());
+        let final_values = last_reads(history, began);
+        let mut writers = BTreeMap::new();
+        let mut txns = Vec::new();
         for op in history.ops() {
             let written = written(&op);
             for (key, value) in &written {
@@ -71,7 +75,8 @@ impl Checker for TornCommit {
             txns.push((op, written));
         }
         let mut anomalies = Vec::new();
-        let (mut complete, mut partly_read) = (0, 0);
+        let mut complete = 0;
+        let mut partly_read = 0;
         for (op, written) in txns.iter().filter(|(op, _)| op.invoked < began) {
             let present = written.iter().filter(|(key, value)| {
                 final_values.get(key).is_some_and(|final_values| final_values.has_value(*value))
@@ -118,8 +123,11 @@ impl Checker for TornCommit {
                 _ => {}
             }
         }
-        let unknown_reason =
-            (complete == 0).then(|| hints::ends_early("no final read contains a write of a transaction"));
+        let unknown_reason = if complete == 0 {
+            Some(hints::ends_early("no final read contains a write of a transaction"))
+        } else {
+            None
+        };
         Report::conclude(self.name(), anomalies, unknown_reason, summary(complete, partly_read))
             .measure("keys with a final read", final_values.len())
             .measure("transactions visible at the end", complete)
@@ -127,8 +135,8 @@ impl Checker for TornCommit {
     }
 }
 
-/// Returns whether the transaction `op` had certainly taken effect when `key` was read last: it was acknowledged, or an earlier
-/// read contains one of its writes, which are in `present`.
+/// Returns whether the transaction `op` had certainly taken effect when `key` was read last: it was
+/// acknowledged, or an earlier read contains one of its writes, which are in `present`.
 fn came_after_commit(
     op: &Op<'_>,
     key: &Key,
@@ -240,7 +248,8 @@ mod tests {
             ("A txn w1=7 w2=7; A txn w2=8; B txn r1=7 r2=8", Verdict::Valid, ""),
             ("C txn w2=8 (; A txn w1=7 w2=7; C ); B txn r1=7 r2=8", Verdict::Valid, ""),
             ("A txn w1=7 w2=7; B txn r1=nil r2=nil", Verdict::Invalid, "lost commit"),
-            // The transaction of unknown outcome may take effect after the first read, but not before it and after it.
+            // The transaction of unknown outcome may take effect after the first read, but not before it and
+            // after it.
             ("D txn w3=1; A txn w1=7 w2=7 ?; B txn r1=nil r3=1; C txn r2=7", Verdict::Valid, ""),
             ("D txn w3=1; A txn w1=7 w2=7 ?; B txn r1=nil r2=7 r3=1", Verdict::Valid, ""),
             ("D txn w3=1; A txn w1=7 w2=7 ?; B txn r1=7 r3=1; C txn r2=nil", Verdict::Invalid, "torn commit"),

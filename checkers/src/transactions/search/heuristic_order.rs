@@ -1,5 +1,5 @@
-//! Guesses an order in which the transactions may have run, for histories with times that do not show it. The search
-//! for an order of versions starts from this guess.
+//! Guesses an order in which the transactions may have run, for histories with times that do not show it. The
+//! search for an order of versions starts from this guess.
 
 use super::version_index::VersionIndex;
 use crate::transactions::direct_anomalies::NONE;
@@ -7,22 +7,26 @@ use crate::transactions::graph::{Edge, Graph};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Guesses an order of the transactions, and returns the place of each vertex in it. The order follows the edges as far
-/// as they form no cycle, and replaces a version after all its reads as far as possible. Of several candidates, the one
-/// with the least `rank` comes first.
+/// Guesses an order of the transactions, and returns the place of each vertex in it. The order follows the
+/// edges as far as they form no cycle, and replaces a version after all its reads as far as possible. Of
+/// several candidates, the one with the least `rank` comes first.
 pub(crate) fn places(vertices: usize, edges: &[Edge], rank: &[u64], index: &VersionIndex) -> Vec<u32> {
     let mut objects =
         CurrentVersions { index, left: index.reader_counts(), held: index.initial_versions.clone() };
     let graph = Graph::new(vertices, edges);
     let mut waits = vec![0u32; vertices];
-    edges.iter().for_each(|edge| waits[edge.ends().1 as usize] += 1);
+    for edge in edges.iter() {
+        waits[edge.ends().1 as usize] += 1;
+    }
     let rank = |vertex: u32| rank.get(vertex as usize).copied().unwrap_or(0);
     let free = (0..vertices as u32).filter(|vertex| waits[*vertex as usize] == 0);
     let mut ready: BinaryHeap<_> = free.map(|vertex| Reverse((rank(vertex), vertex))).collect();
-    // Transactions that wait only for the readers of a version; they are tried again when one of those has run.
+    // Transactions that wait only for the readers of a version; they are tried again when one of those has
+    // run.
     let mut parked: BinaryHeap<Reverse<(u64, u32)>> = BinaryHeap::new();
     let mut waiting_for: Vec<Vec<u32>> = vec![Vec::new(); index.object.len()];
-    let (mut places, mut next) = (vec![u32::MAX; vertices], 0);
+    let mut places = vec![u32::MAX; vertices];
+    let mut next = 0;
     loop {
         let (vertex, forced) = match ready.pop() {
             Some(Reverse((_, vertex))) => (vertex, false),
@@ -55,8 +59,8 @@ pub(crate) fn places(vertices: usize, edges: &[Edge], rank: &[u64], index: &Vers
     }
 }
 
-/// Returns the latest rank that each vertex can have: the least of its own `rank` and the ranks of all vertices that
-/// must come after it. Returns `None` if the edges form a cycle.
+/// Returns the latest rank that each vertex can have: the least of its own `rank` and the ranks of all
+/// vertices that must come after it. Returns `None` if the edges form a cycle.
 pub(crate) fn deadlines(vertices: usize, edges: &[Edge], rank: &[u64]) -> Option<Vec<u64>> {
     let graph = Graph::new(vertices, edges);
     let components = graph.components(u32::MAX);

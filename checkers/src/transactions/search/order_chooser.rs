@@ -1,8 +1,8 @@
 //! Proposes orders of versions, and learns from those that fail.
 //!
-//! If an order leaves a forbidden cycle, at least one of the choices on it is wrong, which is a clause for a SAT solver.
-//! The solver proposes other choices, until no cycle is left or the clauses contradict each other. Only choices that
-//! lay on a cycle become variables; all others stay as they were guessed.
+//! If an order leaves a forbidden cycle, at least one of the choices on it is wrong, which is a clause for a
+//! SAT solver. The solver proposes other choices, until no cycle is left or the clauses contradict each
+//! other. Only choices that lay on a cycle become variables; all others stay as they were guessed.
 
 use super::polygraph::{Choice, VersionGroup};
 use super::saturate::ForbiddenCycle;
@@ -20,8 +20,8 @@ pub(crate) struct OrderChooser<'g> {
     certain: Vec<Vec<(u32, u32, bool)>>,
     /// The choices that were derived.
     derived: FxHashSet<Choice>,
-    /// The variable of each choice on some cycle: the group and two positions in the guessed order. True means the
-    /// opposite order.
+    /// The variable of each choice on some cycle: the group and two positions in the guessed order. True
+    /// means the opposite order.
     variables: FxHashMap<Choice, Var>,
     /// The same, by group.
     chosen: FxHashMap<u32, Vec<(u32, u32, Var)>>,
@@ -55,7 +55,8 @@ impl<'g> OrderChooser<'g> {
         }
     }
 
-    /// Returns the order of each group by its known pairs, otherwise as guessed; `None` if these pairs form a cycle.
+    /// Returns the order of each group by its known pairs, otherwise as guessed; `None` if these pairs form a
+    /// cycle.
     pub fn first_guess(&self) -> Option<Vec<Vec<u32>>> {
         (0..self.groups.len() as u32).map(|group| self.arrange(group).ok()).collect()
     }
@@ -82,8 +83,8 @@ impl<'g> OrderChooser<'g> {
         self.variables.len()
     }
 
-    /// Tries orders until `evaluate` accepts one. It gets the positions of the versions of each group in their order. If
-    /// it rejects them, it returns sets of choices that cannot all be right.
+    /// Tries orders until `evaluate` accepts one. It gets the positions of the versions of each group in
+    /// their order. If it rejects them, it returns sets of choices that cannot all be right.
     pub fn search<A>(
         &mut self,
         budget: &Budget,
@@ -108,7 +109,11 @@ impl<'g> OrderChooser<'g> {
                 match evaluate(&orders) {
                     Ok(answer) => return Searched::Found(answer),
                     Err(conflicts) if conflicts.is_empty() => break,
-                    Err(conflicts) => conflicts.iter().for_each(|choices| self.forbid(choices)),
+                    Err(conflicts) => {
+                        for choices in conflicts.iter() {
+                            self.forbid(choices);
+                        }
+                    }
                 }
             }
 
@@ -121,8 +126,8 @@ impl<'g> OrderChooser<'g> {
         Searched::LimitReached
     }
 
-    /// Adds the clause that at least one of these choices is wrong. Each is a group and two positions, the first of
-    /// which comes first. Derived choices are left out, because they cannot be wrong.
+    /// Adds the clause that at least one of these choices is wrong. Each is a group and two positions, the
+    /// first of which comes first. Derived choices are left out, because they cannot be wrong.
     fn forbid(&mut self, choices: &[Choice]) {
         let mut clause: Vec<Lit> = Vec::new();
         for (group, one, other) in choices.iter().filter(|choice| !self.derived.contains(choice)) {
@@ -155,7 +160,9 @@ impl<'g> OrderChooser<'g> {
             after[one as usize].push((other, certain));
             waits[other as usize] += 1;
         };
-        self.certain[number as usize].iter().for_each(|(one, other, known)| link(*one, *other, *known));
+        for (one, other, known) in self.certain[number as usize].iter() {
+            link(*one, *other, *known);
+        }
         for (one, other, variable) in self.chosen.get(&number).into_iter().flatten() {
             match self.solver.value_var(*variable) {
                 value if value == lbool::TRUE => link(*other, *one, false),
@@ -200,7 +207,9 @@ fn waiting_cycle(
     for _ in 0..after.len() {
         at = back(at).0;
     }
-    let (begin, mut cycle, mut choices) = (at, Vec::new(), Vec::new());
+    let begin = at;
+    let mut cycle = Vec::new();
+    let mut choices = Vec::new();
     loop {
         let (previous, certain) = back(at);
         cycle.push((group.versions[previous as usize].writer, kind::WW));

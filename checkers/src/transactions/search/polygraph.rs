@@ -1,15 +1,15 @@
 //! Search for an order of versions that explains a history.
 //!
-//! If several transactions wrote the same object and no read shows the order of their versions, every order is
-//! possible, and each adds dependencies. The question is whether some choice leaves no cycle. That is NP-complete
-//! (Papadimitriou, *The Serializability of Concurrent Database Updates*, 1979).
+//! If several transactions wrote the same object and no read shows the order of their versions, every order
+//! is possible, and each adds dependencies. The question is whether some choice leaves no cycle. That is
+//! NP-complete (Papadimitriou, *The Serializability of Concurrent Database Updates*, 1979).
 //!
-//! First every order is guessed by time. If that leaves a cycle, all consequences of what is known are derived
-//! ([`saturate`](super::saturate)), which leaves few choices. Then other orders are tried
+//! First every order is guessed by time. If that leaves a cycle, all consequences of what is known are
+//! derived ([`saturate`](super::saturate)), which leaves few choices. Then other orders are tried
 //! ([`order_chooser`](super::order_chooser)).
 //!
-//! A positive answer comes with an order, which is then executed. The cycles of a negative answer are checked by
-//! [`refutation`](super::refutation), which also removes those that are not needed.
+//! A positive answer comes with an order, which is then executed. The cycles of a negative answer are checked
+//! by [`refutation`](super::refutation), which also removes those that are not needed.
 
 use super::order_chooser::{OrderChooser, Searched};
 use super::refutation;
@@ -25,7 +25,8 @@ use rustc_hash::FxHashMap;
 /// The most cycles that are looked for in each component before the solver runs again.
 const MAX_CYCLES: usize = 64;
 
-/// The most bytes of the matrix with which consequences are derived, if a quarter of the memory budget is not less.
+/// The most bytes of the matrix with which consequences are derived, if a quarter of the memory budget is not
+/// less.
 const BYTES: usize = 1 << 29;
 
 /// The versions of one object, for which the search has to find an order.
@@ -33,7 +34,8 @@ const BYTES: usize = 1 << 29;
 pub(crate) struct VersionGroup {
     /// The versions of the object in any order, without its initial version.
     pub versions: Vec<Version>,
-    /// The pairs with a known order: the positions in `versions` of the earlier and the later version. Sorted.
+    /// The pairs with a known order: the positions in `versions` of the earlier and the later version.
+    /// Sorted.
     pub certain: Vec<(u32, u32)>,
 }
 
@@ -42,15 +44,15 @@ pub(crate) struct VersionGroup {
 pub(crate) struct Version {
     /// The number of the transaction that wrote the version.
     pub writer: u32,
-    /// The presumed place of the version among the others of its object: a sort key without a unit. The search first
-    /// tries the versions in ascending order of it.
+    /// The presumed place of the version among the others of its object: a sort key without a unit. The
+    /// search first tries the versions in ascending order of it.
     pub guessed_time: u64,
     /// The numbers of the transactions that read the version.
     pub readers: Vec<u32>,
 }
 
-/// The search for an order of versions that explains a history: the known dependencies, and the pairs of versions for
-/// which an order has to be chosen.
+/// The search for an order of versions that explains a history: the known dependencies, and the pairs of
+/// versions for which an order has to be chosen.
 pub(crate) struct Polygraph<'p> {
     vertices: usize,
     /// The known dependencies.
@@ -63,27 +65,27 @@ pub(crate) struct Polygraph<'p> {
 /// The result of the search for an order of versions that explains a history.
 #[derive(Debug)]
 pub(crate) enum PolygraphResult {
-    /// An order of the versions explains the history: the transactions can run one after another in the order given
-    /// here. It also contains the auxiliary vertices of the dependency graph, which are to be ignored.
+    /// An order of the versions explains the history: the transactions can run one after another in the order
+    /// given here. It also contains the auxiliary vertices of the dependency graph, which are to be ignored.
     Serial(Vec<u32>),
-    /// An order of the versions explains the history if transactions read from snapshots: they can begin and commit in
-    /// this sequence.
+    /// An order of the versions explains the history if transactions read from snapshots: they can begin and
+    /// commit in this sequence.
     Snapshots(Vec<ExecutionStep>),
-    /// No order of the versions explains the history: each order closes at least one of these cycles. The simplest
-    /// cycles come first.
+    /// No order of the versions explains the history: each order closes at least one of these cycles. The
+    /// simplest cycles come first.
     NoVersionOrder(Vec<Cycle>),
-    /// The checker has a bug: the known orders of versions form a cycle, or its own verification rejected the cycles
-    /// that should rule out every order.
+    /// The checker has a bug: the known orders of versions form a cycle, or its own verification rejected the
+    /// cycles that should rule out every order.
     CheckerBug,
-    /// The search ended without an answer, usually because the time was used up. `choices` is the number of pairs of
-    /// versions for which it had to choose an order.
+    /// The search ended without an answer, usually because the time was used up. `choices` is the number of
+    /// pairs of versions for which it had to choose an order.
     LimitReached { choices: usize },
 }
 
 impl<'p> Polygraph<'p> {
-    /// Prepares the search in a dependency graph with `vertices` vertices and the known `edges`. `groups` contains the
-    /// versions to be ordered. The expected consistency model requires an execution of the kind `execution` that
-    /// respects `order`.
+    /// Prepares the search in a dependency graph with `vertices` vertices and the known `edges`. `groups`
+    /// contains the versions to be ordered. The expected consistency model requires an execution of the kind
+    /// `execution` that respects `order`.
     pub fn new(
         vertices: usize,
         edges: &'p [Edge],
@@ -99,8 +101,8 @@ impl<'p> Polygraph<'p> {
         CycleRule { mask: mask(Class::G2Item, self.order), execution: self.execution }
     }
 
-    /// Looks for an order of the versions that explains the history. Returns [`PolygraphResult::LimitReached`] if the
-    /// time of `budget` is used up before.
+    /// Looks for an order of the versions that explains the history. Returns
+    /// [`PolygraphResult::LimitReached`] if the time of `budget` is used up before.
     pub fn solve(self, budget: &Budget) -> PolygraphResult {
         let mut chooser = OrderChooser::new(self.groups);
         let Some(orders) = chooser.first_guess() else { return PolygraphResult::CheckerBug };
@@ -177,7 +179,8 @@ impl<'p> Polygraph<'p> {
         let mut edges = self.edges.to_vec();
         for (group, order) in self.groups.iter().zip(orders) {
             for pair in order.windows(2) {
-                let (one, next) = (&group.versions[pair[0] as usize], &group.versions[pair[1] as usize]);
+                let one = &group.versions[pair[0] as usize];
+                let next = &group.versions[pair[1] as usize];
                 edges.push(Edge::new(one.writer, next.writer, kind::WW));
                 let readers = one.readers.iter().filter(|reader| **reader != next.writer);
                 edges.extend(readers.map(|reader| Edge::new(*reader, next.writer, kind::RW)));
@@ -221,7 +224,8 @@ impl<'p> Polygraph<'p> {
     /// Returns the choices on which the edges of a cycle depend.
     fn choices(&self, edge_choices: &EdgeChoices, cycle: &Cycle) -> Vec<Choice> {
         let pair = |place: usize| {
-            let ((from, kind), (to, _)) = (cycle[place], cycle[(place + 1) % cycle.len()]);
+            let (from, kind) = cycle[place];
+            let (to, _) = cycle[(place + 1) % cycle.len()];
             edge_choices.get(&(from, to, kind)).copied()
         };
         let mut choices: Vec<Choice> = (0..cycle.len()).filter_map(pair).collect();
@@ -241,7 +245,8 @@ impl<'p> Polygraph<'p> {
                         continue;
                     }
                     let choice = (number as u32, pair[0], pair[1]);
-                    let (one, next) = (&group.versions[pair[0] as usize], &group.versions[pair[1] as usize]);
+                    let one = &group.versions[pair[0] as usize];
+                    let next = &group.versions[pair[1] as usize];
                     let readers = one.readers.iter().map(|reader| (*reader, next.writer, kind::RW));
                     for edge in readers.chain([(one.writer, next.writer, kind::WW)]) {
                         if known {
@@ -260,8 +265,8 @@ impl<'p> Polygraph<'p> {
     }
 }
 
-/// The choice that one version of an object comes before another: the index of the [`VersionGroup`], and the positions of the
-/// earlier and the later version in it.
+/// The choice that one version of an object comes before another: the index of the [`VersionGroup`], and the
+/// positions of the earlier and the later version in it.
 pub(crate) type Choice = (u32, u32, u32);
 
 /// For each edge, by its ends and kind, the choice on which it depends.

@@ -1,7 +1,9 @@
-//! Verifies that a set of cycles rules out every order of versions. Shares no code with the search that found them.
+//! Verifies that a set of cycles rules out every order of versions. Shares no code with the search that found
+//! them.
 //!
-//! Every edge is looked up again, and a new SAT solver decides whether the cycles leave any order. Cycles that it
-//! does not need are removed. If the cycles do not rule out every order, the checker has failed and returns unknown.
+//! Every edge is looked up again, and a new SAT solver decides whether the cycles leave any order. Cycles
+//! that it does not need are removed. If the cycles do not rule out every order, the checker has failed and
+//! returns unknown.
 
 use super::polygraph::{Choice, VersionGroup};
 use super::saturate::{CycleRule, ForbiddenCycle};
@@ -12,13 +14,13 @@ use petgraph::graphmap::DiGraphMap;
 use petgraph::visit::{Dfs, Walker};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-/// Groups with more versions than this are checked without transitivity (a before b and b before c imply a before c).
-/// Cycles of their versions must be among those to verify.
+/// Groups with more versions than this are checked without transitivity (a before b and b before c imply a
+/// before c). Cycles of their versions must be among those to verify.
 const MAX_TRANSITIVE: usize = 100;
 
-/// Verifies that the cycles in `all` together rule out every order of the versions, and returns those that are needed
-/// for this. Returns `None` if they leave an order, or if some edge of a needed cycle is neither `known` nor follows
-/// from the choices of the cycle.
+/// Verifies that the cycles in `all` together rule out every order of the versions, and returns those that
+/// are needed for this. Returns `None` if they leave an order, or if some edge of a needed cycle is neither
+/// `known` nor follows from the choices of the cycle.
 pub(crate) fn core(
     known: &[Edge],
     groups: &[VersionGroup],
@@ -36,7 +38,8 @@ pub(crate) fn core(
     }
     for group in groups {
         for (one, other) in &group.certain {
-            let (old, new) = (&group.versions[*one as usize], group.versions[*other as usize].writer);
+            let old = &group.versions[*one as usize];
+            let new = group.versions[*other as usize].writer;
             edges.out.entry(old.writer).or_default().push((new, kind::WW));
             for reader in old.readers.iter().filter(|reader| **reader != new) {
                 edges.out.entry(*reader).or_default().push((new, kind::RW));
@@ -45,13 +48,17 @@ pub(crate) fn core(
     }
     let core: Vec<ForbiddenCycle> =
         needed(groups, all, MAX_TRANSITIVE)?.iter().map(|at| all[*at].clone()).collect();
-    // There may be many cycles, and an edge of real time passes as many moments, so only the cycles that are needed
-    // are checked.
-    core.iter().all(|one| is_forbidden(&edges, groups, rule, one)).then_some(core)
+    // There may be many cycles, and an edge of real time passes as many moments, so only the cycles that are
+    // needed are checked.
+    if !core.iter().all(|one| is_forbidden(&edges, groups, rule, one)) {
+        return None;
+    }
+    Some(core)
 }
 
-/// Returns the positions in `all` of cycles whose choices together leave no order of the versions, or `None` if an order
-/// is left. Transitivity is assumed for groups of which at most `max_transitive` versions are involved.
+/// Returns the positions in `all` of cycles whose choices together leave no order of the versions, or `None`
+/// if an order is left. Transitivity is assumed for groups of which at most `max_transitive` versions are
+/// involved.
 pub(crate) fn needed(
     groups: &[VersionGroup],
     all: &[ForbiddenCycle],
@@ -104,7 +111,8 @@ fn is_forbidden(
     let is_chosen = |(from, to, kind): (u32, u32, u32)| {
         choices.iter().any(|(group, one, other)| {
             let versions = &groups[*group as usize].versions;
-            let (old, new) = (&versions[*one as usize], &versions[*other as usize]);
+            let old = &versions[*one as usize];
+            let new = &versions[*other as usize];
             new.writer == to
                 && match kind {
                     kind::WW => old.writer == from,
@@ -179,6 +187,7 @@ impl OrderSolver {
 
 /// Returns the versions that certainly come after a version.
 fn later(certain: &DiGraphMap<u32, ()>, version: u32) -> impl Iterator<Item = u32> + '_ {
-    let reached = certain.contains_node(version).then(|| Dfs::new(certain, version).iter(certain));
+    let reached =
+        if certain.contains_node(version) { Some(Dfs::new(certain, version).iter(certain)) } else { None };
     reached.into_iter().flatten().filter(move |other| *other != version)
 }

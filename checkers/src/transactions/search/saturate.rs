@@ -1,13 +1,14 @@
 //! Derives which orders of versions follow from the known dependencies.
 //!
-//! Of two versions of one object either may have come first, unless one of the two orders closes a cycle. Then the
-//! other order is known too, and more may follow from that. This is repeated until nothing more follows, as in Cobra
-//! (Tan and others, OSDI 2020) and PolySI (Huang and others, VLDB 2023).
+//! Of two versions of one object either may have come first, unless one of the two orders closes a cycle.
+//! Then the other order is known too, and more may follow from that. This is repeated until nothing more
+//! follows, as in Cobra (Tan and others, OSDI 2020) and PolySI (Huang and others, VLDB 2023).
 //!
-//! Reachability is kept as a matrix of bits. If that would be too large, it is kept for one window of the history after
-//! another, each of which overlaps the one before. What follows from a part of the dependencies follows from all of
-//! them, so nothing wrong is derived, but something may be missed. With real time that is rare: transactions that are
-//! far apart have a known order, and only those close to each other depend on what is unknown.
+//! Reachability is kept as a matrix of bits. If that would be too large, it is kept for one window of the
+//! history after another, each of which overlaps the one before. What follows from a part of the dependencies
+//! follows from all of them, so nothing wrong is derived, but something may be missed. With real time that is
+//! rare: transactions that are far apart have a known order, and only those close to each other depend on
+//! what is unknown.
 
 use super::polygraph::{Choice, VersionGroup};
 use crate::transactions::graph::cycle_finder::Cycle;
@@ -21,21 +22,23 @@ const PAIRS: usize = 4_000_000;
 /// The number of vertices in a window, if the matrix of the whole history is too large.
 const WINDOW: usize = 1 << 13;
 
-/// A cycle that the expected model forbids, and the assumptions on which it depends. At least one of them must be
-/// wrong.
+/// A cycle that the expected model forbids, and the assumptions on which it depends. At least one of them
+/// must be wrong.
 #[derive(Debug, Clone)]
 pub(crate) struct ForbiddenCycle {
     /// The transactions of the cycle, with the kinds of the edges between them.
     pub cycle: Cycle,
-    /// The assumptions on which edges of the cycle depend. Each is that one version of an object came before another.
+    /// The assumptions on which edges of the cycle depend. Each is that one version of an object came before
+    /// another.
     pub choices: Vec<Choice>,
 }
 
-/// The rule by which a consistency model forbids cycles: which edges count, and which of them may follow each other.
+/// The rule by which a consistency model forbids cycles: which edges count, and which of them may follow each
+/// other.
 ///
-/// For snapshots, every vertex is doubled: it is reached at its commit, by an `rw` edge, or at its beginning. An `rw`
-/// edge leaves from the beginning, so no second one may follow it directly (see [`Graph::doubled_components`]). For
-/// serial orders only the first copy counts.
+/// For snapshots, every vertex is doubled: it is reached at its commit, by an `rw` edge, or at its beginning.
+/// An `rw` edge leaves from the beginning, so no second one may follow it directly (see
+/// [`Graph::doubled_components`]). For serial orders only the first copy counts.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CycleRule {
     /// The kinds of edges that count, as a bit mask (see `graph::mask_of`).
@@ -49,16 +52,17 @@ pub(crate) struct CycleRule {
 pub(crate) enum ExecutionKind {
     /// The transactions run one after another.
     Serial,
-    /// Snapshot isolation: every transaction reads from the snapshot of its beginning, and cannot commit a write to an
-    /// object to which another has committed a write since.
+    /// Snapshot isolation: every transaction reads from the snapshot of its beginning, and cannot commit a
+    /// write to an object to which another has committed a write since.
     Snapshots,
     /// Prefix consistency: every transaction reads from the snapshot of its beginning, and can always commit.
     Prefixes,
 }
 
 impl CycleRule {
-    /// Returns the node that a path reaches from `node` by an edge, given by its target and [`kind`], or `None` if the
-    /// rule forbids this step. Node `2v + 1` is vertex `v` reached at its commit, `2v` is `v` reached at its beginning.
+    /// Returns the node that a path reaches from `node` by an edge, given by its target and [`kind`], or
+    /// `None` if the rule forbids this step. Node `2v + 1` is vertex `v` reached at its commit, `2v` is `v`
+    /// reached at its beginning.
     pub fn next_node(self, node: u32, (to, kind): (u32, u32)) -> Option<u32> {
         let layer = node & 1;
         match kind {
@@ -84,17 +88,18 @@ pub(crate) struct Saturated<'g> {
     rule: CycleRule,
     /// Derived edges, each with the choice on which it depends and the round of its derivation.
     added: Vec<(Edge, Choice, u32)>,
-    /// The orders of versions that were derived, each with the round of its derivation. Each depends only on those of
-    /// earlier rounds.
+    /// The orders of versions that were derived, each with the round of its derivation. Each depends only on
+    /// those of earlier rounds.
     pub derived_orders: FxHashMap<Choice, u32>,
-    /// Two versions neither of which can come first, and the round in which this was found. `None` if there are none.
+    /// Two versions neither of which can come first, and the round in which this was found. `None` if there
+    /// are none.
     pub contradiction: Option<(Choice, u32)>,
 }
 
 impl<'g> Saturated<'g> {
-    /// Derives which orders of versions follow from the `known` dependencies, since the model forbids cycles by `rule`.
-    /// Uses a matrix of at most `bytes` bytes. When `over` returns true, it returns what was derived so far. Returns
-    /// `None` if more than [`PAIRS`] pairs of versions would have to be examined.
+    /// Derives which orders of versions follow from the `known` dependencies, since the model forbids cycles
+    /// by `rule`. Uses a matrix of at most `bytes` bytes. When `over` returns true, it returns what was
+    /// derived so far. Returns `None` if more than [`PAIRS`] pairs of versions would have to be examined.
     pub fn of(
         vertices: usize,
         known: &'g [Edge],
@@ -103,7 +108,8 @@ impl<'g> Saturated<'g> {
         bytes: usize,
         over: &dyn Fn() -> bool,
     ) -> Option<Saturated<'g>> {
-        let (added, follows) = (Vec::new(), FxHashMap::default());
+        let added = Vec::new();
+        let follows = FxHashMap::default();
         let mut saturated =
             Saturated { vertices, known, groups, rule, added, derived_orders: follows, contradiction: None };
         let graph = Graph::new(vertices, known);
@@ -111,14 +117,17 @@ impl<'g> Saturated<'g> {
         let Some(nodes) = reverse_topological_order(&graph, rule) else { return Some(saturated) };
         let order: Vec<u32> = nodes.iter().rev().filter(|node| *node % 2 == 0).map(|node| node / 2).collect();
         let mut place = vec![0; vertices];
-        order.iter().zip(0..).for_each(|(vertex, at)| place[*vertex as usize] = at);
+        for (vertex, at) in order.iter().zip(0..) {
+            place[*vertex as usize] = at;
+        }
         let mut size = vertices;
         while size > 2 && Reachability::bytes(size) > bytes {
             size = WINDOW.min(size / 2);
         }
         let half = if size == vertices { vertices } else { size / 2 }.max(1);
         let mut open = open_choices(groups, &place, half)?;
-        let (mut round, mut earlier) = (0, 0);
+        let mut round = 0;
+        let mut earlier = 0;
         for number in 0..open.len() {
             let window = Window { place: &place, begin: number * half, len: 2 * half };
             let mut choices = std::mem::take(&mut open[number]);
@@ -179,15 +188,16 @@ impl<'g> Saturated<'g> {
     /// Returns the edges that a choice adds.
     fn edges(&self, (group, one, other): Choice) -> impl Iterator<Item = Edge> + '_ {
         let versions = &self.groups[group as usize].versions;
-        let (old, new) = (&versions[one as usize], versions[other as usize].writer);
+        let old = &versions[one as usize];
+        let new = versions[other as usize].writer;
         let readers = old.readers.iter().filter(move |reader| **reader != new);
         let readers = readers.map(move |reader| Edge::new(*reader, new, kind::RW));
         std::iter::once(Edge::new(old.writer, new, kind::WW)).chain(readers)
     }
 
-    /// Returns the evidence for derived orders of versions: for each in `wanted`, and for each on which it depends, a
-    /// cycle that the opposite order closes. If there is a contradiction, both its cycles are included. Returns `None` if
-    /// `over` returns true before all are found.
+    /// Returns the evidence for derived orders of versions: for each in `wanted`, and for each on which it
+    /// depends, a cycle that the opposite order closes. If there is a contradiction, both its cycles are
+    /// included. Returns `None` if `over` returns true before all are found.
     pub fn reasons(
         &self,
         wanted: impl IntoIterator<Item = Choice>,
@@ -248,7 +258,8 @@ impl<'g> Saturated<'g> {
         let mut queue = VecDeque::from([start]);
         while let Some(at) = queue.pop_front() {
             if self.rule.ends(at, from, first) {
-                let (mut cycle, mut at) = (Vec::new(), at);
+                let mut cycle = Vec::new();
+                let mut at = at;
                 while at != start {
                     let (previous, kind) = before[&at];
                     cycle.push((previous / 2, kind));
@@ -277,8 +288,8 @@ impl CycleRule {
     }
 }
 
-/// Returns the pairs of versions whose writers are at most two halves of a window apart, by the half in which the first
-/// writer is. Returns `None` if there are too many.
+/// Returns the pairs of versions whose writers are at most two halves of a window apart, by the half in which
+/// the first writer is. Returns `None` if there are too many.
 fn open_choices(groups: &[VersionGroup], place: &[u32], half: usize) -> Option<Vec<Vec<Choice>>> {
     let mut open = vec![Vec::new(); place.len().div_ceil(half)];
     let mut count = 0;
@@ -319,7 +330,7 @@ impl Window<'_> {
     /// Returns the number of a vertex in the window, if it is inside.
     fn number(self, vertex: u32) -> Option<u32> {
         let number = (self.place[vertex as usize] as usize).checked_sub(self.begin)?;
-        (number < self.len).then_some(number as u32)
+        if number < self.len { Some(number as u32) } else { None }
     }
 
     /// Returns the graph of the edges inside.
@@ -362,7 +373,9 @@ impl<'p> Reachability<'p> {
                 }
                 row[next as usize / 64] |= 1 << (next % 64);
                 let theirs = &reach.bits[next as usize * words..][..words];
-                row.iter_mut().zip(theirs).for_each(|(own, their)| *own |= their);
+                for (own, their) in row.iter_mut().zip(theirs) {
+                    *own |= their;
+                }
             }
             reach.bits[node as usize * words..][..words].copy_from_slice(&row);
         }
@@ -398,7 +411,9 @@ fn reverse_topological_order(graph: &Graph, rule: CycleRule) -> Option<Vec<u32>>
     let nodes = 2 * graph.len() as u32;
     let mut waits = vec![0u32; nodes as usize];
     for node in 0..nodes {
-        rule.out(graph, node).for_each(|(next, _)| waits[next as usize] += 1);
+        for (next, _) in rule.out(graph, node) {
+            waits[next as usize] += 1;
+        }
     }
     let mut order: Vec<u32> = (0..nodes).filter(|node| waits[*node as usize] == 0).collect();
     let mut at = 0;
@@ -412,7 +427,7 @@ fn reverse_topological_order(graph: &Graph, rule: CycleRule) -> Option<Vec<u32>>
         }
     }
     order.reverse();
-    (order.len() == nodes as usize).then_some(order)
+    if order.len() == nodes as usize { Some(order) } else { None }
 }
 
 #[cfg(test)]
@@ -432,7 +447,8 @@ mod tests {
 
     #[test]
     fn only_windows_with_open_choices_are_examined() {
-        let ((known, groups), examined) = (chain(), Cell::new(0));
+        let (known, groups) = chain();
+        let examined = Cell::new(0);
         let count = || {
             examined.set(examined.get() + 1);
             false

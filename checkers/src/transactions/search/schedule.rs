@@ -1,12 +1,12 @@
 //! Finds a serial order that explains a history by executing its transactions, with backtracking.
 //!
-//! A transaction runs after the writers of the versions that it read, and after all readers of the versions that it
-//! replaces. Of those that can run, the one with the earliest deadline goes first. If none can run, some wait for one
-//! another in a cycle, and one of the versions with readers for which they wait was written too early. Then
-//! everything back to its writer is undone, the writer has to wait for the transaction that could not replace the
-//! version, and the execution goes on. The reason is kept while the other versions on the cycle stay where they are,
-//! as in dynamic backtracking (Ginsberg, 1993). With real time the conflict is never far back, so this takes little
-//! longer than one execution. The number of steps is bounded.
+//! A transaction runs after the writers of the versions that it read, and after all readers of the versions
+//! that it replaces. Of those that can run, the one with the earliest deadline goes first. If none can run,
+//! some wait for one another in a cycle, and one of the versions with readers for which they wait was written
+//! too early. Then everything back to its writer is undone, the writer has to wait for the transaction that
+//! could not replace the version, and the execution goes on. The reason is kept while the other versions on
+//! the cycle stay where they are, as in dynamic backtracking (Ginsberg, 1993). With real time the conflict is
+//! never far back, so this takes little longer than one execution. The number of steps is bounded.
 //!
 //! The caller verifies the order by executing it again. If no order is found, there may still be one.
 
@@ -29,23 +29,24 @@ enum WaitReason {
     Known,
     /// The other transaction has still to read the version with this number, which the waiting one replaces.
     Reader(u32),
-    /// Both write the same object, and the other transaction must do so first: the version of the waiting one is still
-    /// read after the deadline by which the other must have run.
+    /// Both write the same object, and the other transaction must do so first: the version of the waiting one
+    /// is still read after the deadline by which the other must have run.
     Outlived,
     /// Running the waiting transaction before the other one led to a conflict. The number is the index of the
     /// [`Nogood`] that records this, among those of the waiting transaction.
     Nogood(usize),
 }
 
-/// A transaction that ran before another which is to replace one of its versions: both, and when this was chosen.
+/// A transaction that ran before another which is to replace one of its versions: both, and when this was
+/// chosen.
 type Choice = (u32, u32, Moment);
 
-/// When something was chosen: twice the number of transactions that had run, plus one if it was chosen by running
-/// one; and a serial number.
+/// When something was chosen: twice the number of transactions that had run, plus one if it was chosen by
+/// running one; and a serial number.
 type Moment = (u32, u32);
 
-/// A learned rule: a transaction must wait for `other`, because running before it conflicts with the choices in
-/// `because`.
+/// A learned rule: a transaction must wait for `other`, because running before it conflicts with the choices
+/// in `because`.
 #[derive(Debug, Clone)]
 struct Nogood {
     other: u32,
@@ -53,15 +54,16 @@ struct Nogood {
 }
 
 impl Nogood {
-    /// Returns the time of the latest choice on which it depends, if any. Undoing that choice makes the nogood void.
+    /// Returns the time of the latest choice on which it depends, if any. Undoing that choice makes the
+    /// nogood void.
     fn since(&self) -> Option<Moment> {
         self.because.iter().map(|choice| choice.2).max()
     }
 }
 
-/// Returns a serial order of the `committed` transactions that explains every read and respects `respects`, or `None`
-/// if none is found. `dues` contains each `ok` transaction with its deadline, sorted by the deadline: the event of its
-/// completion, or its place in its session if events are not in the order of time.
+/// Returns a serial order of the `committed` transactions that explains every read and respects `respects`,
+/// or `None` if none is found. `dues` contains each `ok` transaction with its deadline, sorted by the
+/// deadline: the event of its completion, or its place in its session if events are not in the order of time.
 pub(crate) fn order(
     table: &TxnTable,
     committed: &[bool],
@@ -109,7 +111,8 @@ struct Execution<'r> {
     dues_done: usize,
     /// The previous transaction in the session of each, if sessions are respected.
     previous: Vec<u32>,
-    /// For each object, its writers by their deadlines, and how many of them have run before the first that has not.
+    /// For each object, its writers by their deadlines, and how many of them have run before the first that
+    /// has not.
     writers: Rows,
     replaced: Vec<u32>,
     /// For each version, the invocation of its last reader.
@@ -124,14 +127,14 @@ struct Execution<'r> {
     readers_left: Vec<u32>,
     /// Transactions that may be able to run, by deadline.
     ready: BinaryHeap<Reverse<(u32, u32)>>,
-    /// The transaction for which each one waits; the waiting transactions, some of them no longer waiting; and linked
-    /// lists of those that wait for each.
+    /// The transaction for which each one waits; the waiting transactions, some of them no longer waiting;
+    /// and linked lists of those that wait for each.
     parked_on: Vec<u32>,
     parked: Vec<u32>,
     first: Vec<u32>,
     next: Vec<u32>,
-    /// The nogoods of each transaction; the transactions with nogoods that become void when a choice is undone; the
-    /// number of nogoods so far.
+    /// The nogoods of each transaction; the transactions with nogoods that become void when a choice is
+    /// undone; the number of nogoods so far.
     nogoods: FxHashMap<u32, Vec<Nogood>>,
     voidable: BinaryHeap<(Moment, u32)>,
     nogood_count: u32,
@@ -146,7 +149,9 @@ impl<'r> Execution<'r> {
         respects: Order,
         dues: &'r [(u32, u32)],
     ) -> Execution<'r> {
-        let (txns, versions, objects) = (table.len(), index.object.len(), index.initial_versions.len());
+        let txns = table.len();
+        let versions = index.object.len();
+        let objects = index.initial_versions.len();
         let deadline = deadlines(txns, index, dues);
         let called = |readers: &[u32]| readers.iter().map(|reader| table.invoked(*reader)).max();
         let last_read = (0..versions as u32).map(|version| called(index.readers.row(version)).unwrap_or(0));
@@ -154,7 +159,9 @@ impl<'r> Execution<'r> {
         by_deadline.sort_unstable_by_key(|txn| deadline[*txn as usize]);
         let writes = by_deadline.iter().flat_map(|txn| index.changes(*txn).map(|(_, object)| (object, *txn)));
         let mut due_place = vec![NONE; txns];
-        dues.iter().zip(0..).for_each(|((txn, _), place)| due_place[*txn as usize] = place);
+        for ((txn, _), place) in dues.iter().zip(0..) {
+            due_place[*txn as usize] = place;
+        }
         Execution {
             table,
             index,
@@ -298,8 +305,9 @@ impl<'r> Execution<'r> {
         choices.retain(|choice| *choice != latest);
         self.nogood_count += 1;
         let (txn, other, moment) = latest;
-        // If a transaction ran too early for two others, it must wait for either of them: for this one, assuming that
-        // it need not wait for the other. If that assumption is wrong as well, it waits for the other.
+        // If a transaction ran too early for two others, it must wait for either of them: for this one,
+        // assuming that it need not wait for the other. If that assumption is wrong as well, it waits for the
+        // other.
         for choice in choices.iter_mut().filter(|choice| choice.2 == moment) {
             choice.2 = (moment.0 & !1, self.nogood_count);
         }
@@ -361,15 +369,15 @@ impl<'r> Execution<'r> {
         while let Some((_, txn)) = self.voidable.peek().copied().filter(|(since, _)| *since >= moment) {
             self.voidable.pop();
             let nogoods = self.nogoods.get_mut(&txn).into_iter();
-            nogoods.for_each(|nogoods| {
+            for nogoods in nogoods {
                 nogoods.retain(|nogood| nogood.since().is_none_or(|since| since < moment));
-            });
+            }
         }
     }
 }
 
-/// Removes the detour between two transactions of a waiting cycle that wait for readers of the same version: both
-/// wait for all of them.
+/// Removes the detour between two transactions of a waiting cycle that wait for readers of the same version:
+/// both wait for all of them.
 fn shortened(mut cycle: Vec<(u32, WaitReason)>) -> Vec<(u32, WaitReason)> {
     let version = |(_, why): &(u32, WaitReason)| {
         if let WaitReason::Reader(version) = why { Some(*version) } else { None }

@@ -1,5 +1,5 @@
-//! Executions with snapshots: finds when each transaction begins and commits, and verifies an execution independently
-//! of how it was found.
+//! Executions with snapshots: finds when each transaction begins and commits, and verifies an execution
+//! independently of how it was found.
 
 use super::saturate::{CycleRule, ExecutionKind};
 use crate::transactions::graph::cycle_finder::Cycle;
@@ -9,7 +9,8 @@ use crate::transactions::txn_table::{NEVER, TxnOutcome, TxnTable};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 
-/// A step of an execution in which transactions read from snapshots. It contains the number of the transaction.
+/// A step of an execution in which transactions read from snapshots. It contains the number of the
+/// transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExecutionStep {
     /// A transaction takes its snapshot.
@@ -27,9 +28,9 @@ impl ExecutionStep {
     }
 }
 
-/// Returns the graph of all beginnings and commits: those of vertex `v` are `2v` and `2v + 1`. A transaction that
-/// read a replaced version began before the new one was committed; every other edge leads from a commit to where
-/// `rule` says. Auxiliary vertices neither begin nor commit, but are doubled as well.
+/// Returns the graph of all beginnings and commits: those of vertex `v` are `2v` and `2v + 1`. A transaction
+/// that read a replaced version began before the new one was committed; every other edge leads from a commit
+/// to where `rule` says. Auxiliary vertices neither begin nor commit, but are doubled as well.
 fn moments(vertices: usize, edges: &[Edge], rule: CycleRule) -> Graph {
     let mut helps = vec![false; vertices];
     let mut links: Vec<Edge> = Vec::with_capacity(edges.len() + vertices);
@@ -46,8 +47,8 @@ fn moments(vertices: usize, edges: &[Edge], rule: CycleRule) -> Graph {
     Graph::new(2 * vertices, &links)
 }
 
-/// Finds an execution that follows all edges: the beginnings and commits of the vertices, in order. `rule` is the rule
-/// by which the expected model forbids cycles. The steps of auxiliary vertices are meaningless.
+/// Finds an execution that follows all edges: the beginnings and commits of the vertices, in order. `rule` is
+/// the rule by which the expected model forbids cycles. The steps of auxiliary vertices are meaningless.
 ///
 /// # Errors
 /// Some cycles that share no vertex, at most `limit`, if there is no such order.
@@ -69,7 +70,8 @@ pub(crate) fn find_execution(
         };
         return Ok(all.topological_order().into_iter().map(step).collect());
     }
-    let (mut cycles, mut taken) = (Vec::new(), vec![false; vertices]);
+    let mut cycles = Vec::new();
+    let mut taken = vec![false; vertices];
     for from in 0..graph.len() as u32 {
         for (to, kind) in graph.out(from).filter(|(_, kind)| *kind != kind::CONTINUATION) {
             let inside = all.of[from as usize] == all.of[to as usize];
@@ -77,7 +79,9 @@ pub(crate) fn find_execution(
                 continue;
             }
             if let Some(cycle) = shortest_cycle(&graph, (from, to, kind)) {
-                cycle.iter().for_each(|(vertex, _)| taken[*vertex as usize] = true);
+                for (vertex, _) in cycle.iter() {
+                    taken[*vertex as usize] = true;
+                }
                 cycles.push(cycle);
             }
         }
@@ -91,7 +95,8 @@ fn shortest_cycle(graph: &Graph, (from, to, first): (u32, u32, u32)) -> Option<C
     let mut queue = VecDeque::from([to]);
     while let Some(at) = queue.pop_front() {
         if at == from {
-            let (mut cycle, mut at) = (Vec::new(), at);
+            let mut cycle = Vec::new();
+            let mut at = at;
             while at != to {
                 let (previous, kind) = before[&at];
                 cycle.push((previous / 2, kind));
@@ -112,36 +117,38 @@ fn shortest_cycle(graph: &Graph, (from, to, first): (u32, u32, u32)) -> Option<C
     None
 }
 
-/// The contents of all objects while an execution is verified. Lists and registers each have an implementation.
+/// The contents of all objects while an execution is verified. Lists and registers each have an
+/// implementation.
 pub(crate) trait ObjectState {
-    /// Returns the position in a transaction of the first read that would return another result than the recorded one
-    /// if the transaction began now, or `None` if there is no such read.
+    /// Returns the position in a transaction of the first read that would return another result than the
+    /// recorded one if the transaction began now, or `None` if there is no such read.
     fn mismatch(&self, txn: u32) -> Option<usize>;
-    /// Applies the writes of a transaction. Returns the position in the transaction of the first write that contradicts
-    /// a recorded read, or `None` if there is none.
+    /// Applies the writes of a transaction. Returns the position in the transaction of the first write that
+    /// contradicts a recorded read, or `None` if there is none.
     fn apply(&mut self, txn: u32) -> Option<usize>;
 }
 
 /// Why an execution does not explain a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SnapshotError {
-    /// The micro-operation at position `at` of a transaction would have read or written something else than was
-    /// recorded.
+    /// The micro-operation at position `at` of a transaction would have read or written something else than
+    /// was recorded.
     WrongResult { txn: u32, at: usize },
-    /// The transaction writes the object with the number `key`, but another has committed a write of it since this one
-    /// began.
+    /// The transaction writes the object with the number `key`, but another has committed a write of it since
+    /// this one began.
     Conflict { txn: u32, key: u32 },
-    /// The transaction had completed before another one was invoked, but commits only after that one has begun.
+    /// The transaction had completed before another one was invoked, but commits only after that one has
+    /// begun.
     OutOfOrder { txn: u32 },
-    /// The execution contains the transaction although it failed, or does not contain it as one beginning followed by one
-    /// commit (directly, if a serial order is required).
+    /// The execution contains the transaction although it failed, or does not contain it as one beginning
+    /// followed by one commit (directly, if a serial order is required).
     Malformed { txn: u32 },
 }
 
 /// Verifies an execution: executes the steps, and checks that every read returns its recorded result; that no
-/// transaction commits an object that was committed since it began, unless only prefixes are required; that nothing
-/// comes between its beginning and commit, if a serial order is required; that no `ok` transaction is missing; and that
-/// processes or real time are respected.
+/// transaction commits an object that was committed since it began, unless only prefixes are required; that
+/// nothing comes between its beginning and commit, if a serial order is required; that no `ok` transaction is
+/// missing; and that processes or real time are respected.
 pub(crate) fn explains(
     table: &TxnTable,
     steps: &[ExecutionStep],
@@ -150,9 +157,10 @@ pub(crate) fn explains(
 ) -> Result<(), SnapshotError> {
     let mut begun = vec![NEVER; table.len()];
     let mut committed = vec![false; table.len()];
-    // The last commit of each object, and the latest invocation of the transactions that have begun, overall and by
-    // process.
-    let (mut last, mut latest_call) = (vec![0; table.keys()], 0);
+    // The last commit of each object, and the latest invocation of the transactions that have begun, overall
+    // and by process.
+    let mut last = vec![0; table.keys()];
+    let mut latest_call = 0;
     let mut last_call = vec![0; table.processes()];
     for (now, step) in (1..).zip(steps) {
         match *step {

@@ -13,7 +13,9 @@ impl Rows {
     /// Builds this many rows. Each pair contains the index of a row and a number to add to it.
     pub fn of(rows: usize, pairs: impl Iterator<Item = (u32, u32)> + Clone) -> Rows {
         let mut starts = vec![0u32; rows + 2];
-        pairs.clone().for_each(|(row, _)| starts[row as usize + 2] += 1);
+        for (row, _) in pairs.clone() {
+            starts[row as usize + 2] += 1;
+        }
         for row in 2..starts.len() {
             starts[row] += starts[row - 1];
         }
@@ -34,20 +36,22 @@ impl Rows {
 
     /// Returns the numbers in the row with this index, in the order in which they were added.
     pub fn row(&self, row: u32) -> &[u32] {
-        let (from, to) = (self.starts[row as usize], self.starts[row as usize + 1]);
+        let from = self.starts[row as usize];
+        let to = self.starts[row as usize + 1];
         &self.items[from as usize..to as usize]
     }
 }
 
-/// The versions of all objects, each with its object, its writer and its readers. Transactions, versions and objects
-/// are given by number.
+/// The versions of all objects, each with its object, its writer and its readers. Transactions, versions and
+/// objects are given by number.
 #[derive(Debug, Clone)]
 pub(crate) struct VersionIndex {
     /// For each transaction, the versions that it read, each once, without those that it wrote itself.
     pub reads: Rows,
     /// For each version, the transactions that read it.
     pub readers: Rows,
-    /// For each transaction, the versions that others can read once it has committed: its last write to each object.
+    /// For each transaction, the versions that others can read once it has committed: its last write to each
+    /// object.
     pub final_writes: Rows,
     /// For each version, its object.
     pub object: Vec<u32>,

@@ -1,8 +1,8 @@
 //! The definition of every level, decided by trying every order of commits.
 //!
-//! The order of commits gives the order of the versions of each object. Adya's levels are then conditions on the graph
-//! of dependencies; those of Cerone, Bernardi and Gotsman ask for a visibility relation, and every relation is tried.
-//! Sets of transactions are bit masks of their places in the order of commits.
+//! The order of commits gives the order of the versions of each object. Adya's levels are then conditions on
+//! the graph of dependencies; those of Cerone, Bernardi and Gotsman ask for a visibility relation, and every
+//! relation is tried. Sets of transactions are bit masks of their places in the order of commits.
 
 use super::txn::{End, OracleMop, Txn};
 use crate::Isolation::*;
@@ -18,7 +18,8 @@ enum Op {
     Read(u64, Vec<i64>),
 }
 
-/// Returns for each of `levels` whether it holds. A transaction of unknown outcome has committed if it was read.
+/// Returns for each of `levels` whether it holds. A transaction of unknown outcome has committed if it was
+/// read.
 pub(super) fn holding(txns: &[Txn], lists: bool, levels: &[Level]) -> Vec<bool> {
     let ops: Vec<Vec<Op>> = txns.iter().map(ops).collect();
     let writer = |key: u64, value: i64| {
@@ -33,7 +34,9 @@ pub(super) fn holding(txns: &[Txn], lists: bool, levels: &[Level]) -> Vec<bool> 
         if (1..values.len()).any(|at| values[..at].contains(&values[at])) {
             return vec![false; levels.len()];
         }
-        values.iter().filter_map(|value| writer(*key, *value)).for_each(|txn| read[txn] = true);
+        for txn in values.iter().filter_map(|value| writer(*key, *value)) {
+            read[txn] = true;
+        }
         values.retain(|value| writer(*key, *value).is_none_or(|txn| txns[txn].end != End::Fail));
     }
 
@@ -91,7 +94,8 @@ struct Execution {
     /// For each transaction, those that its process had completed before, and all that had completed before.
     session: Vec<Set>,
     time: Vec<Set>,
-    /// Whether each read returned a final version of an earlier commit, or an earlier write of its own transaction.
+    /// Whether each read returned a final version of an earlier commit, or an earlier write of its own
+    /// transaction.
     is_committed: bool,
     /// Whether each read after a write of its transaction returned the last such write.
     reads_own_writes: bool,
@@ -117,7 +121,8 @@ fn members(set: Set) -> impl Iterator<Item = usize> {
 }
 
 impl Execution {
-    /// Returns `None` if some read returned what the object never held, when the writes are applied in this order.
+    /// Returns `None` if some read returned what the object never held, when the writes are applied in this
+    /// order.
     fn of(txns: &[Txn], ops: &[Vec<Op>], order: &[usize], lists: bool) -> Option<Execution> {
         let mut writes: Vec<(u64, i64, usize, usize)> = Vec::new();
         for (txn, number) in order.iter().enumerate() {
@@ -128,7 +133,9 @@ impl Execution {
             }
         }
 
-        let (mut events, mut is_committed, mut reads_own_writes) = (Vec::new(), true, true);
+        let mut events = Vec::new();
+        let mut is_committed = true;
+        let mut reads_own_writes = true;
         for (txn, number) in order.iter().enumerate() {
             for (at, op) in ops[*number].iter().enumerate() {
                 let (Op::Write(key, _) | Op::Read(key, _)) = *op;
@@ -230,7 +237,8 @@ impl Execution {
         reads.map(|(at, read)| (read, self.events[..at].iter().filter(|event| event.txn == read.txn)))
     }
 
-    /// Returns the target of the anti-dependency of a read: the writer of the next version, unless that is the reader.
+    /// Returns the target of the anti-dependency of a read: the writer of the next version, unless that is
+    /// the reader.
     fn overwriter(read: &Event) -> Option<usize> {
         members(read.later).next().filter(|txn| *txn != read.txn)
     }
@@ -283,7 +291,8 @@ impl Execution {
         left != 0
     }
 
-    /// Returns whether each event can have a snapshot, a number of commits, that is not below that of the event before.
+    /// Returns whether each event can have a snapshot, a number of commits, that is not below that of the
+    /// event before.
     fn reads_growing_snapshots(&self) -> bool {
         (0..self.count).all(|txn| {
             let next = |least: usize, event: &Event| {
@@ -295,7 +304,8 @@ impl Execution {
         })
     }
 
-    /// Returns whether `visible`, the sets of transactions that the first ones see, can be continued under these axioms.
+    /// Returns whether `visible`, the sets of transactions that the first ones see, can be continued under
+    /// these axioms.
     fn has_visibility(&self, axioms: &[Axiom], visible: &mut Vec<Set>) -> bool {
         let txn = visible.len();
         if txn == self.count {

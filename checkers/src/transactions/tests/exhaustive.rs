@@ -27,7 +27,8 @@ fn swapped(program: &Program) -> Program {
     program.iter().map(|(write, key)| (*write, 1 - key)).collect()
 }
 
-/// Returns all combinations of three programs, up to renaming of objects, and of transactions where those are alike.
+/// Returns all combinations of three programs, up to renaming of objects, and of transactions where those are
+/// alike.
 fn choices(shape: Shape) -> Vec<[Program; 3]> {
     let all = programs();
     let place = |program: &Program| all.iter().position(|one| one == program).unwrap();
@@ -146,7 +147,8 @@ fn check(shape: Shape, txns: &[Txn], lists: bool) -> [u64; 4] {
     let strong = match shape {
         Shape::Apart => vec![(serial, serializable(txns, respect)), (snapshots, snapshot(txns, respect))],
         Shape::Session => {
-            let (order, moments) = (serializable(txns, respect), snapshot(txns, respect));
+            let order = serializable(txns, respect);
+            let moments = snapshot(txns, respect);
             vec![
                 (serial, order),
                 (StrictSerializable, serializable(txns, Respect::Time)),
@@ -170,7 +172,8 @@ fn check(shape: Shape, txns: &[Txn], lists: bool) -> [u64; 4] {
     for (model, expected) in weak.map(|(rule, model)| (model, causally(txns, rule))).filter(|_| agrees) {
         let (verdict, summary) = verdict_of(model);
         assert!(verdict != Verdict::Unknown || summary.starts_with("vacuous"), "{model}: {summary}");
-        // The axioms do not cover reads of versions before they were written, or of versions that were overwritten.
+        // The axioms do not cover reads of versions before they were written, or of versions that were
+        // overwritten.
         let direct = ["G1", "future"].iter().any(|name| summary.contains(name));
         let fits = (verdict != Verdict::Invalid) == expected || direct;
         assert!(fits, "{model}, {expected}: {summary} {txns:#?}");
@@ -184,8 +187,8 @@ fn check(shape: Shape, txns: &[Txn], lists: bool) -> [u64; 4] {
     counts
 }
 
-/// Checks every history of up to three transactions of two micro-operations, with at most `most` of them in all. Returns how many
-/// histories were invalid and valid, for the strong models and for the weak ones.
+/// Checks every history of up to three transactions of two micro-operations, with at most `most` of them in
+/// all. Returns how many histories were invalid and valid, for the strong models and for the weak ones.
 fn check_all_objects(lists: bool, most: usize) -> [u64; 4] {
     let sum = |one: [u64; 4], other: [u64; 4]| std::array::from_fn(|at| one[at] + other[at]);
     let all = [Shape::Session, Shape::Apart].into_iter().flat_map(|shape| {

@@ -1,5 +1,5 @@
-//! The explanations of anomalies of transactions, word for word: `testscripts/explanations.txt`. After an intended change,
-//! `just renew` writes the new texts; read them before you commit.
+//! The explanations of anomalies of transactions, word for word: `testscripts/explanations.txt`. After an
+//! intended change, `just renew` writes the new texts; read them before you commit.
 
 use crate::Budget;
 use crate::transactions::level::Level;

@@ -24,14 +24,16 @@ fn check(level: Level, lists: bool, history: &History) -> Report {
 
 /// Checks a history at every level, and returns for each whether its definition holds.
 fn compare(txns: &[Txn], lists: bool, levels: &[Level]) -> Vec<bool> {
-    let (history, holds) = (txn::history(txns), holding(txns, lists, levels));
+    let history = txn::history(txns);
+    let holds = holding(txns, lists, levels);
     for (level, holds) in levels.iter().zip(&holds) {
         let report = check(*level, lists, &history);
         let agrees = match report.verdict {
             Verdict::Valid => *holds,
             Verdict::Invalid => !holds,
             Verdict::Unknown if report.summary.starts_with("vacuous") => *holds,
-            // Elle's read uncommitted allows lists that have no order of versions, and Adya's has no such histories.
+            // Elle's read uncommitted allows lists that have no order of versions, and Adya's has no such
+            // histories.
             Verdict::Unknown => {
                 !holds
                     && !level.implies(Isolation::ReadCommitted)
@@ -59,10 +61,11 @@ fn are_equivalent(one: Level, other: Level, lists: bool) -> bool {
         .any(|class| [one, other].iter().all(|level| class.iter().any(|model| Level::from(*model) == *level)))
 }
 
-/// Compares random histories with the definitions. With enough of them, it also requires that they tell any two levels
-/// apart.
+/// Compares random histories with the definitions. With enough of them, it also requires that they tell any
+/// two levels apart.
 fn random_histories_agree(lists: bool) {
-    let (levels, count) = (Level::all(), cases(tiers::scaled(10_000, 100_000)));
+    let levels = Level::all();
+    let count = cases(tiers::scaled(10_000, 100_000));
     assert_eq!(levels.len(), LEVELS);
     // For each pair of levels, the number of histories that satisfy the first but not the second.
     let only = tally::<{ LEVELS * LEVELS }>(count, 44, |case, rng| {
@@ -77,7 +80,8 @@ fn random_histories_agree(lists: bool) {
             assert_eq!(holds[place], expected, "the oracles disagree on {model}: {txns:?}");
         }
         std::array::from_fn(|pair| {
-            let (one, other) = (pair / LEVELS, pair % LEVELS);
+            let one = pair / LEVELS;
+            let other = pair % LEVELS;
             u64::from(holds[one] && (one == other || !holds[other]))
         })
     });
@@ -164,7 +168,8 @@ const SEPARATIONS: &[(&str, &str, &str, &str)] = &[
 fn each_level_is_told_from_its_neighbours() {
     let levels = Level::all();
     for (text, violated, anomaly, satisfied) in SEPARATIONS {
-        let (history, lists) = (text::parse(text).expect(text), !text.contains('w'));
+        let history = text::parse(text).expect(text);
+        let lists = !text.contains('w');
         let report = check(violated.parse().unwrap(), lists, &history);
         assert_eq!(report.anomalies.first().map(|one| one.name.as_str()), Some(*anomaly), "{text}: {report}");
         let report = check(satisfied.parse().unwrap(), lists, &history);
@@ -188,7 +193,8 @@ fn a_check_that_runs_out_of_time_is_unknown() {
     assert!(report.verdict == Verdict::Unknown && report.summary.contains("--time-budget"), "{report}");
 }
 
-/// Long histories need several batches of missed writes and several rounds of the search, which small ones never do.
+/// Long histories need several batches of missed writes and several rounds of the search, which small ones
+/// never do.
 #[test]
 fn long_histories_of_snapshot_isolation_satisfy_exactly_the_levels_that_it_implies() {
     let txns = tiers::scaled(400, 2_000);

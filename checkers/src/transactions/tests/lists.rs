@@ -35,7 +35,8 @@ fn random_histories_of_lists_agree_with_the_oracles() {
     assert!(counts.iter().all(|count| *count > cases(10_000) / 4), "one-sided: {counts:?}");
 }
 
-/// Read committed allows a transaction to read several versions of a list, but none of them may be uncommitted.
+/// Read committed allows a transaction to read several versions of a list, but none of them may be
+/// uncommitted.
 #[test]
 fn every_read_of_a_transaction_is_checked_for_read_committed() {
     for (text, expected) in [

@@ -13,13 +13,14 @@ fn checker(expect: Isolation, lists: bool) -> Box<dyn Checker> {
     }
 }
 
-/// Returns the summary for each model that is violated, or an empty one unless `names` is set; `None` for the others.
+/// Returns the summary for each model that is violated, or an empty one unless `names` is set; `None` for the
+/// others.
 fn summaries(txns: &[Txn], lists: bool, names: bool) -> Vec<Option<String>> {
     let history = history(txns);
     let summary_of = |expect: Isolation| {
         let report = checker(expect, lists).check(&history, &Budget::default());
         let summary = if names { report.summary } else { String::new() };
-        (report.verdict == Verdict::Invalid).then_some(summary)
+        if report.verdict == Verdict::Invalid { Some(summary) } else { None }
     };
     Isolation::ALL.into_iter().map(summary_of).collect()
 }
@@ -124,8 +125,9 @@ fn a_read_of_unknown_result_is_equivalent_to_none() {
     }
 }
 
-/// From read committed on, a history with less information has no new anomalies. Weaker models allow contradictory
-/// reads of one list. Then the order of its elements is unknown, but becomes known if one of the reads is left out.
+/// From read committed on, a history with less information has no new anomalies. Weaker models allow
+/// contradictory reads of one list. Then the order of its elements is unknown, but becomes known if one of
+/// the reads is left out.
 #[test]
 fn less_information_adds_no_anomalies() {
     let rng = Rng::new(6);
@@ -142,7 +144,8 @@ fn less_information_adds_no_anomalies() {
                     txn.process += 100 * u32::from(txns[place].process == txns[one].process);
                 }
             }
-            let (before, after) = (summaries(&txns, lists, false), summaries(&less, lists, false));
+            let before = summaries(&txns, lists, false);
+            let after = summaries(&less, lists, false);
             let new_violation =
                 Isolation::ALL.iter().zip(before.iter().zip(&after)).find(|(model, (before, after))| {
                     model.implies(Isolation::ReadCommitted) && before.is_none() && after.is_some()

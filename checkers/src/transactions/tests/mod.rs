@@ -1,11 +1,11 @@
 //! Tests of the checkers of transactions against oracles that share no code with them, and against tables of
 //! histories with known verdicts.
 //!
-//! The verdicts in `testscripts/` were computed by brute force, and [`oracle`] computes them again: every order of
-//! every subset of the transactions of unknown outcome, every interleaving of beginnings and commits, every order of
-//! commits under the axioms. All histories of three transactions of one or two micro-operations on two objects (of lists, with
-//! at most five in all) and thousands of random ones are compared with the oracles in every run.
-//! [`definitions`] is a second oracle, which covers every level.
+//! The verdicts in `testscripts/` were computed by brute force, and [`oracle`] computes them again: every
+//! order of every subset of the transactions of unknown outcome, every interleaving of beginnings and
+//! commits, every order of commits under the axioms. All histories of three transactions of one or two
+//! micro-operations on two objects (of lists, with at most five in all) and thousands of random ones are
+//! compared with the oracles in every run. [`definitions`] is a second oracle, which covers every level.
 
 mod definitions;
 mod exhaustive;

@@ -18,10 +18,11 @@ fn reported_at(checker: &dyn Checker, history: &History) -> Option<usize> {
     })
 }
 
-/// Checks that every history with a violation reported online is invalid in the end. Returns how many had one, and
-/// how many were invalid.
+/// Checks that every history with a violation reported online is invalid in the end. Returns how many had
+/// one, and how many were invalid.
 fn agree(lists: bool, count: u64) -> (usize, usize) {
-    let (mut reported, mut invalid) = (0, 0);
+    let mut reported = 0;
+    let mut invalid = 0;
     for seed in 0..count {
         let mut rng = Rng::new(seed);
         let txns = histories(&mut rng, lists);
@@ -54,10 +55,12 @@ fn a_violation_reported_online_always_means_invalid_in_the_end() {
     }
 }
 
-/// Returns consecutive transactions, some of them aborted or of unknown outcome, with the transactions of `violating`
-/// inserted after number `at`; and the number of events up to their end.
+/// Returns consecutive transactions, some of them aborted or of unknown outcome, with the transactions of
+/// `violating` inserted after number `at`; and the number of events up to their end.
 fn run(count: usize, at: usize, violating: &[(Vec<Mop>, Outcome)]) -> (History, usize) {
-    let (mut history, mut held, mut end) = (History::new(), vec![Vec::new(); 5], 0);
+    let mut history = History::new();
+    let mut held = vec![Vec::new(); 5];
+    let mut end = 0;
     let mut time = 0;
     let mut push = |event| {
         time += 1;
@@ -95,7 +98,8 @@ fn run(count: usize, at: usize, violating: &[(Vec<Mop>, Outcome)]) -> (History, 
 
 #[test]
 fn a_violation_is_reported_as_soon_as_it_is_visible() {
-    let (x, y) = (Key(100), Key(101));
+    let x = Key(100);
+    let y = Key(101);
     let append = |key, value| Mop::Append { key, value: Value(value) };
     let read = |key| Mop::Read { key };
     let ok = |results: &[Option<&[i64]>]| {

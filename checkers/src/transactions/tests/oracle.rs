@@ -17,7 +17,8 @@ pub(super) const RESPECTS: [Respect; 3] = [Respect::Nothing, Respect::Sessions, 
 /// Lists and registers by key.
 type State = BTreeMap<u64, Vec<i64>>;
 
-/// Returns the state after a transaction that begins in `state`, or `None` if its reads contradict that state.
+/// Returns the state after a transaction that begins in `state`, or `None` if its reads contradict that
+/// state.
 fn run(txn: &Txn, state: &State) -> Option<State> {
     let mut state = state.clone();
     for mop in &txn.mops {
@@ -78,8 +79,8 @@ pub(super) fn prefixes(txns: &[Txn]) -> bool {
 }
 
 fn moments(txns: &[Txn], respect: Respect, first_wins: bool) -> bool {
-    /// The count of commits at which each transaction began; those that committed; the state; the last commit of each
-    /// key.
+    /// The count of commits at which each transaction began; those that committed; the state; the last commit
+    /// of each key.
     #[derive(Clone)]
     struct At {
         begun: Vec<Option<u32>>,
@@ -129,8 +130,8 @@ fn moments(txns: &[Txn], respect: Respect, first_wins: bool) -> bool {
 /// A read: its transaction, its position, the key, and the writer of the version, `None` for the initial one.
 type Source = (usize, usize, u64, Option<usize>);
 
-/// Returns every read of a version that the transaction did not write itself; `None` if one was written by no other
-/// transaction.
+/// Returns every read of a version that the transaction did not write itself; `None` if one was written by no
+/// other transaction.
 fn sources(txns: &[Txn]) -> Option<Vec<Source>> {
     let mut reads = Vec::new();
     for (reader, txn) in txns.iter().enumerate() {
@@ -151,8 +152,8 @@ fn sources(txns: &[Txn]) -> Option<Vec<Source>> {
     Some(reads)
 }
 
-/// Whether there is an order of commits as Biswas and Enea require: for read committed (0), read atomic (1) or causal
-/// consistency (2). All transactions must be ok, and agree with themselves.
+/// Whether there is an order of commits as Biswas and Enea require: for read committed (0), read atomic (1)
+/// or causal consistency (2). All transactions must be ok, and agree with themselves.
 pub(super) fn causally(txns: &[Txn], model: usize) -> bool {
     let count = txns.len();
     let session = |one: usize, other: usize| before(&txns[one], &txns[other], Respect::Sessions);
@@ -197,8 +198,8 @@ pub(super) fn causally(txns: &[Txn], model: usize) -> bool {
             found
         })
     }
-    // All transactions that must come before the next one are there, and none that should have been seen comes after
-    // the writer of the version read.
+    // All transactions that must come before the next one are there, and none that should have been seen
+    // comes after the writer of the version read.
     let fits = |order: &[usize], next: usize| {
         let related = (0..count).all(|one| !closed[one][next] || (one != next && order.contains(&one)));
         let read = |read: &Source| {

@@ -1,4 +1,5 @@
-//! The search for orders of versions, and the verification of its answers, compared with every possible choice.
+//! The search for orders of versions, and the verification of its answers, compared with every possible
+//! choice.
 
 use super::{cases, tally};
 use crate::Budget;
@@ -26,7 +27,8 @@ fn problem(rng: &mut Rng) -> Problem {
     let any = |rng: &mut Rng| rng.below(u64::from(txns)) as u32;
     let mut edges = Vec::new();
     for _ in 0..rng.below(4) {
-        let (one, other) = (any(rng), any(rng));
+        let one = any(rng);
+        let other = any(rng);
         if one != other {
             let kind = [kind::WR, kind::RW, kind::PROCESS, kind::REALTIME][rng.below(4) as usize];
             edges.push(Edge::new(one.min(other), one.max(other), kind));
@@ -50,7 +52,8 @@ fn problem(rng: &mut Rng) -> Problem {
     // Known pairs of versions imply that the first was read before it was replaced.
     for group in &groups {
         for (one, other) in &group.certain {
-            let (old, new) = (group.versions[*one as usize].writer, group.versions[*other as usize].writer);
+            let old = group.versions[*one as usize].writer;
+            let new = group.versions[*other as usize].writer;
             edges.push(Edge::new(old, new, kind::WR));
             edges.extend(between(group, *one, *other).into_iter().filter(|edge| edge.ends().2 == kind::RW));
         }
@@ -63,7 +66,8 @@ fn problem(rng: &mut Rng) -> Problem {
 
 /// Returns the edges that follow if one version comes before another.
 fn between(group: &VersionGroup, one: u32, other: u32) -> Vec<Edge> {
-    let (old, new) = (&group.versions[one as usize], group.versions[other as usize].writer);
+    let old = &group.versions[one as usize];
+    let new = group.versions[other as usize].writer;
     let readers = old.readers.iter().filter(|reader| **reader != new);
     let readers = readers.map(|reader| Edge::new(*reader, new, kind::RW));
     [Edge::new(old.writer, new, kind::WW)].into_iter().chain(readers).collect()
@@ -93,7 +97,8 @@ fn possible(txns: u32, edges: &[Edge], execution: ExecutionKind) -> bool {
         before[2 * txn][2 * txn + 1] = true;
     }
     for (from, to, kind) in edges.iter().map(|edge| edge.ends()) {
-        let (from, to) = (2 * from as usize, 2 * to as usize);
+        let from = 2 * from as usize;
+        let to = 2 * to as usize;
         match (execution, kind) {
             (ExecutionKind::Snapshots | ExecutionKind::Prefixes, kind::RW) => before[from][to + 1] = true,
             (ExecutionKind::Prefixes, kind::WW) => before[from + 1][to + 1] = true,
@@ -170,7 +175,8 @@ fn an_order_is_found_if_and_only_if_one_exists() {
     assert!(counts.iter().all(|count| *count > cases(10_000) / 250), "one-sided: {counts:?}");
 }
 
-/// Two transactions each wrote an object before the other read it, so that either order of their versions is wrong.
+/// Two transactions each wrote an object before the other read it, so that either order of their versions is
+/// wrong.
 fn contradiction() -> (Vec<Edge>, Vec<VersionGroup>, Vec<ForbiddenCycle>) {
     let version = |writer, reader| Version { writer, guessed_time: 0, readers: vec![reader] };
     let groups = vec![VersionGroup { versions: vec![version(0, 2), version(1, 3)], certain: Vec::new() }];

@@ -15,13 +15,14 @@ enum Database {
     PerMicroOp,
 }
 
-/// Returns a random history: a few transactions of a random database, some of them unknown or failed, sometimes with
-/// a wrong result.
+/// Returns a random history: a few transactions of a random database, some of them unknown or failed,
+/// sometimes with a wrong result.
 pub(super) fn histories(rng: &mut Rng, lists: bool) -> Vec<Txn> {
     let count = rng.between(2, 5);
     let mut places: Vec<u64> = (0..2 * count).collect();
     rng.shuffle(&mut places);
-    let (mut txns, mut next) = (Vec::new(), 1);
+    let mut txns = Vec::new();
+    let mut next = 1;
     for place in places.chunks(2) {
         let mops = (0..rng.between(1, 3)).map(|_| {
             let key = rng.below(2);
@@ -33,7 +34,8 @@ pub(super) fn histories(rng: &mut Rng, lists: bool) -> Vec<Txn> {
                 (false, false) => OracleMop::Read(key, None),
             }
         });
-        let (invoked, completed) = (place[0].min(place[1]), place[0].max(place[1]));
+        let invoked = place[0].min(place[1]);
+        let completed = place[0].max(place[1]);
         txns.push(Txn { process: 0, invoked, completed, end: End::Ok, mops: mops.collect() });
     }
     txns.sort_by_key(|txn| txn.invoked);
@@ -71,13 +73,17 @@ fn execute(txns: &mut [Txn], database: Database, rng: &mut Rng) {
     for (_, _, i, step) in steps {
         match (database, step) {
             (Database::Serial { .. }, 0) => {
-                txns[i].mops.iter_mut().for_each(|mop| fill_result(mop, &mut state))
+                for mop in txns[i].mops.iter_mut() {
+                    fill_result(mop, &mut state);
+                }
             }
             (Database::Serial { .. }, _) => {}
             (Database::PerMicroOp, step) => fill_result(&mut txns[i].mops[step], &mut state),
             (Database::Snapshot { .. }, 0) => {
                 let mut own = state.clone();
-                txns[i].mops.iter_mut().for_each(|mop| fill_result(mop, &mut own));
+                for mop in txns[i].mops.iter_mut() {
+                    fill_result(mop, &mut own);
+                }
                 snapshots.insert(i, state.clone());
             }
             (Database::Snapshot { .. }, _) => {
@@ -92,7 +98,9 @@ fn execute(txns: &mut [Txn], database: Database, rng: &mut Rng) {
                 } else {
                     let changes =
                         |mop: &&mut OracleMop| matches!(mop, OracleMop::Append(..) | OracleMop::Write(..));
-                    txns[i].mops.iter_mut().filter(changes).for_each(|mop| fill_result(mop, &mut state));
+                    for mop in txns[i].mops.iter_mut().filter(changes) {
+                        fill_result(mop, &mut state);
+                    }
                 }
             }
         }

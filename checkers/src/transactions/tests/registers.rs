@@ -29,7 +29,8 @@ fn initial_values_precede_all_transactions() {
     assert_eq!(verdict("C:[ry1 rx0][8,9]"), Verdict::Invalid);
 }
 
-/// Read committed allows a transaction to miss its own write, but not to read what was never committed instead.
+/// Read committed allows a transaction to miss its own write, but not to read what was never committed
+/// instead.
 #[test]
 fn reads_after_own_writes_are_checked_for_read_committed() {
     for (text, expected) in [
@@ -121,8 +122,8 @@ fn random_histories_of_registers_agree_with_the_oracles() {
     assert!(counts.iter().all(|count| *count > cases(10_000) / 5), "one-sided: {counts:?}");
 }
 
-/// Each session writes a value and then reads that of the next session, which must have replaced its own. So each
-/// version would have to come before itself.
+/// Each session writes a value and then reads that of the next session, which must have replaced its own. So
+/// each version would have to come before itself.
 #[test]
 fn a_cycle_of_many_versions_is_a_violation() {
     for sessions in [3, 150] {
@@ -209,7 +210,8 @@ pub(super) fn agrees(txn: &Txn) -> bool {
     })
 }
 
-/// So many clients that an execution is not enough, and so little memory that consequences are derived in windows.
+/// So many clients that an execution is not enough, and so little memory that consequences are derived in
+/// windows.
 #[test]
 #[ignore = "soak: checks thousands of transactions of 400 clients"]
 fn soak_histories_of_many_clients_are_decided_with_little_memory() {

@@ -1,5 +1,5 @@
-//! Random small histories of databases in which a transaction sees only some of the earlier commits. They lie between
-//! the weak levels, which those of [`random`](super::random) seldom do.
+//! Random small histories of databases in which a transaction sees only some of the earlier commits. They lie
+//! between the weak levels, which those of [`random`](super::random) seldom do.
 
 use super::random::{add_errors, assign_processes};
 use super::txn::{End, OracleMop, Txn};
@@ -20,7 +20,8 @@ enum View {
 
 /// Returns a history of three to five transactions on two or three objects.
 pub(super) fn history(rng: &mut Rng, lists: bool) -> Vec<Txn> {
-    let (count, keys) = (rng.between(3, 6).min(5), rng.between(2, 3));
+    let count = rng.between(3, 6).min(5);
+    let keys = rng.between(2, 3);
     let mut events: Vec<u64> = (0..2 * count).collect();
     if rng.permille(400) {
         rng.shuffle(&mut events);
@@ -52,7 +53,8 @@ pub(super) fn history(rng: &mut Rng, lists: bool) -> Vec<Txn> {
     txns
 }
 
-/// Returns the micro-operations of a transaction, without results. Late transactions mostly read, and early ones write.
+/// Returns the micro-operations of a transaction, without results. Late transactions mostly read, and early
+/// ones write.
 fn program(rng: &mut Rng, (keys, lists): (u64, bool), is_late: bool, value: &mut i64) -> Vec<OracleMop> {
     let writes = match rng.permille(500) {
         true => 500,

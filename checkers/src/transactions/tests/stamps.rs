@@ -42,9 +42,11 @@ fn checked(text: &str, stamps: &[(Option<u64>, u64)], expect: Isolation) -> (Ver
 #[test]
 fn timestamps_may_prove_a_history_valid_but_never_invalid() {
     use Isolation::*;
-    let (proof, unwritten) = (PROOF, "no transaction before it wrote k0");
+    let proof = PROOF;
+    let unwritten = "no transaction before it wrote k0";
     let skew = "T1: rx=nil wy1 [0,2]; T2: ry=nil wx1 [1,3]";
-    let (both, serial) = ([(Some(1), 3), (Some(2), 4)], [(None, 1), (None, 2)]);
+    let both = [(Some(1), 3), (Some(2), 4)];
+    let serial = [(None, 1), (None, 2)];
     for (text, stamps, expect, verdict, explanation) in [
         ("T1: wx1; T2: rx1", &serial[..], Serializable, Verdict::Valid, proof),
         ("T1: ax1; T2: rx1", &serial[..], Serializable, Verdict::Valid, proof),
@@ -111,16 +113,20 @@ fn timestamps_may_prove_a_history_valid_but_never_invalid() {
 
 /// Returns random timestamps within the transactions, or shuffled ones, some of them missing.
 fn times(history: &History, rng: &mut Rng) -> Vec<Option<Stamp>> {
-    let (mut began, mut stamps) = (BTreeMap::<ProcessId, u64>::new(), Vec::new());
-    let (starts, shuffled) = (rng.permille(500), rng.permille(600));
+    let mut began = BTreeMap::<ProcessId, u64>::new();
+    let mut stamps = Vec::new();
+    let starts = rng.permille(500);
+    let shuffled = rng.permille(600);
     for (at, entry) in history.entries().iter().enumerate() {
         match &entry.event {
             Event::Invoke { process, .. } => drop(began.insert(*process, 2 * at as u64)),
             Event::Complete { process, outcome } if outcome.is_ok() => {
-                let (from, to) = (began[process], 2 * at as u64);
+                let from = began[process];
+                let to = 2 * at as u64;
                 let (from, to) = if shuffled { (0, 20) } else { (from, to) };
-                let (one, other) = (rng.between(from, to), rng.between(from, to));
-                let start = starts.then_some(one.min(other));
+                let one = rng.between(from, to);
+                let other = rng.between(from, to);
+                let start = if starts { Some(one.min(other)) } else { None };
                 let missing = rng.permille(20);
                 stamps.push((!missing).then_some(Stamp { start, commit: one.max(other) }));
             }
@@ -136,7 +142,8 @@ fn timestamps_change_no_verdict_except_from_unknown_to_valid() {
     let serial = [Serializable, StrongSessionSerializable, StrictSerializable];
     let snapshots = [SnapshotIsolation, StrongSessionSnapshotIsolation, StrongSnapshotIsolation];
     let counts = tally(cases(10_000), 11, |case, rng| {
-        let (mut counts, lists) = ([0u64; 4], case % 2 == 0);
+        let mut counts = [0u64; 4];
+        let lists = case % 2 == 0;
         let txns = histories(rng, lists);
         let plain = history(&txns);
         let with_stamps = stamped(&plain, times(&plain, rng).into_iter());

@@ -43,7 +43,8 @@ fn histories_of_lists_have_the_verdicts_of_the_table() {
         StrongSessionSerializable,
         StrictSerializable,
     ];
-    let (mut wrong, mut count) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut count = 0;
     for fields in lines(include_str!("../../../testscripts/append.txt")) {
         let [id, text, expected, verdicts @ .., _why] = &fields[..] else { panic!("{fields:?}") };
         let history = text::parse(text).expect(text);

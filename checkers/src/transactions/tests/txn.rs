@@ -50,8 +50,8 @@ impl OracleMop {
     }
 }
 
-/// Returns the history of some transactions. One of unknown outcome completes at its index, or never if that is
-/// `u64::MAX`.
+/// Returns the history of some transactions. One of unknown outcome completes at its index, or never if that
+/// is `u64::MAX`.
 pub(super) fn history(txns: &[Txn]) -> History {
     let mut events = BTreeMap::new();
     for txn in txns {

@@ -1,4 +1,5 @@
-//! The versions that committed transactions read and wrote, in one form for lists and registers, and orders of them.
+//! The versions that committed transactions read and wrote, in one form for lists and registers, and orders
+//! of them.
 
 use crate::transactions::direct_anomalies::NONE;
 use crate::transactions::search::polygraph::{Choice, Version, VersionGroup};
@@ -23,7 +24,8 @@ pub(crate) struct Access {
     pub is_write: bool,
 }
 
-/// The accesses of all committed transactions. Each transaction leaves one version of each object that it writes.
+/// The accesses of all committed transactions. Each transaction leaves one version of each object that it
+/// writes.
 pub(crate) struct Accesses<'h> {
     /// The transactions of the history.
     pub table: &'h TxnTable,
@@ -39,7 +41,8 @@ pub(crate) struct Accesses<'h> {
     pub writers: Vec<u32>,
     /// Where the versions of each object begin in `writers`, and one more.
     pub base: Vec<u32>,
-    /// For each object, where the versions of unknown order begin. The others are in their order, and come first.
+    /// For each object, where the versions of unknown order begin. The others are in their order, and come
+    /// first.
     pub unordered: Vec<u32>,
     /// Pairs among the versions of unknown order of which the first is known to be the earlier. Sorted.
     pub certain: Vec<(u32, u32)>,
@@ -51,12 +54,14 @@ impl Accesses<'_> {
         self.starts[txn as usize] as usize..self.starts[txn as usize + 1] as usize
     }
 
-    /// Returns the objects with several versions of unknown order, and these versions of each. `guess` returns the
-    /// presumed place of a writer.
+    /// Returns the objects with several versions of unknown order, and these versions of each. `guess`
+    /// returns the presumed place of a writer.
     pub(super) fn groups(&self, guess: &dyn Fn(u32) -> u64) -> (Vec<u32>, Vec<VersionGroup>) {
-        let (mut keys, mut groups) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut groups = Vec::new();
         for key in 0..self.table.keys() {
-            let (begin, end) = (self.unordered[key], self.base[key + 1]);
+            let begin = self.unordered[key];
+            let end = self.base[key + 1];
             if end - begin < 2 {
                 continue;
             }
@@ -74,13 +79,15 @@ impl Accesses<'_> {
     }
 }
 
-/// An order of the versions of each object. The places of an object have the same range of numbers as its versions.
+/// An order of the versions of each object. The places of an object have the same range of numbers as its
+/// versions.
 pub(super) struct VersionOrder {
     /// The place of each version.
     pub place: Vec<u32>,
     /// The writer of the version at each place.
     pub writer: Vec<u32>,
-    /// For each object, its group in the search; [`NONE`] if no order was chosen for its versions of unknown order.
+    /// For each object, its group in the search; [`NONE`] if no order was chosen for its versions of unknown
+    /// order.
     group: Vec<u32>,
 }
 
@@ -118,10 +125,16 @@ impl VersionOrder {
         }
     }
 
-    /// Returns the choice by which the version of `earlier` comes before that of `later`; `None` if that is known.
+    /// Returns the choice by which the version of `earlier` comes before that of `later`; `None` if that is
+    /// known.
     pub fn choice(&self, accesses: &Accesses<'_>, earlier: Access, later: Access) -> Option<Choice> {
-        let (old, new, begin) = (earlier.version, later.version, accesses.unordered[earlier.key as usize]);
+        let old = earlier.version;
+        let new = later.version;
+        let begin = accesses.unordered[earlier.key as usize];
         let is_known = old == INITIAL || old < begin || accesses.certain.binary_search(&(old, new)).is_ok();
-        (!is_known).then(|| (self.group[earlier.key as usize], old - begin, new - begin))
+        if is_known {
+            return None;
+        }
+        Some((self.group[earlier.key as usize], old - begin, new - begin))
     }
 }

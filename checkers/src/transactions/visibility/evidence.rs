@@ -1,4 +1,5 @@
-//! Turns a violation in the graph into dependencies between transactions, each with the accesses that show it.
+//! Turns a violation in the graph into dependencies between transactions, each with the accesses that show
+//! it.
 
 use super::accesses::{Access, Accesses, INITIAL, VersionOrder};
 use super::view_graph::{COMMIT, ViewGraph};
@@ -39,7 +40,8 @@ impl Evidence {
 
         let mut dependencies: Vec<Dependency> = Vec::new();
         for pair in ends.windows(2) {
-            let (from, to) = (walk[pair[0]].0, walk[pair[1] % walk.len()].0);
+            let from = walk[pair[0]].0;
+            let to = walk[pair[1] % walk.len()].0;
             if graph.txn_of(from) == graph.txn_of(to) {
                 continue;
             }
@@ -75,7 +77,9 @@ fn look_up(
     (from, to): (u32, u32),
     kind: u32,
 ) -> Option<Dependency> {
-    let (accesses, one, other) = (graph.accesses, graph.txn_of(from)?, graph.txn_of(to)?);
+    let accesses = graph.accesses;
+    let one = graph.txn_of(from)?;
+    let other = graph.txn_of(to)?;
     if kind == kind::PROCESS {
         return Some(Dependency { from: one, to: other, kind, accesses: None, choice: None });
     }
@@ -83,7 +87,8 @@ fn look_up(
     let indexes = |vertex, txn| graph.access_of(vertex).map_or(accesses.span(txn), |index| index..index + 1);
     let pairs = indexes(from, one).flat_map(|first| indexes(to, other).map(move |second| (first, second)));
     let shows = |(first, second): &(usize, usize)| {
-        let (earlier, later) = (accesses.all[*first], accesses.all[*second]);
+        let earlier = accesses.all[*first];
+        let later = accesses.all[*second];
         let comes_before = || order.after(accesses, earlier) <= order.end_before(accesses, later);
         match (kind, earlier.is_write, later.is_write) {
             _ if earlier.key != later.key => false,
@@ -114,15 +119,16 @@ fn dependency(
     Dependency { from: earlier.txn, to: later.txn, kind, accesses: Some((earlier, later)), choice }
 }
 
-/// Returns one dependency for two consecutive ones on the same object, if the transaction between them does not matter.
-/// That shortens the explanation, and rules out more orders at once.
+/// Returns one dependency for two consecutive ones on the same object, if the transaction between them does
+/// not matter. That shortens the explanation, and rules out more orders at once.
 fn join(
     graph: &ViewGraph<'_>,
     order: &VersionOrder,
     first: Dependency,
     second: Dependency,
 ) -> Option<Dependency> {
-    let ((earlier, _), (_, later)) = (first.accesses?, second.accesses?);
+    let (earlier, _) = first.accesses?;
+    let (_, later) = second.accesses?;
     let kind = match (first.kind, second.kind) {
         _ if earlier.key != later.key || earlier.txn == later.txn => return None,
         (kind::WW, kind::WW) => kind::WW,
@@ -133,7 +139,7 @@ fn join(
     };
     let joined = dependency(graph.accesses, order, kind, (earlier, later));
     let is_less_certain = joined.choice.is_some() && first.choice.is_none() && second.choice.is_none();
-    (!is_less_certain).then_some(joined)
+    if !is_less_certain { Some(joined) } else { None }
 }
 
 /// Explains the dependencies of some evidence by its accesses, which `explainer` describes.
@@ -157,7 +163,10 @@ impl Explainer for EvidenceExplainer<'_> {
         let dependency = all.find(|one| (one.from, one.to, one.kind) == (from.0, to.0, kind))?;
         let (earlier, later) = dependency.accesses?;
         let describe = |access: Access| self.describe_mop(access.txn, access.at as usize);
-        let (one, other, first, second) = (from.1, to.1, describe(earlier), describe(later));
+        let one = from.1;
+        let other = to.1;
+        let first = describe(earlier);
+        let second = describe(later);
         let is_unread =
             self.accesses.are_lists && later.version >= self.accesses.unordered[later.key as usize];
 

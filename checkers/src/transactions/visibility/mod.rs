@@ -1,12 +1,13 @@
 //! Decides the levels that are defined by what a transaction must see, for lists and registers alike.
 //!
-//! Each level is a [`Rule`]: which writes are visible to a read, and what follows from a write that the read missed.
-//! For one order of the versions, the rule gives a graph ([`view_graph`]), and the violations are cycles and paths in
-//! it ([`violations`]). They are found in about linear time, unless many reads miss writes from long ago.
+//! Each level is a [`Rule`]: which writes are visible to a read, and what follows from a write that the read
+//! missed. For one order of the versions, the rule gives a graph ([`view_graph`]), and the violations are
+//! cycles and paths in it ([`violations`]). They are found in about linear time, unless many reads miss
+//! writes from long ago.
 //!
-//! Reads of lists show the order of all versions except those that were never read; reads of registers show little of
-//! it. If the level depends on that order, it is guessed, and each violation then rules out the choices on which it
-//! depends ([`evidence`]), until there is no violation or no order is left.
+//! Reads of lists show the order of all versions except those that were never read; reads of registers show
+//! little of it. If the level depends on that order, it is guessed, and each violation then rules out the
+//! choices on which it depends ([`evidence`]), until there is no violation or no order is left.
 
 pub(crate) mod accesses;
 mod evidence;
@@ -38,8 +39,8 @@ pub(crate) fn has_rule(level: Level) -> bool {
     !rule::ladder(level).is_empty()
 }
 
-/// Decides a level for a history that is read committed and in which transactions read their own writes. `guess` returns
-/// the presumed place of a transaction in the order of commits.
+/// Decides a level for a history that is read committed and in which transactions read their own writes.
+/// `guess` returns the presumed place of a transaction in the order of commits.
 pub(crate) fn decide(
     level: Level,
     accesses: &Accesses<'_>,
@@ -51,7 +52,8 @@ pub(crate) fn decide(
     let check = |rule: &Rule| check(rule, accesses, explainer, guess, budget);
     let Err(failure) = check(rule) else { return Ok(()) };
 
-    // A violation is reported as that of the weakest level, which says most. The weaker rules apply only to lists.
+    // A violation is reported as that of the weakest level, which says most. The weaker rules apply only to
+    // lists.
     let weaker = weaker.iter().filter(|_| accesses.are_lists);
     let mut failures = weaker.filter_map(|rule| check(rule).err());
     Err(failures.find(|failure| matches!(failure, Failure::Violated(..))).unwrap_or(failure))
@@ -106,8 +108,8 @@ fn check(
     }
 }
 
-/// Returns violations of `rule` under one order of the versions; none only if there are none. Returns `None` if the time
-/// is used up before that is known.
+/// Returns violations of `rule` under one order of the versions; none only if there are none. Returns `None`
+/// if the time is used up before that is known.
 fn evaluate(
     rule: &Rule,
     accesses: &Accesses<'_>,
@@ -115,7 +117,9 @@ fn evaluate(
     budget: &Budget,
 ) -> Option<Vec<Evidence>> {
     let graph = ViewGraph::new(rule, accesses, order);
-    let (mut found, mut certain, mut is_unexplained) = (Vec::new(), 0, false);
+    let mut found = Vec::new();
+    let mut certain = 0;
+    let mut is_unexplained = false;
     let is_complete = violations::find(&graph, budget, &mut |walk| {
         match Evidence::of(&graph, order, walk) {
             Some(evidence) => {
@@ -127,7 +131,7 @@ fn evaluate(
         certain < EXPLAINED && found.len() < PER_ROUND
     });
     debug_assert!(!is_unexplained, "a walk in the graph has no evidence in the history");
-    (!found.is_empty() || is_complete && !is_unexplained).then_some(found)
+    if !found.is_empty() || is_complete && !is_unexplained { Some(found) } else { None }
 }
 
 fn limit_message(accesses: &Accesses<'_>, choices: usize) -> String {

@@ -45,8 +45,8 @@ const DIRECT: Rule = Rule {
     others_see_all: true,
 };
 
-// Bailis and others (VLDB 2014), and Biswas and Enea (OOPSLA 2019). The two differ only in that the order of commits of
-// the latter contains session order, which is checked as G1c-process.
+// Bailis and others (VLDB 2014), and Biswas and Enea (OOPSLA 2019). The two differ only in that the order of
+// commits of the latter contains session order, which is checked as G1c-process.
 const ATOMIC_VIEW: Rule = Rule { gradual: true, ..DIRECT };
 const MONOTONIC_READS: Rule =
     Rule { finding: Finding::Phenomenon(Phenomenon::NonMonotonicRead), ..ATOMIC_VIEW };
@@ -77,8 +77,8 @@ const UPDATES: Rule = Rule { finding: Finding::GUpdate, ordered: Reads::OfWriter
 const MONOTONIC_VIEW: Rule = Rule { finding: Finding::GMonotonic, gradual: true, ..CONSISTENT_VIEW };
 const SNAPSHOT_READS: Rule = Rule { finding: Finding::GMsr, ordered: Reads::All, ..MONOTONIC_VIEW };
 
-/// Returns the rule of a level, after weaker rules whose violations are easier to understand. Returns none if the
-/// absence of cycles or an execution decides the level.
+/// Returns the rule of a level, after weaker rules whose violations are easier to understand. Returns none if
+/// the absence of cycles or an execution decides the level.
 pub(super) fn ladder(level: Level) -> &'static [Rule] {
     let model = match level {
         Level::MonotonicView => return &[MONOTONIC_VIEW],

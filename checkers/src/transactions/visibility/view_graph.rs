@@ -1,9 +1,9 @@
 //! The graph of what is visible to each read, for one rule and one order of the versions.
 //!
-//! A transaction has a vertex for its commit, and one for its view; or one view for each access, if the rule is
-//! gradual. A write is visible to a read if a path leads from the commit to the view. Chains of auxiliary vertices stand
-//! for "all writers up to this version", "all writers from this version on" and "all earlier transactions of this
-//! process", which keeps the graph linear in the size of the history.
+//! A transaction has a vertex for its commit, and one for its view; or one view for each access, if the rule
+//! is gradual. A write is visible to a read if a path leads from the commit to the view. Chains of auxiliary
+//! vertices stand for "all writers up to this version", "all writers from this version on" and "all earlier
+//! transactions of this process", which keeps the graph linear in the size of the history.
 
 use super::accesses::{Accesses, INITIAL, VersionOrder};
 use super::rule::{Reads, Rule};
@@ -47,11 +47,13 @@ impl Layout {
     fn new(rule: &Rule, accesses: &Accesses<'_>) -> Layout {
         let has_chains = !(rule.transitive && rule.writes_see);
         let count = |is_needed: bool, count: usize| if is_needed { count as u32 } else { 0 };
-        let (txns, chain) = (accesses.table.len(), count(has_chains, accesses.writers.len()));
+        let txns = accesses.table.len();
+        let chain = count(has_chains, accesses.writers.len());
 
         let views = txns as u32;
         let up_to = views + if rule.gradual { accesses.all.len() as u32 } else { count(has_chains, txns) };
-        let (from, sessions) = (up_to + chain, up_to + 2 * chain);
+        let from = up_to + chain;
+        let sessions = up_to + 2 * chain;
         let end = sessions + count(rule.sessions && !rule.transitive, txns);
         Layout { has_chains, views, up_to, from, sessions, end }
     }
@@ -88,19 +90,26 @@ impl<'g> ViewGraph<'g> {
         match self.access_of(vertex) {
             Some(access) => Some(self.accesses.all[access].txn),
             None if vertex < self.layout.views => Some(vertex),
-            None => (vertex < self.layout.up_to).then(|| vertex - self.layout.views),
+            None => {
+                if vertex < self.layout.up_to {
+                    Some(vertex - self.layout.views)
+                } else {
+                    None
+                }
+            }
         }
     }
 
     /// Returns the index of the access if a vertex is the view of a single one.
     pub fn access_of(&self, vertex: u32) -> Option<usize> {
         let is_step = self.rule.gradual && self.layout.views <= vertex && vertex < self.layout.up_to;
-        is_step.then(|| (vertex - self.layout.views) as usize)
+        if is_step { Some((vertex - self.layout.views) as usize) } else { None }
     }
 
     /// Returns whether the read with this index must come before the commits that it missed.
     pub fn is_ordered(&self, index: usize) -> bool {
-        let (all, read) = (&self.accesses.all, self.accesses.all[index]);
+        let all = &self.accesses.all;
+        let read = self.accesses.all[index];
         match self.rule.ordered {
             Reads::None => false,
             Reads::BeforeUpdate => {
@@ -200,7 +209,8 @@ impl<'g> ViewGraph<'g> {
     }
 
     fn link_read(&mut self, index: usize, view: u32, order: &VersionOrder, edges: &mut Vec<Edge>) {
-        let (read, Layout { has_chains, up_to, from, .. }) = (self.accesses.all[index], self.layout);
+        let read = self.accesses.all[index];
+        let Layout { has_chains, up_to, from, .. } = self.layout;
         let next = order.after(self.accesses, read);
         if read.version != INITIAL {
             let shows_all = has_chains && self.accesses.are_lists;

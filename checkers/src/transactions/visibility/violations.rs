@@ -1,4 +1,5 @@
-//! Finds the violations in a [`ViewGraph`]: cycles, and paths from missed writes to the reads that missed them.
+//! Finds the violations in a [`ViewGraph`]: cycles, and paths from missed writes to the reads that missed
+//! them.
 
 use super::view_graph::{Miss, ViewGraph};
 use crate::Budget;
@@ -15,8 +16,8 @@ pub(super) type Walk = Vec<(u32, u32)>;
 /// Receives a violation, and returns whether more are wanted.
 type Visitor<'v> = dyn FnMut(Walk) -> bool + 'v;
 
-/// Passes violations to `visit`: at least one, if there is any. Returns false if it stopped early, because of `visit` or
-/// the time.
+/// Passes violations to `visit`: at least one, if there is any. Returns false if it stopped early, because of
+/// `visit` or the time.
 pub(super) fn find(graph: &ViewGraph<'_>, budget: &Budget, visit: &mut Visitor<'_>) -> bool {
     let components = graph.predecessors.components(u32::MAX);
     if components.is_acyclic() {
@@ -36,7 +37,8 @@ fn cycles(graph: &ViewGraph<'_>, components: &Components, budget: &Budget, visit
         path(graph, (start, start), u32::MAX, &is_inside, limit)
     };
 
-    let (mut taken, mut any) = (vec![false; graph.predecessors.len()], false);
+    let mut taken = vec![false; graph.predecessors.len()];
+    let mut any = false;
     for start in starts.clone() {
         if taken[start as usize] {
             continue;
@@ -45,7 +47,9 @@ fn cycles(graph: &ViewGraph<'_>, components: &Components, budget: &Budget, visit
             return false;
         }
         let Some(walk) = cycle(start, NEARBY) else { continue };
-        walk.iter().for_each(|(vertex, _)| taken[*vertex as usize] = true);
+        for (vertex, _) in walk.iter() {
+            taken[*vertex as usize] = true;
+        }
         any = true;
         if !visit(walk) {
             return false;
@@ -56,14 +60,16 @@ fn cycles(graph: &ViewGraph<'_>, components: &Components, budget: &Budget, visit
 
 /// Finds the reads that missed a visible write. `rank` is the place of each vertex in a topological order.
 ///
-/// A path leads only to later places, so most misses need no search. For the others, one pass over the places between
-/// their ends follows many missed writes at once, each as one bit.
+/// A path leads only to later places, so most misses need no search. For the others, one pass over the places
+/// between their ends follows many missed writes at once, each as one bit.
 fn visible_misses(graph: &ViewGraph<'_>, rank: &[u32], budget: &Budget, visit: &mut Visitor<'_>) -> bool {
     let places = |miss: &Miss| (rank[miss.writes as usize], rank[miss.view as usize]);
     let mut open: Vec<(u32, u32)> = graph.misses.iter().map(places).filter(|(from, to)| from < to).collect();
     open.sort_unstable_by_key(|(from, _)| *from);
     let mut vertex_at = vec![0; rank.len()];
-    (0..).zip(rank).for_each(|(vertex, place)| vertex_at[*place as usize] = vertex);
+    for (vertex, place) in (0..).zip(rank) {
+        vertex_at[*place as usize] = vertex;
+    }
 
     let kinds = graph.visible_kinds();
     let by_source: Vec<&[(u32, u32)]> = open.chunk_by(|one, other| one.0 == other.0).collect();
@@ -95,7 +101,8 @@ fn visible_misses(graph: &ViewGraph<'_>, rank: &[u32], budget: &Budget, visit: &
                     && reached.get((place - begin) as usize).is_some_and(|bits| bits >> bit & 1 == 1)
             };
             for (from, to) in misses.iter().filter(|(_, to)| is_reached(*to)) {
-                let (writes, view) = (vertex_at[*from as usize], vertex_at[*to as usize]);
+                let writes = vertex_at[*from as usize];
+                let view = vertex_at[*to as usize];
                 let is_inside = |vertex: u32| is_reached(rank[vertex as usize]);
                 let Some(mut walk) = path(graph, (writes, view), kinds, &is_inside, usize::MAX) else {
                     return false;
@@ -110,8 +117,8 @@ fn visible_misses(graph: &ViewGraph<'_>, rank: &[u32], budget: &Budget, visit: &
     true
 }
 
-/// Returns a shortest path of at least one edge, without its last vertex. It follows edges of these `kinds` between
-/// vertices that are inside, and gives up after `limit` vertices.
+/// Returns a shortest path of at least one edge, without its last vertex. It follows edges of these `kinds`
+/// between vertices that are inside, and gives up after `limit` vertices.
 fn path(
     graph: &ViewGraph<'_>,
     (from, to): (u32, u32),
@@ -133,7 +140,8 @@ fn path(
         }
     }
 
-    let (mut walk, mut vertex) = (Vec::new(), from);
+    let mut walk = Vec::new();
+    let mut vertex = from;
     while walk.is_empty() || vertex != to {
         let (after, kind) = next[&vertex];
         walk.push((vertex, kind));

@@ -28,7 +28,8 @@ pub fn cluster(engine: &EngineOptions, request: &Request<'_>) -> Result<Box<dyn 
         client_port: port.filter(|_| application.serves_clients(node)),
     };
     let nodes = NodeId::all(request.nodes).into_iter().map(node).collect();
-    let (command, file) = (engine.command.clone(), application.compose.clone().unwrap_or_default());
+    let command = engine.command.clone();
+    let file = application.compose.clone().unwrap_or_default();
     let of_helper = engine.for_engine().program.map_or_else(program::find, Ok)?;
 
     processes::cluster(request, program::find()?, StartedBy::Container, |system, count, home, seed| {
@@ -42,7 +43,8 @@ pub fn cluster(engine: &EngineOptions, request: &Request<'_>) -> Result<Box<dyn 
     })
 }
 
-/// Returns why the services cannot be tested so. They have images of their own, and no process of Tribunal beside them.
+/// Returns why the services cannot be tested so. They have images of their own, and no process of Tribunal
+/// beside them.
 fn obstacle(engine: &EngineOptions, system: &SystemSpec) -> Option<&'static str> {
     let application = system.application();
     let reconfigures = application.own.faults().keys().any(|name| application.own.reconfigures(name));
@@ -52,8 +54,12 @@ fn obstacle(engine: &EngineOptions, system: &SystemSpec) -> Option<&'static str>
     } else if application.has_assertions() {
         Some("the assertions of its services are not collected: remove that [[check]]")
     } else {
-        reconfigures.then_some(
-            "its services cannot get other settings or `restore`: use `restart_with = {}`, or describe them as [[process]]",
-        )
+        if reconfigures {
+            Some(
+                "its services cannot get other settings or `restore`: use `restart_with = {}`, or describe them as [[process]]",
+            )
+        } else {
+            None
+        }
     }
 }

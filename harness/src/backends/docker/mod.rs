@@ -1,4 +1,5 @@
-//! `--on docker`: nodes in containers that Tribunal creates, in those of the user, or as the services of a Compose file.
+//! `--on docker`: nodes in containers that Tribunal creates, in those of the user, or as the services of a
+//! Compose file.
 
 mod compose;
 mod options;

@@ -7,7 +7,8 @@ use history::internal::Kind;
 use nemesis::internal::Registry;
 use systems::internal::SystemSpec;
 
-/// The number of spare nodes for membership changes. Only with `--on ssh` all remaining hosts are spare nodes.
+/// The number of spare nodes for membership changes. Only with `--on ssh` all remaining hosts are spare
+/// nodes.
 pub const SPARES: u16 = 3;
 
 /// A target with its options. Only the first three methods have no default.
@@ -18,7 +19,8 @@ pub trait Backend {
     /// Returns what the target can do.
     fn properties(&self) -> Properties;
 
-    /// Creates what runs the nodes, without starting them. Others call `deploy`, which refuses and sets what all targets do.
+    /// Creates what runs the nodes, without starting them. Others call `deploy`, which refuses and sets what
+    /// all targets do.
     ///
     /// # Errors
     /// If the target cannot run this system, or cannot be prepared.
@@ -31,7 +33,8 @@ pub trait Backend {
         &[]
     }
 
-    /// Refuses a system or an option with which no test can run here. It is called before anything is created.
+    /// Refuses a system or an option with which no test can run here. It is called before anything is
+    /// created.
     ///
     /// # Errors
     /// If there is one.
@@ -76,7 +79,8 @@ pub trait Backend {
         None
     }
 
-    /// Describes what a run of this system would create and change, without doing it. The error beside the text is why it would not start.
+    /// Describes what a run of this system would create and change, without doing it. The error beside the
+    /// text is why it would not start.
     ///
     /// # Errors
     /// If the target cannot find that out.
@@ -95,7 +99,8 @@ pub trait Backend {
         Vec::new()
     }
 
-    /// Returns what a run would use that is no part of Tribunal, such as `--kernel`. A stranger's run needs `--trust` for it.
+    /// Returns what a run would use that is no part of Tribunal, such as `--kernel`. A stranger's run needs
+    /// `--trust` for it.
     fn needs_trust(&self) -> Option<&'static str> {
         None
     }
@@ -108,7 +113,8 @@ pub trait Backend {
 
     // The commands `doctor` and `clean`.
 
-    /// Returns which faults it can inject into the cluster of a request. `given_nodes` is the value of `--nodes`.
+    /// Returns which faults it can inject into the cluster of a request. `given_nodes` is the value of
+    /// `--nodes`.
     ///
     /// # Errors
     /// Why it cannot be used on this machine.

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use vm::{Identity, Notice, OnInterrupt};
 
-/// An enclosure that has no test yet. Its abilities are known, so that the faults of the test can be planned outside.
+/// An enclosure that has no test yet. Its abilities are known, so that the faults of the test can be planned
+/// outside.
 pub trait Enclosure {
     /// Returns the operations and faults that the nodes inside support.
     fn abilities(&self) -> Abilities;
@@ -56,7 +57,8 @@ pub struct Task<'t> {
     pub has_command: bool,
     /// Whether this process runs many similar tests, as for `shrink`.
     pub is_one_of_many: bool,
-    /// Whether an earlier run of its search has had the first start, and the passes of the suite without faults.
+    /// Whether an earlier run of its search has had the first start, and the passes of the suite without
+    /// faults.
     pub follows_first_run: bool,
     /// The seed of all randomness inside.
     pub seed: u64,
@@ -72,8 +74,8 @@ pub struct Task<'t> {
 
 /// An enclosure with its test, ready to run.
 pub trait Guest {
-    /// Returns the versions of everything that affects the run. With the same ones, it repeats exactly. `None` if it uses
-    /// the programs of this machine.
+    /// Returns the versions of everything that affects the run. With the same ones, it repeats exactly.
+    /// `None` if it uses the programs of this machine.
     fn identity(&self) -> Option<&Identity> {
         None
     }
@@ -95,7 +97,8 @@ pub trait Guest {
         on_interrupt: OnInterrupt,
     ) -> Result<(), HarnessError>;
 
-    /// Runs the test up to the time `until`, writes its history so far into `to`, calls `on_stop`, and opens a shell there.
+    /// Runs the test up to the time `until`, writes its history so far into `to`, calls `on_stop`, and opens
+    /// a shell there.
     ///
     /// # Errors
     /// If the test ends earlier, or the enclosure or `on_stop` fails.

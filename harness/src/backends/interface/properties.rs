@@ -5,7 +5,8 @@
 pub struct Properties {
     /// Whether the same test gives the same history, event for event. Only such a run can branch.
     pub replays_exactly: bool,
-    /// Whether the harness itself plays the network and the clocks. Waiting costs nothing then, and no fault takes time.
+    /// Whether the harness itself plays the network and the clocks. Waiting costs nothing then, and no fault
+    /// takes time.
     pub is_simulated: bool,
     /// Whether a run checks the invariants of the protocol, and not only what clients observe.
     pub checks_invariants: bool,
@@ -13,10 +14,11 @@ pub struct Properties {
     pub runs_without_files: bool,
     /// Whether tests that run at the same time cannot affect each other.
     pub runs_in_parallel: bool,
-    /// Whether the whole test runs inside an enclosure, so that code of the user in this process cannot take part.
+    /// Whether the whole test runs inside an enclosure, so that code of the user in this process cannot take
+    /// part.
     pub is_enclosed: bool,
-    /// Whether that has copies of the programs, and no others. They are recorded with the run, and it can be stopped for a
-    /// shell, or be copied for one branch.
+    /// Whether that has copies of the programs, and no others. They are recorded with the run, and it can be
+    /// stopped for a shell, or be copied for one branch.
     pub has_copies: bool,
     /// How long a run takes.
     pub cost: Cost,
@@ -30,10 +32,11 @@ pub struct Properties {
     pub has_crash_points: bool,
     /// Whether single threads of the nodes can be delayed.
     pub delays_threads: bool,
-    /// Whether a run uses what other programs manage, such as a container engine or other hosts. Its effects are not confined
-    /// to the run directory then, and it cannot be sent elsewhere.
+    /// Whether a run uses what other programs manage, such as a container engine or other hosts. Its effects
+    /// are not confined to the run directory then, and it cannot be sent elsewhere.
     pub uses_infrastructure: bool,
-    /// Whether this process creates network namespaces, for which a container needs further rights. An enclosure has its own.
+    /// Whether this process creates network namespaces, for which a container needs further rights. An
+    /// enclosure has its own.
     pub needs_namespaces: bool,
     /// Whether the nodes are hosts or containers of the user, which another machine would not have.
     pub has_given_nodes: bool,

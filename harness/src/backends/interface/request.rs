@@ -27,8 +27,8 @@ pub struct Request<'r> {
     pub names: &'r [String],
     /// The number of spare nodes that can join.
     pub spares: u16,
-    /// The directory for the files of the cluster, such as the nodes' logs; in a test the run directory. It is empty in a run
-    /// without files.
+    /// The directory for the files of the cluster, such as the nodes' logs; in a test the run directory. It
+    /// is empty in a run without files.
     pub home: PathBuf,
     /// The known bug to enable in the system, if any.
     pub bug: Option<Bug>,
@@ -39,13 +39,13 @@ pub struct Request<'r> {
     pub elections: Elections,
     /// How a simulated network treats messages without any fault.
     pub conditions: Conditions,
-    /// Whether each random delay of a message in the simulator depends only on its nodes and time, not on earlier messages. So
-    /// a run stays similar when some of its operations are left out.
+    /// Whether each random delay of a message in the simulator depends only on its nodes and time, not on
+    /// earlier messages. So a run stays similar when some of its operations are left out.
     pub steady: bool,
     /// The source of all randomness.
     pub rng: Rng,
-    /// Whether nodes use disks that can lose unsynced writes. These slow down every sync a little, so they are used only for
-    /// disk faults and power cuts.
+    /// Whether nodes use disks that can lose unsynced writes. These slow down every sync a little, so they
+    /// are used only for disk faults and power cuts.
     pub lossy_disks: bool,
     /// What these disks keep in a power cut; `None` for what the system's definition says.
     pub disk_model: Option<DiskModel>,
@@ -63,7 +63,8 @@ pub struct Request<'r> {
     pub run: RunFacts,
     /// The number of clients to get ready during the start, if it is known.
     pub clients: Option<u32>,
-    /// A read that must find nothing during the start, since nodes of the user may have data of an earlier run.
+    /// A read that must find nothing during the start, since nodes of the user may have data of an earlier
+    /// run.
     pub first_read: Option<Call>,
     /// Whether the messages between nodes are recorded, as far as they can be observed.
     pub records_messages: bool,
@@ -82,10 +83,12 @@ pub trait Details {
     /// Returns the kinds of messages that its faults name.
     fn named_messages(&self) -> Vec<MessageKind>;
 
-    /// Returns whether one of its faults acts on disks or files, and was chosen by its name and not as one of `all`.
+    /// Returns whether one of its faults acts on disks or files, and was chosen by its name and not as one of
+    /// `all`.
     fn names_fault_of_files(&self) -> bool;
 
-    /// Returns operations that are the same for all seeds, if the seed draws faults that can aim at the messages they cause.
+    /// Returns operations that are the same for all seeds, if the seed draws faults that can aim at the
+    /// messages they cause.
     fn sample_operations(&self) -> Option<Box<dyn Generator>>;
 
     /// Returns the files below a directory that the definition names, and the scripts that these import.
@@ -140,7 +143,7 @@ impl Request<'_> {
         } else if definition.application().manifests.is_some() {
             Some(Form::Manifests)
         } else {
-            definition.uses_systemd().then_some(Form::Systemd)
+            if definition.uses_systemd() { Some(Form::Systemd) } else { None }
         }
     }
 

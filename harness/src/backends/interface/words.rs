@@ -10,7 +10,9 @@ pub struct Words(pub Vec<String>);
 impl Words {
     /// Adds an option without a value, if it is set.
     pub fn flag(&mut self, name: &str, is_set: bool) {
-        self.0.extend(is_set.then(|| name.to_owned()));
+        if is_set {
+            self.0.push(name.to_owned());
+        }
     }
 
     /// Adds an option with its value, if it has one.

@@ -82,10 +82,14 @@ impl Backend for KubernetesOptions {
         words.if_some("--kube-context", context.as_deref());
         words.if_some("--namespace", namespace.as_deref());
         words.if_some("--selector", selector.as_deref());
-        manifests.iter().for_each(|file| words.path("--manifests", Some(file)));
+        for file in manifests.iter() {
+            words.path("--manifests", Some(file));
+        }
         words.if_some("--tribunal-image", image.as_deref());
         words.flag("--unprivileged", *unprivileged);
-        allow.iter().for_each(|name| words.if_some("--allow", Some(name)));
+        for name in allow.iter() {
+            words.if_some("--allow", Some(name));
+        }
     }
 
     fn needs_trust(&self) -> Option<&'static str> {
@@ -112,7 +116,7 @@ impl Backend for KubernetesOptions {
             fault: Kind::built_in(what),
             result: Err(why.clone()),
         };
-        let missing = Vec::from_iter(platform.missing().iter().map(lacking));
+        let missing: Vec<_> = platform.missing().iter().map(lacking).collect();
         Ok(Support::of(cluster(platform, request))?.into_iter().chain(missing).collect())
     }
 

@@ -7,7 +7,8 @@ use live::kubernetes::kubectl::Kubectl;
 use live::kubernetes::{Manifests, PodNode, Pods, Workload, running_workloads};
 use systems::internal::{Description, SystemSpec};
 
-/// Returns the pods of a system, and its nodes. Reference nodes are not listed, since there can be any number of them.
+/// Returns the pods of a system, and its nodes. Reference nodes are not listed, since there can be any number
+/// of them.
 ///
 /// # Errors
 /// If the options do not suit the system, or the pods do not suit its roles.
@@ -49,9 +50,10 @@ pub fn of(
 fn advice_on_operators(pods: &Pods) -> Option<String> {
     let Pods::Manifests(manifests) = pods else { return None };
     let kinds = Vec::from_iter(manifests.custom_kinds_left_out()).join(", ");
-    (!kinds.is_empty()).then(|| {
-        format!("If an operator creates the pods, name its kind with --allow. The run leaves out {kinds}.")
-    })
+    if kinds.is_empty() {
+        return None;
+    }
+    Some(format!("If an operator creates the pods, name its kind with --allow. The run leaves out {kinds}."))
 }
 
 /// Refuses options that contradict each other or the system. It contacts no cluster.
@@ -61,7 +63,8 @@ fn advice_on_operators(pods: &Pods) -> Option<String> {
 pub fn refuse(options: &KubernetesOptions, system: &SystemSpec) -> Result<(), HarnessError> {
     let KubernetesOptions { namespace, selector, manifests, .. } = options;
     let refused = |why: &str| Err(HarnessError::new(format!("test {} on kubernetes", system.name()), why));
-    let (application, has_manifests) = (system.application(), !manifests.is_empty());
+    let application = system.application();
+    let has_manifests = !manifests.is_empty();
 
     match (system, namespace) {
         (_, None) if selector.is_some() => refused(
@@ -91,7 +94,7 @@ fn workload_names(
     workloads: &[Workload],
 ) -> Result<Vec<String>, String> {
     let roles = &definition.application().roles;
-    let known = Vec::from_iter(workloads.iter().map(|workload| &*workload.name)).join(", ");
+    let known = workloads.iter().map(|workload| &*workload.name).collect::<Vec<_>>().join(", ");
     let known = if known.is_empty() { "none" } else { &known };
 
     if roles.is_empty() {
@@ -125,7 +128,7 @@ fn workload_names(
 }
 
 fn node(definition: &Description, id: NodeId, workload: String) -> PodNode {
-    let ports = Vec::from_iter(definition.processes_of(id).into_iter().flat_map(|process| process.ports));
+    let ports: Vec<_> = definition.processes_of(id).into_iter().flat_map(|process| process.ports).collect();
     let of_clients = ports.iter().find(|(name, _)| *name == definition.client.port).map(|(_, port)| *port);
     PodNode {
         workload,

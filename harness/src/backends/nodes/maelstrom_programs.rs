@@ -1,4 +1,5 @@
-//! Nodes that are programs which speak Maelstrom's protocol. The harness is their network, in virtual or in real time.
+//! Nodes that are programs which speak Maelstrom's protocol. The harness is their network, in virtual or in
+//! real time.
 
 use crate::backends::Request;
 use cluster::{Cluster, HarnessError};
@@ -43,7 +44,8 @@ pub fn cluster(request: &Request<'_>, clock: Clock) -> Result<Box<dyn Cluster>, 
         return Err(failed("a program that speaks Maelstrom's protocol runs only in a test".to_owned()));
     };
 
-    let (process, variables) = (&definition.processes[0], definition.imaginary_variables().swap_remove(0));
+    let process = &definition.processes[0];
+    let variables = definition.imaginary_variables().swap_remove(0);
     let mut command = variables.render_all(&process.start).map_err(failed)?;
     let directory = definition.client.options.get("directory").and_then(|it| it.as_str()).map(PathBuf::from);
     let homes: Vec<PathBuf> = definition.home.clone().into_iter().chain(directory).collect();
@@ -71,12 +73,13 @@ pub fn cluster(request: &Request<'_>, clock: Clock) -> Result<Box<dyn Cluster>, 
         config.messages.extend(usual_messages(&config, calls));
     }
 
-    let (cluster, model) =
-        (Programs::new(config), request.disk_model.unwrap_or(definition.application().disk_model));
+    let cluster = Programs::new(config);
+    let model = request.disk_model.unwrap_or(definition.application().disk_model);
     Ok(Box::new(if details.names_fault_of_files() { cluster.with_lossy_disks(model) } else { cluster }))
 }
 
-/// Makes the program of a command absolute, and the arguments that name files in one of the `homes`: a node works in its data directory.
+/// Makes the program of a command absolute, and the arguments that name files in one of the `homes`: a node
+/// works in its data directory.
 fn locate(command: &mut [String], homes: &[PathBuf]) -> Result<(), String> {
     let path = Vec::from_iter(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
     for (place, word) in command.iter_mut().enumerate() {
@@ -95,7 +98,8 @@ fn locate(command: &mut [String], homes: &[PathBuf]) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the kinds of messages that the nodes exchange in a short run that is the same for all seeds, so that `--swarm` can aim at them.
+/// Returns the kinds of messages that the nodes exchange in a short run that is the same for all seeds, so
+/// that `--swarm` can aim at them.
 fn usual_messages(config: &Config, calls: Box<dyn Generator>) -> Vec<MessageKind> {
     static KNOWN: Mutex<BTreeMap<String, Vec<MessageKind>>> = Mutex::new(BTreeMap::new());
 
@@ -110,7 +114,8 @@ fn usual_messages(config: &Config, calls: Box<dyn Generator>) -> Vec<MessageKind
     known.entry(key).or_insert_with(|| observe_messages(config, calls).unwrap_or_default()).clone()
 }
 
-/// Executes some operations one after the other. Returns the kinds of messages that they caused; `None` after an error.
+/// Executes some operations one after the other. Returns the kinds of messages that they caused; `None` after
+/// an error.
 fn observe_messages(config: Config, mut calls: Box<dyn Generator>) -> Option<Vec<MessageKind>> {
     let mut cluster = Programs::new(config);
     cluster.record_messages();
@@ -125,6 +130,6 @@ fn observe_messages(config: Config, mut calls: Box<dyn Generator>) -> Option<Vec
         while cluster.next(context.now + TRIAL_PAUSE).ok()?.is_some() {}
     }
 
-    let kinds = BTreeSet::from_iter(cluster.take_messages().into_iter().map(|message| message.kind));
+    let kinds: BTreeSet<_> = cluster.take_messages().into_iter().map(|message| message.kind).collect();
     Some(Vec::from_iter(kinds))
 }

@@ -55,14 +55,17 @@ fn panicked() -> io::Error {
 
 impl System for WithOwnClient {
     fn connect(&self, _: ProcessId, _: NodeId, address: SocketAddr) -> Connecting {
-        let (connect, (report, opened)) = (Arc::clone(&self.connect), oneshot::channel());
+        let connect = Arc::clone(&self.connect);
+        let (report, opened) = oneshot::channel();
         let started = thread::Builder::new().name("client".to_owned()).spawn(move || {
             let (calls, received) = mpsc::channel();
             match connect(address) {
                 Err(error) => drop(report.send(Err(error))),
                 Ok(mut execute) => {
                     let _too_late = report.send(Ok(Connection(calls))).is_err();
-                    received.into_iter().for_each(|(call, reply)| drop(reply.send(execute(&call))));
+                    for (call, reply) in received {
+                        drop(reply.send(execute(&call)));
+                    }
                 }
             }
         });

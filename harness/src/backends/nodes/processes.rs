@@ -19,8 +19,8 @@ pub enum StartedBy {
     Orchestrator,
 }
 
-/// Returns the cluster of a request. `program` is the program `tribunal`. `create` gets the system, the number of nodes, their
-/// directory and their seed, and chooses the platform.
+/// Returns the cluster of a request. `program` is the program `tribunal`. `create` gets the system, the
+/// number of nodes, their directory and their seed, and chooses the platform.
 ///
 /// # Errors
 /// If the directory is missing, or the clients of the definition cannot be prepared.

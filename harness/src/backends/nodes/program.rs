@@ -1,4 +1,5 @@
-//! Finds the program `tribunal`, which runs as the reference node, as the supervisor of other nodes, and as the warden.
+//! Finds the program `tribunal`, which runs as the reference node, as the supervisor of other nodes, and as
+//! the warden.
 
 use cluster::HarnessError;
 use std::env;
@@ -13,7 +14,8 @@ const VARIABLE: &str = "TRIBUNAL_PROGRAM";
 /// The environment variable for `--static-binary`.
 pub const STATIC_BINARY_VARIABLE: &str = "TRIBUNAL_STATIC";
 
-/// The first argument with which the program runs a test for another process. The store and the test as JSON follow.
+/// The first argument with which the program runs a test for another process. The store and the test as JSON
+/// follow.
 pub const EXECUTE: &str = "execute";
 /// The same inside a virtual machine, whose host checks the history.
 pub const EXECUTE_INSIDE: &str = "execute-inside";
@@ -25,8 +27,8 @@ pub fn use_own() {
     IS_THIS_PROCESS.store(true, Ordering::Relaxed);
 }
 
-/// Returns the path of the program: this executable, or the one that `TRIBUNAL_PROGRAM` names, or the one that Cargo has built
-/// beside this test, or the one in `PATH`.
+/// Returns the path of the program: this executable, or the one that `TRIBUNAL_PROGRAM` names, or the one
+/// that Cargo has built beside this test, or the one in `PATH`.
 ///
 /// # Errors
 /// If there is none, or it has another version than this library.

@@ -49,13 +49,16 @@ pub fn load(
     const OF_DISKS: &str = "outside volumes, a power cut loses only the contents of files, and none of those that were renamed or mapped";
     // A test looks up its system many times, and each time would start the engine once for each image.
     static KNOWN: Mutex<BTreeMap<String, (Containers, BTreeSet<String>)>> = Mutex::new(BTreeMap::new());
-    let (key, mut known) = (format!("{project:?}"), KNOWN.lock().unwrap_or_else(PoisonError::into_inner));
+    let key = format!("{project:?}");
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
     if !known.contains_key(&key) {
         known.insert(key.clone(), project.load(&EngineOptions::default().command).map_err(failed)?);
     }
     let (containers, mut notes) = known[&key].clone();
 
-    notes.extend((!has_plain_disks).then(|| OF_DISKS.to_owned()));
+    if !has_plain_disks {
+        notes.insert(OF_DISKS.to_owned());
+    }
 
     Ok((containers, notes))
 }
@@ -82,7 +85,8 @@ pub fn purposes(containers: &Containers) -> Vec<String> {
     lines.collect()
 }
 
-/// Returns a warning for each container that has exited by itself in the run with this directory, without being an anomaly.
+/// Returns a warning for each container that has exited by itself in the run with this directory, without
+/// being an anomaly.
 pub fn restarts(containers: &Containers, run: &Path) -> impl Iterator<Item = String> {
     const MARKS: [(&str, &str); 2] = [
         (RESTARTED, "has exited, and its restart policy has started it again"),

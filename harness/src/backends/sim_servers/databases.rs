@@ -1,7 +1,7 @@
 //! Saves the later runs of a search the initialisation of their databases, which can be half of a run.
 //!
-//! Each database is started alone and stopped, with a fixed seed. Its volumes are then the same on any machine, so a run cannot tell
-//! whether they came from the cache.
+//! Each database is started alone and stopped, with a fixed seed. Its volumes are then the same on any
+//! machine, so a run cannot tell whether they came from the cache.
 
 use crate::backends::nodes::program;
 use linux::virtual_time::containers::{Container, FIRST_VOLUMES, Mount};
@@ -13,7 +13,8 @@ use std::process::{Command, Stdio};
 use std::{fs, io};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The official images of PostgreSQL, MySQL, MariaDB and MongoDB have this directory, for the scripts that fill an empty volume.
+/// The official images of PostgreSQL, MySQL, MariaDB and MongoDB have this directory, for the scripts that
+/// fill an empty volume.
 const SCRIPTS: &str = "/docker-entrypoint-initdb.d";
 
 /// Returns whether a container is a database whose first start depends on no other container.
@@ -39,7 +40,8 @@ pub fn initialise(project: &SimulatedProject, container: &mut Container) -> io::
     let bound = container.sources[1..].iter().map(|it| digest(it)).collect::<io::Result<Vec<_>>>()?;
     let key = json!([REVISION, container, container.sources[0].file_name(), bound]);
     let volumes = cached_files(&key, |to| {
-        let (plan, store) = (to.with_file_name("plan.json"), to.with_file_name("store"));
+        let plan = to.with_file_name("plan.json");
+        let store = to.with_file_name("store");
         fs::write(&plan, r#"[["1s", "kill:terminate:all"]]"#)?;
         let mut test = Command::new(program::find().map_err(io::Error::other)?);
         test.arg("test")
@@ -49,7 +51,8 @@ pub fn initialise(project: &SimulatedProject, container: &mut Container) -> io::
         test.args("--on sim --seed 1 --time-limit 15s --no-heal --keep-data -- sleep 5".split(' '))
             .env_remove("GITHUB_ACTIONS");
 
-        // Without a repair, the verdict is unknown. After a signal, the cache must not keep that the database cannot start.
+        // Without a repair, the verdict is unknown. After a signal, the cache must not keep that the database
+        // cannot start.
         match test.stdin(Stdio::null()).output()?.status.code() {
             Some(0 | 2) if fs::read_to_string(store.join("latest/history.jsonl"))?.contains("\"done\"") => {
                 fs::rename(store.join("latest/nodes/n1/data"), to)

@@ -1,7 +1,7 @@
 //! The environment of servers in virtual time.
 //!
-//! Even the length of a variable that a program never reads moves its garbage collections, and so changes the run. Programs
-//! therefore get only the variables that they probably need.
+//! Even the length of a variable that a program never reads moves its garbage collections, and so changes the
+//! run. Programs therefore get only the variables that they probably need.
 
 use super::paths::is_of_path;
 use linux::virtual_time::internal::HOME;
@@ -25,7 +25,8 @@ const FIXED: [(&str, &str); 4] = [
 
 pub type Variables = BTreeMap<OsString, OsString>;
 
-/// Returns those of these variables that nodes inherit. `text` is the definition with its scripts, which may name further ones.
+/// Returns those of these variables that nodes inherit. `text` is the definition with its scripts, which may
+/// name further ones.
 pub fn inherited(all: &Variables, text: &str) -> Variables {
     let words: BTreeSet<&str> =
         text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').collect();

@@ -45,7 +45,8 @@ impl Backend for Servers {
     }
 
     fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
-        // If the start of the cluster depended on the faults, the end of a plan would change the beginning of its run.
+        // If the start of the cluster depended on the faults, the end of a plan would change the beginning of
+        // its run.
         let uniform = Request { lossy_disks: true, clock_faults: false, ..request.clone() };
         let cluster =
             processes::cluster(&uniform, program::find()?, StartedBy::Tribunal, SimulatedCluster::new)?;
@@ -64,7 +65,8 @@ impl Backend for Servers {
         text.extend(scripts.into_iter().flatten().filter_map(|script| fs::read_to_string(script).ok()));
 
         // This cluster never starts: it only reports what its like in the world can do.
-        let (abilities, named_faults) = (cluster.abilities(), cluster.named_faults());
+        let abilities = cluster.abilities();
+        let named_faults = cluster.named_faults();
         Ok(Deployed::Enclosure(Box::new(Plan {
             run: request.home.clone(),
             home,

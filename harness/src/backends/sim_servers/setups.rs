@@ -1,4 +1,5 @@
-//! The file in which the runs of one command share the results of `setup`. It has no name, so it vanishes with the command.
+//! The file in which the runs of one command share the results of `setup`. It has no name, so it vanishes
+//! with the command.
 
 use std::fs::File;
 use std::os::fd::AsRawFd;
@@ -23,7 +24,7 @@ pub fn inherited() -> Option<PathBuf> {
     // The variable also reaches later descendants, for which the process id may have another meaning.
     let path = PathBuf::from(std::env::var_os(VARIABLE)?);
     let is_of_parent = path.starts_with(format!("/proc/{}/fd", parent_id()));
-    (is_of_parent && path.metadata().is_ok_and(|it| it.nlink() == 0)).then_some(path)
+    if is_of_parent && path.metadata().is_ok_and(|it| it.nlink() == 0) { Some(path) } else { None }
 }
 
 /// Lets another process of this program use the file of this one.

@@ -25,7 +25,8 @@ use vm::{Notice, OnInterrupt};
 pub const ASSERTION_TIMES: &str = "assertion-times.json";
 /// How often the progress is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
-/// The real time in which an interrupted test must end. Programs that spin can make a virtual second take minutes.
+/// The real time in which an interrupted test must end. Programs that spin can make a virtual second take
+/// minutes.
 const TIME_TO_STOP: Duration = Duration::from_secs(30);
 /// The advice if a program does what the simulator cannot follow.
 const OTHER_TARGETS: &str = "This is a limit of the simulator, not a fault of the system. Use --on netns, or --on vm for runs that repeat exactly.";
@@ -53,15 +54,16 @@ impl Plan {
     fn initialise_databases(&self, containers: &mut Containers) -> Result<(), HarnessError> {
         let Some((project, _)) = &self.services else { return Ok(()) };
         // Replicas would get one identity.
-        let names = Vec::from_iter(containers.machines.values().map(|it| it.name.clone()));
+        let names: Vec<_> = containers.machines.values().map(|it| it.name.clone()).collect();
         let single = containers
             .machines
             .values_mut()
             .filter(|it| names.iter().filter(|name| **name == it.name).count() == 1);
-        single.filter(|it| databases::is_database(it)).try_for_each(|it| {
+        for it in single.filter(|it| databases::is_database(it)) {
             databases::initialise(project, it)
-                .map_err(|why| HarnessError::new(format!("initialise {}", it.name), why))
-        })
+                .map_err(|why| HarnessError::new(format!("initialise {}", it.name), why))?;
+        }
+        Ok(())
     }
 
     /// Returns the containers, and reports what nodes get. Those without containers inherit these variables.
@@ -83,7 +85,9 @@ impl Plan {
         for line in compose::purposes(&containers) {
             notify(Notice::Output(&line));
         }
-        notes.iter().for_each(|note| notify(Notice::Warning(note)));
+        for note in notes.iter() {
+            notify(Notice::Warning(note));
+        }
         Ok(containers)
     }
 }
@@ -110,7 +114,8 @@ impl Enclosure for Plan {
         let real = |path: &Path| {
             path.canonicalize().map_err(|error| HarnessError::new(format!("find {}", path.display()), error))
         };
-        let (run, project) = (real(&self.run)?, self.home.as_deref().map(real).transpose()?);
+        let run = real(&self.run)?;
+        let project = self.home.as_deref().map(real).transpose()?;
         let inside =
             |path: PathBuf| match project.as_ref().and_then(|project| path.strip_prefix(project).ok()) {
                 Some(relative) => Path::new(PROJECT).join(relative),
@@ -139,8 +144,8 @@ impl Enclosure for Plan {
 
         let mut of_controller = if task.has_command { all } else { of_nodes.clone() };
         of_controller.extend(std::env::vars_os().filter(|(name, _)| environment::has_password(name)));
-        // Otherwise Tribunal's allocator reads the clock, which takes virtual time, at moments that depend even on the length of the
-        // plan. On the nodes, only Tribunal's own supervisor keeps this variable.
+        // Otherwise Tribunal's allocator reads the clock, which takes virtual time, at moments that depend
+        // even on the length of the plan. On the nodes, only Tribunal's own supervisor keeps this variable.
         for environment in [&mut of_controller, &mut of_nodes] {
             environment.insert(systems::supervisor::PURGE_DELAY.into(), "-1".into());
         }
@@ -200,7 +205,9 @@ impl Guest for Loaded {
             World::start(self.layout.clone(), self.command.clone(), Rng::new(self.seed).split("world"));
         let mut world = started.map_err(|why| failed(why).advise("Use --on local."))?;
 
-        let (begin, mut shown, mut stopped) = (Instant::now(), Instant::now(), None);
+        let begin = Instant::now();
+        let mut shown = Instant::now();
+        let mut stopped = None;
         let mut output = Output::default();
         let status = loop {
             let status = world.advance(&mut output).map_err(|why| failed(why).advise(OTHER_TARGETS))?;
@@ -220,7 +227,8 @@ impl Guest for Loaded {
                 return Err(failed(format!("it was interrupted, and killed after {TIME_TO_STOP:?}")));
             }
             if shown.elapsed() >= PROGRESS_INTERVAL {
-                let (simulated, real) = (world.elapsed().as_secs_f64(), begin.elapsed().as_secs_f64());
+                let simulated = world.elapsed().as_secs_f64();
+                let real = begin.elapsed().as_secs_f64();
                 notify(Notice::Progress(&format!("{simulated:.0} s simulated in {real:.0} s")));
                 shown = Instant::now();
             }
@@ -236,10 +244,13 @@ impl Guest for Loaded {
         if let Some(why) = world.inexact() {
             notify(Notice::Warning(&format!("this run may not repeat exactly: {why}; runs on --on vm do")));
         }
-        world.differences().iter().for_each(|difference| notify(Notice::Warning(difference)));
+        for difference in world.differences().iter() {
+            notify(Notice::Warning(difference));
+        }
         report_outside_files(&world, &self.layout.run, notify).map_err(failed)?;
-        compose::restarts(&self.layout.containers, &self.layout.run)
-            .for_each(|it| notify(Notice::Warning(&it)));
+        for it in compose::restarts(&self.layout.containers, &self.layout.run) {
+            notify(Notice::Warning(&it));
+        }
         let times =
             world.save_assertions().map_err(|why| failed(format!("cannot store the assertions: {why}")))?;
         if !times.is_empty() {
@@ -256,7 +267,9 @@ impl Guest for Loaded {
         if !status.success() {
             return Err(failed(format!("Tribunal has ended there with {status}\n{last_lines}")));
         }
-        last_lines.lines().for_each(|line| notify(Notice::Output(line)));
+        for line in last_lines.lines() {
+            notify(Notice::Output(line));
+        }
         Ok(())
     }
 }
@@ -278,5 +291,7 @@ fn report_outside_files(world: &World, run: &Path, notify: &mut dyn FnMut(Notice
 fn pass_on_lines(printed: &mut Vec<u8>, notify: &mut dyn FnMut(Notice<'_>)) {
     let complete = printed.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
     let lines: Vec<u8> = printed.drain(..complete).collect();
-    String::from_utf8_lossy(&lines).lines().for_each(|line| notify(Notice::Output(line)));
+    for line in String::from_utf8_lossy(&lines).lines() {
+        notify(Notice::Output(line));
+    }
 }

@@ -1,4 +1,5 @@
-//! Takes the place of `hosts.rs` without the feature `ssh`. Tests on hosts can then be read and written, but not run.
+//! Takes the place of `hosts.rs` without the feature `ssh`. Tests on hosts can then be read and written, but
+//! not run.
 
 use super::HostOptions;
 use crate::backends::Request;

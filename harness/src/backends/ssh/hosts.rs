@@ -25,8 +25,11 @@ impl HostOptions {
             return Err(error.advise("Write the whole path, such as /var/tmp/tribunal."));
         }
 
-        let (hosts, options) = (HostLine::read(file)?, self.for_connection());
-        hosts.iter().try_for_each(|host| Route::find(host, &options).map(drop))?;
+        let hosts = HostLine::read(file)?;
+        let options = self.for_connection();
+        for host in hosts.iter() {
+            Route::find(host, &options).map(drop)?;
+        }
         Ok(hosts)
     }
 

@@ -57,7 +57,8 @@ impl Default for HostOptions {
     }
 }
 
-/// The password of hosts. It is printed and serialised as `…`, which stands for the value of `TRIBUNAL_SSH_PASSWORD`.
+/// The password of hosts. It is printed and serialised as `…`, which stands for the value of
+/// `TRIBUNAL_SSH_PASSWORD`.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 pub struct Secret(pub(super) String);
 

@@ -46,7 +46,8 @@ impl Backend for VmOptions {
 
         // This cluster never starts: it only reports what its like in the machine can do.
         let inside = netns::without_fault_checks(request)?;
-        let (abilities, named_faults) = (vm::abilities(inside.abilities()), inside.named_faults());
+        let abilities = vm::abilities(inside.abilities());
+        let named_faults = inside.named_faults();
         let machine =
             Machine { options: self.clone(), system: request.system.clone().into(), abilities, named_faults };
         Ok(Deployed::Enclosure(Box::new(machine)))

@@ -1,7 +1,8 @@
 //! Measures how many operations a second clients, workers and the recording can execute.
 //!
-//! Each row is a complete run of `tribunal test` with one node that answers at once (`stub.rs`), so that hardly any of
-//! the time is the system's. The clients have real connections to it, and the history is checked as in every run.
+//! Each row is a complete run of `tribunal test` with one node that answers at once (`stub.rs`), so that
+//! hardly any of the time is the system's. The clients have real connections to it, and the history is
+//! checked as in every run.
 
 pub mod stub;
 
@@ -111,9 +112,10 @@ impl ClientMeasurement {
         let half = end.since(begin) / 2;
         let entries = history.entries();
         let took = |op: Op<'_>| {
-            let (invoked, completed) = (entries[op.invoked].time, entries[op.completed?].time);
+            let invoked = entries[op.invoked].time;
+            let completed = entries[op.completed?].time;
             let counts = !op.outcome.is_unknown() && completed > begin + half && completed <= end;
-            counts.then(|| completed.since(invoked).as_secs_f64() * 1e3)
+            if counts { Some(completed.since(invoked).as_secs_f64() * 1e3) } else { None }
         };
         let mut latencies: Vec<f64> = history.ops().filter_map(took).collect();
         latencies.sort_unstable_by(f64::total_cmp);
@@ -147,7 +149,8 @@ impl ClientKind {
 fn measure(row: &ClientKind, scratch: &Scratch) -> Result<ClientMeasurement, HarnessError> {
     let failed = |why: String| HarnessError::new(format!("measure {}", row.name), why);
     let io_failed = |error: std::io::Error| failed(error.to_string());
-    let (definition, store) = (scratch.path.join("stub.toml"), scratch.path.join("store"));
+    let definition = scratch.path.join("stub.toml");
+    let store = scratch.path.join("store");
     fs::write(&definition, format!("{DEFINITION}\n[client]\n{}\n", row.client)).map_err(io_failed)?;
     fs::write(scratch.path.join("client.py"), PYTHON_CLIENT).map_err(io_failed)?;
 

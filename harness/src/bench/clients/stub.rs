@@ -1,7 +1,8 @@
-//! A server that answers at once: registers in memory, behind as much of Redis's protocol as the clients need.
+//! A server that answers at once: registers in memory, behind as much of Redis's protocol as the clients
+//! need.
 //!
-//! One thread serves all connections, and the responses to all commands that have arrived are sent together, as Redis
-//! does.
+//! One thread serves all connections, and the responses to all commands that have arrived are sent together,
+//! as Redis does.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -17,14 +18,16 @@ type Command<'b> = Vec<&'b [u8]>;
 
 type Registers = Rc<RefCell<HashMap<Vec<u8>, Vec<u8>>>>;
 
-/// Runs the server at this address until the process is ended. It is the system under test of `tribunal bench clients`.
+/// Runs the server at this address until the process is ended. It is the system under test of
+/// `tribunal bench clients`.
 ///
 /// # Errors
 /// If it cannot listen at this address.
 pub fn serve(address: SocketAddr) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
     LocalSet::new().block_on(&runtime, async {
-        let (listener, registers) = (TcpListener::bind(address).await?, Registers::default());
+        let listener = TcpListener::bind(address).await?;
+        let registers = Registers::default();
         loop {
             let (stream, _) = listener.accept().await?;
             let registers = Rc::clone(&registers);
@@ -36,7 +39,8 @@ pub fn serve(address: SocketAddr) -> io::Result<()> {
 
 async fn answer(mut stream: TcpStream, registers: &Registers) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let (mut received, mut responses) = (Vec::new(), Vec::new());
+    let mut received = Vec::new();
+    let mut responses = Vec::new();
     let mut transaction = None;
     while stream.read_buf(&mut received).await? > 0 {
         let mut rest = &received[..];
@@ -52,8 +56,8 @@ async fn answer(mut stream: TcpStream, registers: &Registers) -> io::Result<()> 
     Ok(())
 }
 
-/// The responses to the commands of an open transaction. Commands are executed when they arrive: here, a transaction
-/// accesses one register once, so nothing can come between its commands.
+/// The responses to the commands of an open transaction. Commands are executed when they arrive: here, a
+/// transaction accesses one register once, so nothing can come between its commands.
 #[derive(Debug, Default)]
 struct Transaction {
     commands: usize,
@@ -144,7 +148,9 @@ mod tests {
 
     /// Executes these commands and returns the responses.
     fn responses(bytes: &[u8]) -> String {
-        let (registers, mut transaction, mut responses) = (Registers::default(), None, Vec::new());
+        let registers = Registers::default();
+        let mut transaction = None;
+        let mut responses = Vec::new();
         let mut rest = bytes;
         while let Some((command, after)) = parse(rest).unwrap() {
             execute(&command, &mut transaction, &registers, &mut responses);

@@ -46,8 +46,8 @@ enum Access {
 }
 
 impl Installed {
-    /// Returns when the data was written whose fate a read of this key shows. The other replicas go on during the fault, so a read of
-    /// later data still shows whether a node has fallen behind.
+    /// Returns when the data was written whose fate a read of this key shows. The other replicas go on during
+    /// the fault, so a read of later data still shows whether a node has fallen behind.
     fn written(&self, stored: Stored) -> Option<Time> {
         let written = if self.spares_replicas { stored.first } else { stored.current };
         if written < self.requested { Some(written) } else { None }
@@ -193,7 +193,8 @@ mod tests {
     use super::*;
     use history::{Evidence, Reply, Value};
 
-    /// Returns the events of words such as `w1`, `r1` and `k12`: a write and a read of key 1, and a kill of n1 and n2.
+    /// Returns the events of words such as `w1`, `r1` and `k12`: a write and a read of key 1, and a kill of
+    /// n1 and n2.
     fn observed(words: &str) -> DataAcross {
         let mut events = Vec::new();
         for (word, node) in words.split(' ').zip([1, 2].into_iter().cycle()) {

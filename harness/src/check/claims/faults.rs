@@ -81,7 +81,8 @@ impl CustomSuccesses {
         successes
     }
 
-    /// Returns a node that has not served again. If only one node served at first, another may have taken over.
+    /// Returns a node that has not served again. If only one node served at first, another may have taken
+    /// over.
     pub fn lacking_node(&self) -> Option<NodeId> {
         if self.nodes.len() < 2 {
             return None;

@@ -1,8 +1,8 @@
 //! Decides whether a result without an anomaly is a pass.
 //!
-//! A checker that has found nothing may have had nothing to look at. So each pass consists of [`Claim`]s, and each of these needs
-//! its evidence. A run has its claims as the report [`NAME`], on which `steps` and `doctor` rely too. A sweep and a regression test
-//! make claims about many runs.
+//! A checker that has found nothing may have had nothing to look at. So each pass consists of [`Claim`]s, and
+//! each of these needs its evidence. A run has its claims as the report [`NAME`], on which `steps` and
+//! `doctor` rely too. A sweep and a regression test make claims about many runs.
 
 mod data;
 mod faults;
@@ -17,7 +17,8 @@ use checkers::{Report, Verdict};
 
 /// The name of the report with the claims of a run.
 pub const NAME: &str = "evidence";
-/// The names of its measures that are for people: each has a claim, with its evidence or with what is missing.
+/// The names of its measures that are for people: each has a claim, with its evidence or with what is
+/// missing.
 pub const SHOWN: &str = "shown";
 pub const NOT_SHOWN: &str = "not shown";
 
@@ -43,7 +44,8 @@ pub enum Support {
 pub struct Claims(pub Vec<Claim>);
 
 impl Claims {
-    /// Adds a claim with its evidence, or with what is missing. Unless it `is_required`, a pass can do without it.
+    /// Adds a claim with its evidence, or with what is missing. Unless it `is_required`, a pass can do
+    /// without it.
     pub fn add(&mut self, statement: impl Into<String>, evidence: Result<String, String>, is_required: bool) {
         let support = match evidence {
             Ok(evidence) => Support::Shown(evidence),

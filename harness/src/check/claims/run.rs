@@ -25,7 +25,8 @@ pub struct Demands {
     pub recovery: bool,
     /// Whether the operations are those of the user.
     pub has_custom_operations: bool,
-    /// A file outside the data directories that a node has read again after a restart. No fault of a disk has reached it.
+    /// A file outside the data directories that a node has read again after a restart. No fault of a disk has
+    /// reached it.
     pub unreachable_file: Option<PathBuf>,
 }
 
@@ -46,7 +47,8 @@ impl Demands {
     }
 }
 
-/// Returns the report with the claims of a run; `None` if no fault took effect. `reports` are those of its checkers.
+/// Returns the report with the claims of a run; `None` if no fault took effect. `reports` are those of its
+/// checkers.
 pub fn of_run(history: &History, reports: &[Report], demands: &Demands) -> Option<Report> {
     let spans = fault_spans(history);
     let mut kinds: BTreeMap<&str, Installed<'_, '_>> = BTreeMap::new();
@@ -117,7 +119,8 @@ enum Tested {
     Across(String),
     /// So many operations were in progress during it. That suffices for a fault that does not stop nodes.
     During(usize),
-    /// The report of a suite, or of the experiments that this fault belongs to, says whether it has tested anything.
+    /// The report of a suite, or of the experiments that this fault belongs to, says whether it has tested
+    /// anything.
     ByItsChecker,
     /// This is missing.
     Not(String),
@@ -173,8 +176,9 @@ fn of_api_across(kind: &str, report: &Report) -> Tested {
     }
 }
 
-/// Returns the statements that what has worked before the faults works again, each with its evidence or with what is missing. For
-/// built-in operations, the checker `coverage` demands the final reads, and the check of the recovery tries the writes.
+/// Returns the statements that what has worked before the faults works again, each with its evidence or with
+/// what is missing. For built-in operations, the checker `coverage` demands the final reads, and the check of
+/// the recovery tries the writes.
 fn recovery(
     history: &History,
     spans: &[FaultSpan<'_>],
@@ -213,7 +217,8 @@ fn recovery(
     statements
 }
 
-/// Returns why a run with these reports has not shown that its system recovers, even if that was not demanded.
+/// Returns why a run with these reports has not shown that its system recovers, even if that was not
+/// demanded.
 pub fn why_not_recovered(reports: &[Report]) -> Option<&str> {
     let report = reports.iter().find(|report| report.checker == NAME)?;
     measures(report, NOT_RECOVERED).next()

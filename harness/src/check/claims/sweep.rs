@@ -1,4 +1,5 @@
-//! The claims of many runs. A run may do without the evidence for a fault that only its seed has chosen, but not all of them.
+//! The claims of many runs. A run may do without the evidence for a fault that only its seed has chosen, but
+//! not all of them.
 
 use super::run::{WITH_EVIDENCE, WITHOUT_EVIDENCE};
 use super::{Claims, NAME, measures};

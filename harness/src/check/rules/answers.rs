@@ -1,7 +1,8 @@
 //! Observes whether the nodes send anything to the machine of the clients while a suite runs.
 //!
-//! A raw socket that is connected to an address gets a copy of each packet from that address, and of no other (raw(7)). It needs
-//! `CAP_NET_RAW` in the network namespace of the clients. In virtual time, the simulator knows the packets.
+//! A raw socket that is connected to an address gets a copy of each packet from that address, and of no other
+//! (raw(7)). It needs `CAP_NET_RAW` in the network namespace of the clients. In virtual time, the simulator
+//! knows the packets.
 
 use cluster::internal::Orchestration;
 use linux::virtual_time::internal as world;
@@ -17,7 +18,8 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 use systems::Variables;
 
-/// How often the sockets are emptied. What does not fit into their buffers meanwhile is only more of the same.
+/// How often the sockets are emptied. What does not fit into their buffers meanwhile is only more of the
+/// same.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The largest number of packets that are read from one socket at a time.
 const MAX_PACKETS: usize = 500;
@@ -45,7 +47,8 @@ impl<T> Answer<T> {
 struct Tap {
     /// Raw sockets. The type only supplies `connect` and `recv`.
     sockets: Vec<UdpSocket>,
-    /// The file in which the node announces the port for Tribunal's own requests, which may change with each start.
+    /// The file in which the node announces the port for Tribunal's own requests, which may change with each
+    /// start.
     ready: PathBuf,
     control_ports: BTreeSet<u16>,
 }
@@ -64,7 +67,8 @@ pub fn during<T>(variables: &Variables, work: impl FnOnce() -> T) -> (T, Answer<
 
     let (working, ended) = mpsc::channel::<()>();
     let listen = move || {
-        let (mut last, mut goes_on) = (Answer::None, true);
+        let mut last = Answer::None;
+        let mut goes_on = true;
         while goes_on {
             goes_on = ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout);
             for tap in &mut taps {
@@ -85,7 +89,8 @@ pub fn during<T>(variables: &Variables, work: impl FnOnce() -> T) -> (T, Answer<
 
 /// The same for pods, whose data passes through a relay.
 pub fn of_pods<T>(pods: &Orchestration, work: impl FnOnce() -> T) -> (T, Answer<Instant>) {
-    let (begin, result) = (Instant::now(), work());
+    let begin = Instant::now();
+    let result = work();
     let last = *pods.last_answer.lock().unwrap_or_else(PoisonError::into_inner);
     (result, last.filter(|last| *last >= begin).map_or(Answer::None, Answer::At))
 }
@@ -125,7 +130,8 @@ impl Tap {
     /// Returns whether the node has sent data since the last call, other than its status for Tribunal.
     fn has_data(&mut self) -> bool {
         // The longest headers of IP and TCP, and a byte of data.
-        let (mut packet, mut ports) = ([0; 121], BTreeSet::new());
+        let mut packet = [0; 121];
+        let mut ports = BTreeSet::new();
         for raw in &self.sockets {
             for _ in 0..MAX_PACKETS {
                 match raw.recv(&mut packet) {
@@ -144,7 +150,8 @@ impl Tap {
     }
 }
 
-/// Returns the source port of an IPv4 packet with TCP or UDP; `None` if it has no data, as when a connection is opened or refused.
+/// Returns the source port of an IPv4 packet with TCP or UDP; `None` if it has no data, as when a connection
+/// is opened or refused.
 fn source_port_of_data(packet: &[u8]) -> Option<u16> {
     let segment = packet.get(4 * usize::from(packet.first()? & 0xf)..)?;
     let is_tcp = *packet.get(9)? == SockProtocol::Tcp as u8;

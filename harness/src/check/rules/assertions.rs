@@ -59,7 +59,8 @@ impl Assertion {
     }
 }
 
-/// Checks the assertions of all `nodes` of the run in this directory. Each that has failed is an anomaly with its message as name.
+/// Checks the assertions of all `nodes` of the run in this directory. Each that has failed is an anomaly with
+/// its message as name.
 ///
 /// # Errors
 /// If a file cannot be read, or there is no assertion although the check `is_requested`.
@@ -78,7 +79,9 @@ pub fn check(
     };
 
     // By message: whether the assertion has held, or need not have been reached.
-    let (mut failed, mut is_met, mut evaluated) = (Vec::new(), BTreeMap::<String, bool>::new(), 0);
+    let mut failed = Vec::new();
+    let mut is_met = BTreeMap::<String, bool>::new();
+    let mut evaluated = 0;
     for (node, folder) in folders(run, nodes) {
         let read = for_each(run, &folder, |assertion, file, offset| {
             evaluated += usize::from(assertion.hit);
@@ -146,19 +149,21 @@ pub fn is_set_up(run: &Path, directories: &[PathBuf]) -> bool {
     })
 }
 
-/// Returns the folders with assertions, from the run directory: that of each node, and of each simulated service that is none.
+/// Returns the folders with assertions, from the run directory: that of each node, and of each simulated
+/// service that is none.
 fn folders(run: &Path, nodes: u16) -> Vec<(String, PathBuf)> {
     let of_node = |node: NodeId| (node.to_string(), format!("nodes/n{}/{ASSERTIONS_FOLDER}", node.0).into());
     let of_service = |directory: PathBuf| {
-        let (name, folder) =
-            (directory.to_str()?.strip_prefix("nodes/service-")?, directory.join(ASSERTIONS_FOLDER));
-        run.join(&folder).exists().then(|| (name.to_owned(), folder))
+        let name = directory.to_str()?.strip_prefix("nodes/service-")?;
+        let folder = directory.join(ASSERTIONS_FOLDER);
+        if run.join(&folder).exists() { Some((name.to_owned(), folder)) } else { None }
     };
     let services = files::list(run, "nodes").into_iter().flatten().filter_map(of_service);
     NodeId::all(nodes).into_iter().map(of_node).chain(services).collect()
 }
 
-/// Passes on the assertions in all files of a node, each with its file and offset. Other lines are events of other kinds, or were cut off by a kill.
+/// Passes on the assertions in all files of a node, each with its file and offset. Other lines are events of
+/// other kinds, or were cut off by a kill.
 fn for_each(run: &Path, folder: &Path, mut visit: impl FnMut(Assertion, &Path, u64)) -> io::Result<()> {
     // A node that has never started has no folder.
     for name in if run.join(folder).exists() { files::list(run, folder)? } else { Vec::new() } {
@@ -172,13 +177,14 @@ fn for_each(run: &Path, folder: &Path, mut visit: impl FnMut(Assertion, &Path, u
     Ok(())
 }
 
-/// Returns the records of a file, each with the offset of its last line. Old versions of the library for Python write each record on many
-/// lines, of which only the first and the last are not indented.
+/// Returns the records of a file, each with the offset of its last line. Old versions of the library for
+/// Python write each record on many lines, of which only the first and the last are not indented.
 fn records(
     lines: impl Iterator<Item = io::Result<Vec<u8>>>,
 ) -> impl Iterator<Item = io::Result<(u64, Vec<u8>)>> {
     const LONGEST: usize = 16 << 20;
-    let (mut end, mut begun) = (0, Vec::new());
+    let mut end = 0;
+    let mut begun = Vec::new();
     let mut add = move |line: Vec<u8>| {
         let offset = end;
         end += line.len() as u64 + u64::from(!line.ends_with(b"\n"));

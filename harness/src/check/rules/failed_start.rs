@@ -1,4 +1,5 @@
-//! Finds nodes that were ready, but have exited before the first operation or fault. That is a failed start and no anomaly.
+//! Finds nodes that were ready, but have exited before the first operation or fault. That is a failed start
+//! and no anomaly.
 
 use cluster::{Cluster, HarnessError};
 use std::path::Path;
@@ -30,7 +31,8 @@ pub fn check(definition: &Description, cluster: &dyn Cluster, run: &Path) -> Res
         return Ok(());
     }
 
-    let (application, begin) = (definition.application(), Instant::now());
+    let application = definition.application();
+    let begin = Instant::now();
     let is_restarted = application.compose.is_some() || cluster.orchestration().is_some();
     let node = loop {
         let serving = cluster.serving();

@@ -1,4 +1,5 @@
-//! Turns the output of a violated check into anomalies, with the operations that it names and the faults during them.
+//! Turns the output of a violated check into anomalies, with the operations that it names and the faults
+//! during them.
 
 use super::operations::{argument, as_json};
 use super::suite::failures::UNNAMED;
@@ -35,7 +36,8 @@ pub fn faults_between(history: &History, begin: Time, end: Time) -> Vec<usize> {
     )
 }
 
-/// Returns the report of a check with this output. `period` is when its command ran, if the system was running.
+/// Returns the report of a check with this output. `period` is when its command ran, if the system was
+/// running.
 pub fn report(check: &Check, output: &str, period: Option<(Time, Time)>, history: &History) -> Report {
     let all: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
     let lines: Vec<String> =
@@ -44,7 +46,7 @@ pub fn report(check: &Check, output: &str, period: Option<(Time, Time)>, history
     if let Some((begin, end)) = period.filter(|_| check.is_load()) {
         // The first line has the status, and the last ones the reason.
         let shown = all.iter().take(1).chain(all.iter().skip(all.len().saturating_sub(MAX_LINES).max(1)));
-        let shown = Vec::from_iter(shown.map(|line| String::from_iter(line.chars().take(MAX_CHARACTERS))));
+        let shown = Vec::from_iter(shown.map(|line| line.chars().take(MAX_CHARACTERS).collect::<String>()));
         let story = format!("{OF_SUITE} {begin} to {end}, and ended with {}", shown.join("\n    "));
         let name = if check.name == OF_COMMAND { UNNAMED } else { &check.name };
         let found = anomaly(name, story, faults_between(history, begin, end));
@@ -52,7 +54,8 @@ pub fn report(check: &Check, output: &str, period: Option<(Time, Time)>, history
     }
     let expected = if let Method::Output(_, expected) = &check.method { expected.trim() } else { "" };
     let instead = if expected.is_empty() { String::new() } else { format!(", instead of {expected:?}") };
-    let (mut anomalies, mut others) = (Vec::new(), Vec::new());
+    let mut anomalies = Vec::new();
+    let mut others = Vec::new();
     for (line, spans) in lines.iter().zip(named_operations(&lines, history)) {
         let events = spans
             .iter()
@@ -77,8 +80,8 @@ pub fn report(check: &Check, output: &str, period: Option<(Time, Time)>, history
     Report::invalid(&check.name, format!("violated{at}; lines of output: {}", all.len()), anomalies)
 }
 
-/// Returns for each line the first and the last event of the operations that it names by words such as `seat=3` or `op=17`. Words
-/// with the same name are alternatives. Names that no operation has are only text.
+/// Returns for each line the first and the last event of the operations that it names by words such as
+/// `seat=3` or `op=17`. Words with the same name are alternatives. Names that no operation has are only text.
 fn named_operations(lines: &[String], history: &History) -> Vec<Vec<(usize, usize)>> {
     let mut conditions: Vec<BTreeMap<&str, Vec<&str>>> = vec![BTreeMap::new(); lines.len()];
     for (line, conditions) in lines.iter().zip(&mut conditions) {
@@ -106,7 +109,9 @@ fn named_operations(lines: &[String], history: &History) -> Vec<Vec<(usize, usiz
             break;
         }
     }
-    conditions.iter_mut().for_each(|conditions| conditions.retain(|name, _| !unknown.contains(name)));
+    for conditions in conditions.iter_mut() {
+        conditions.retain(|name, _| !unknown.contains(name));
+    }
     for op in history.ops() {
         let json = as_json(&op, history);
         let is_met =
@@ -120,16 +125,19 @@ fn named_operations(lines: &[String], history: &History) -> Vec<Vec<(usize, usiz
     named
 }
 
-/// Returns the index of the event that is [`AFTERMATH`] after this one, or at the end of the check's `period` if that is earlier.
+/// Returns the index of the event that is [`AFTERMATH`] after this one, or at the end of the check's `period`
+/// if that is earlier.
 fn aftermath(history: &History, event: usize, period: Option<(Time, Time)>) -> usize {
     let Some(entry) = history.entries().get(event) else { return event };
     let end = (entry.time + AFTERMATH).min(period.map_or(Time::NEVER, |(_, end)| end));
     history.entries().partition_point(|entry| entry.time < end).max(event)
 }
 
-/// Returns the events that begin and end the faults that were active at some time from the first of these events to the last.
+/// Returns the events that begin and end the faults that were active at some time from the first of these
+/// events to the last.
 fn faults_during(history: &History, spans: &[(usize, usize)]) -> Vec<usize> {
-    let (first, last) = (spans.iter().map(|span| span.0).min(), spans.iter().map(|span| span.1).max());
+    let first = spans.iter().map(|span| span.0).min();
+    let last = spans.iter().map(|span| span.1).max();
     let faults = fault_spans(history).into_iter().filter(|fault| {
         !fault.is_skipped()
             && Some(fault.requested_at) < last

@@ -1,8 +1,8 @@
 //! Finds queries that have failed although the command of their check exits with 0.
 //!
-//! A shell drops the exit codes within a pipe, and those of most substitutions. `pipefail` is no remedy: `sh` may lack it, and it
-//! takes `grep` without a match for a failure. So the programs that a script names are started through a wrapper in `PATH`, which
-//! records their exit codes.
+//! A shell drops the exit codes within a pipe, and those of most substitutions. `pipefail` is no remedy: `sh`
+//! may lack it, and it takes `grep` without a match for a failure. So the programs that a script names are
+//! started through a wrapper in `PATH`, which records their exit codes.
 
 use regex::Regex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,8 @@ const COMPARISONS: [&str; 13] =
 /// The size of the largest script that is read, in bytes.
 const MAX_SCRIPT: u64 = 256 << 10;
 
-/// Runs the program after which it is named. The output of a check is a file, so a pipe means that the script reads this one.
+/// Runs the program after which it is named. The output of a check is a file, so a pipe means that the script
+/// reads this one.
 const WRAPPER: &str = r#"#!/bin/sh
 PATH=${PATH%%"${0%/*}:"*}${PATH#*"${0%/*}:"}
 [ -p /dev/stdout ] || exec "${0##*/}" "$@"
@@ -36,10 +37,12 @@ pub struct Wrappers(TempDir);
 impl Wrappers {
     /// Makes a command use wrappers; `None` if it is no script of a shell, or they cannot be created.
     pub fn install(command: &mut Command) -> Option<Wrappers> {
-        let (script, path) = (script_of(command)?, env::var("PATH").ok()?);
+        let script = script_of(command)?;
+        let path = env::var("PATH").ok()?;
         let directory = TempDir::with_prefix("tribunal-check-").ok()?;
 
-        // Linux starts no file that is open for writing, and a child of another thread could inherit it from this process.
+        // Linux starts no file that is open for writing, and a child of another thread could inherit it from
+        // this process.
         let wrapper = directory.path().join(".wrapper");
         Command::new("/bin/sh")
             .args(["-c", r#"printf %s "$1" >"$0""#])
@@ -49,7 +52,8 @@ impl Wrappers {
             .ok()?;
         fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o700)).ok()?;
 
-        // The wrapper leaves `PATH` as it was, so what starts the script must not have one. `ls` fails if there is nothing to list.
+        // The wrapper leaves `PATH` as it was, so what starts the script must not have one. `ls` fails if
+        // there is nothing to list.
         let is_wrapped =
             |name: &&str| !SHELLS.contains(name) && *name != "ls" && command.get_program() != *name;
         let is_program = |name: &&str| env::split_paths(&path).any(|folder| folder.join(name).is_file());
@@ -79,8 +83,11 @@ impl Wrappers {
                 ["1", "123"].contains(&code) && call.split(' ').any(|word| COMPARISONS.contains(&word));
             // Its reader, such as `head`, had seen enough.
             let is_cut_off = code == "141" || (name, code) == ("curl", "23");
-            (code != "0" && !is_result && !is_cut_off)
-                .then(|| format!("{name} exited with {code} in a pipe or a substitution"))
+            if code != "0" && !is_result && !is_cut_off {
+                Some(format!("{name} exited with {code} in a pipe or a substitution"))
+            } else {
+                None
+            }
         })
     }
 }
@@ -99,17 +106,19 @@ fn script_of(command: &Command) -> Option<String> {
 
     let program = read(words.first()?).unwrap_or_default();
     let interpreter = program.lines().next().and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
-    words.iter().copied().chain(interpreter.split(' ')).any(is_shell).then(|| {
-        let files = words.iter().filter_map(|word| read(word));
-        files.fold(words.join("\n"), |script, file| script + "\n" + &file)
-    })
+    if !words.iter().copied().chain(interpreter.split(' ')).any(is_shell) {
+        return None;
+    }
+    let files = words.iter().filter_map(|word| read(word));
+    Some(files.fold(words.join("\n"), |script, file| script + "\n" + &file))
 }
 
 fn pattern(text: &str) -> Regex {
     Regex::new(&format!("(?i-u){text}")).expect("the pattern is constant")
 }
 
-/// Returns whether a program reports that its reader, such as `head`, has ended before it. Its other errors follow from that.
+/// Returns whether a program reports that its reader, such as `head`, has ended before it. Its other errors
+/// follow from that.
 pub fn has_broken_pipe(errors: &str) -> bool {
     static BROKEN_PIPE: LazyLock<Regex> = LazyLock::new(|| pattern(r"broken ?pipe|\bEPIPE\b|curl: \(23\)"));
     BROKEN_PIPE.is_match(errors)

@@ -1,7 +1,8 @@
 //! Runs the checks that need the running system, each on a thread beside the clients.
 //!
-//! A check is tried before the first operation, so that a mistake in it is an error and not a verdict. Then it runs again and again,
-//! and once more after all repairs. A check for `eventually` need not hold at first, but what it prints then is no violation later.
+//! A check is tried before the first operation, so that a mistake in it is an error and not a verdict. Then
+//! it runs again and again, and once more after all repairs. A check for `eventually` need not hold at first,
+//! but what it prints then is no violation later.
 
 mod suite_passes;
 
@@ -114,10 +115,12 @@ struct Watch {
 }
 
 impl LiveChecks {
-    /// Tries those of the `checks` that need the system, and lets them go on. They set `violated` at a violation.
+    /// Tries those of the `checks` that need the system, and lets them go on. They set `violated` at a
+    /// violation.
     ///
     /// # Errors
-    /// If one does not hold although nothing has happened yet, a node has exited by then, or `stop` becomes true.
+    /// If one does not hold although nothing has happened yet, a node has exited by then, or `stop` becomes
+    /// true.
     pub fn start(
         checks: &[Check],
         definition: &Description,
@@ -125,8 +128,8 @@ impl LiveChecks {
         directory: &Path,
         (violated, stop): (&Arc<AtomicBool>, &AtomicBool),
     ) -> Result<LiveChecks, HarnessError> {
-        let (mut all, directory) =
-            (LiveChecks::default(), std::path::absolute(directory).unwrap_or_default());
+        let mut all = LiveChecks::default();
+        let directory = std::path::absolute(directory).unwrap_or_default();
         all.progress = ProgressChecks::new(checks, &directory);
         failed_start::await_exits(definition);
         failed_start::check(definition, cluster, &directory)?;
@@ -168,7 +171,8 @@ impl LiveChecks {
                 jobs: all.jobs(),
                 runs: matches!(check.method, Method::Suite { .. }).then(|| all.progress.add_suite()),
             };
-            let ((repaired, is_repaired), (report, results)) = (mpsc::channel(), mpsc::channel());
+            let (repaired, is_repaired) = mpsc::channel();
+            let (report, results) = mpsc::channel();
             cluster.spawn_beside_clients(Box::new(move || watch.run(&is_repaired, &report)));
             all.running.push(Running { check: check.clone(), repaired: Some(repaired), results });
         }
@@ -185,7 +189,8 @@ impl LiveChecks {
     ) -> Result<Vec<Baseline>, HarnessError> {
         let mut baselines = Vec::new();
         for running in &self.running {
-            let (Check { name, place, .. }, trial) = (&running.check, self.receive(running, stop));
+            let Check { name, place, .. } = &running.check;
+            let trial = self.receive(running, stop);
             check_nodes()?;
             baselines.push(trial.suite.baseline.clone());
             let why = match trial {
@@ -239,7 +244,8 @@ impl LiveChecks {
             && self.progress.is_empty()
     }
 
-    /// Lets the nodes retry a request that a fault has failed. A single command may have ended before they do.
+    /// Lets the nodes retry a request that a fault has failed. A single command may have ended before they
+    /// do.
     fn await_retries(&self, history: &History, stop: &AtomicBool) {
         let has_method = |is_wanted: fn(&Method) -> bool| {
             self.running.iter().any(|running| is_wanted(&running.check.method))
@@ -257,7 +263,8 @@ impl LiveChecks {
         }
     }
 
-    /// Lets each check look for the last time, and returns their reports. `obstacle` is why not all faults were repaired.
+    /// Lets each check look for the last time, and returns their reports. `obstacle` is why not all faults
+    /// were repaired.
     pub fn finish(
         mut self,
         history: &History,
@@ -288,7 +295,7 @@ impl LiveChecks {
             looks.report(&running.check, history, cluster)
         };
         let of_replicas = self.replicas.iter().map(|check| check.finish(history, obstacle, cluster, stop));
-        let reports = Vec::from_iter(self.running.iter().map(report).chain(of_replicas).chain(of_commands));
+        let reports: Vec<_> = self.running.iter().map(report).chain(of_replicas).chain(of_commands).collect();
         [reports, std::mem::take(&mut self.progress).finish(history, &cluster.serving())].concat()
     }
 }
@@ -321,7 +328,8 @@ impl Looks {
         }
 
         if let Some(first) = suite.failed.first().filter(|it| !had_fault(it.end)) {
-            let (status, output) = (&first.status, first.failures[0].traceback.replace('\n', " "));
+            let status = &first.status;
+            let output = first.failures[0].traceback.replace('\n', " ");
             return undecided(check, &format!("it failed before any fault, with {status} {output}"));
         }
         match (suite.report(check, history), error) {
@@ -446,9 +454,11 @@ impl Watch {
         let _ended = report.send(looks);
     }
 
-    /// Runs the command when the faults of the first moment are in force, and ends the main phase soon after it.
+    /// Runs the command when the faults of the first moment are in force, and ends the main phase soon after
+    /// it.
     fn run_once(self, report: &Sender<Looks>) {
-        let (mut looks, _ended) = (Looks::default(), report.send(Looks::default()));
+        let mut looks = Looks::default();
+        let _ended = report.send(Looks::default());
         while !self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed) {
             sleep(PAUSE);
         }
@@ -459,7 +469,8 @@ impl Watch {
         let _ended = report.send(looks);
     }
 
-    /// Returns whether a repetition may change the result: the check could not look, or is for `eventually` and does not hold.
+    /// Returns whether a repetition may change the result: the check could not look, or is for `eventually`
+    /// and does not hold.
     fn is_open(&self, looks: &Looks) -> bool {
         match self.check.method {
             Method::Output(When::Eventually, _) => looks.error.is_some() || looks.violation.is_some(),

@@ -1,7 +1,8 @@
 //! Decides whether a node that has logged no work had any to do.
 //!
-//! Tribunal does not know which operation or which suite gives a node work, or how often. But it knows how much load it took for the
-//! lines that the node has logged. A silence counts only if it would be unlikely whichever part of the load is the source of the work.
+//! Tribunal does not know which operation or which suite gives a node work, or how often. But it knows how
+//! much load it took for the lines that the node has logged. A silence counts only if it would be unlikely
+//! whichever part of the load is the source of the work.
 
 use history::internal::CallName;
 use std::collections::BTreeMap;
@@ -104,7 +105,8 @@ impl Silence<'_> {
         self.end.suites.is_empty() && self.successes() < OPERATIONS_PER_NODE * self.nodes as u64
     }
 
-    /// Returns why the operations may have given the node no work, even if there had been `factor` times as many.
+    /// Returns why the operations may have given the node no work, even if there had been `factor` times as
+    /// many.
     pub fn doubt_of_operations(&self, factor: f64) -> Option<String> {
         let which = if self.is_starved() {
             format!("{} operations", self.successes())
@@ -134,13 +136,15 @@ impl Silence<'_> {
         Some(format!("only {runs} runs of the suite passed after the last repair; raise `within`"))
     }
 
-    /// Returns whether the suites go on, and have either time left or not yet passed often enough for any conclusion.
+    /// Returns whether the suites go on, and have either time left or not yet passed often enough for any
+    /// conclusion.
     pub fn awaits_suites(&self, has_time: bool) -> bool {
         let go_on = self.end.suites.iter().all(|runs| !runs.has_failed);
         go_on && (has_time || self.suite_runs().any(|runs| runs < SUITE_RUNS))
     }
 
-    /// Returns whether all lines may by luck have come from the load `before` it, and none from that `during` it.
+    /// Returns whether all lines may by luck have come from the load `before` it, and none from that `during`
+    /// it.
     fn may_be_luck(&self, before: u64, during: f64) -> bool {
         (before as f64 / (before as f64 + during)).powf(self.lines as f64) > CHANCE
     }

@@ -24,7 +24,8 @@ pub enum Look {
     Violated(String),
     /// It could not look, for this reason.
     Blind(String),
-    /// It exited with 0, but had nothing to look at, for this reason. That is normal before the first operation.
+    /// It exited with 0, but had nothing to look at, for this reason. That is normal before the first
+    /// operation.
     Hollow(String),
 }
 
@@ -103,7 +104,8 @@ pub fn run_suite(
     }
 }
 
-/// Returns what a run of a suite has shown. A violation has the status in its first line, and then the whole output.
+/// Returns what a run of a suite has shown. A violation has the status in its first line, and then the whole
+/// output.
 pub fn of_suite(finished: Finished) -> Look {
     let Finished { status, output, errors, .. } = &finished;
     // A signal, or a shell that found no program.
@@ -132,7 +134,8 @@ pub fn of_suite(finished: Finished) -> Look {
     )
 }
 
-/// Returns the last lines of a stream. Of a line that was written over, such as a progress bar, only its last state counts.
+/// Returns the last lines of a stream. Of a line that was written over, such as a progress bar, only its last
+/// state counts.
 pub fn last_lines(stream: &str) -> Vec<&str> {
     let mut lines: Vec<&str> =
         stream.lines().filter_map(|line| line.rsplit('\r').find(|state| !state.trim().is_empty())).collect();
@@ -140,7 +143,8 @@ pub fn last_lines(stream: &str) -> Vec<&str> {
 }
 
 fn compare(output: &str, expected: &str) -> Look {
-    let (output, expected) = (output.trim(), expected.trim());
+    let output = output.trim();
+    let expected = expected.trim();
     if output.lines().map(str::trim_end).eq(expected.lines().map(str::trim_end)) {
         Look::Holds
     } else if expected.is_empty() && AGREEMENTS.contains(&&*output.to_lowercase()) {
@@ -173,7 +177,8 @@ pub fn prepare(check: &Check, variables: &Variables, history: Option<&Path>) -> 
 /// Returns the environment variables with the addresses of nodes and roles.
 pub fn environment(variables: &Variables) -> Vec<(String, String)> {
     let plain = |name: &str| name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-    let (name, mut all) = (|what: &str, name: &str| format!("TRIBUNAL_{what}_{}", plain(name)), Vec::new());
+    let name = |what: &str, name: &str| format!("TRIBUNAL_{what}_{}", plain(name));
+    let mut all = Vec::new();
     for (role, nodes) in variables.roles() {
         let hosts: Vec<String> = nodes.iter().map(|node| node.ip.to_string()).collect();
         all.extend([(name("HOST", role), hosts[0].clone()), (name("HOSTS", role), hosts.join(","))]);
@@ -182,8 +187,8 @@ pub fn environment(variables: &Variables) -> Vec<(String, String)> {
     all
 }
 
-/// Returns why an output shows no violation, if the command printed the same, apart from numbers, when nothing had happened.
-/// It may be a header, or a sentence of success.
+/// Returns why an output shows no violation, if the command printed the same, apart from numbers, when
+/// nothing had happened. It may be a header, or a sentence of success.
 pub fn is_usual(output: &str, at_first: &str) -> Option<String> {
     let words = |text: &str| {
         let letters: String = text.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).collect();
@@ -191,11 +196,13 @@ pub fn is_usual(output: &str, at_first: &str) -> Option<String> {
         letters.dedup();
         letters
     };
-    let (shown, first) = (|text: &str| text.chars().take(200).collect::<String>(), at_first.trim());
-    (words(output) == words(first)).then(|| {
-        let remedy = "print only violations, or set `output` to what it prints if the rule holds";
-        format!("it printed {:?}, and {:?} without any operation; {remedy}", shown(output), shown(first))
-    })
+    let shown = |text: &str| text.chars().take(200).collect::<String>();
+    let first = at_first.trim();
+    if words(output) != words(first) {
+        return None;
+    }
+    let remedy = "print only violations, or set `output` to what it prints if the rule holds";
+    Some(format!("it printed {:?}, and {:?} without any operation; {remedy}", shown(output), shown(first)))
 }
 
 #[cfg(test)]

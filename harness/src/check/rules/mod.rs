@@ -1,6 +1,8 @@
-//! The checks of a definition. Each holds, is violated, or could not look; a check that fails is never a violation.
+//! The checks of a definition. Each holds, is violated, or could not look; a check that fails is never a
+//! violation.
 //!
-//! Their reports are stored in `checks.json`, because many need the running system, and all commands need the user's consent.
+//! Their reports are stored in `checks.json`, because many need the running system, and all commands need the
+//! user's consent.
 
 mod answers;
 mod assertions;
@@ -62,8 +64,8 @@ struct StoredAnomaly {
     events: Vec<usize>,
 }
 
-/// Returns the stored report of each check with one of these `names`. It is unknown if the run has none. The report of
-/// [`recovery`] follows, if there is one.
+/// Returns the stored report of each check with one of these `names`. It is unknown if the run has none. The
+/// report of [`recovery`] follows, if there is one.
 pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Report> {
     let read = || serde_json::from_slice(&files::optional(files::read(&run.path, CHECKS_FILE))?).ok();
     let stored: Vec<StoredReport> = read().unwrap_or_default();
@@ -92,7 +94,8 @@ pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Re
     names.iter().chain(implied).map(report).collect()
 }
 
-/// Returns the report of each check: runs those that do not need the system, and reads the others from the run directory.
+/// Returns the report of each check: runs those that do not need the system, and reads the others from the
+/// run directory.
 pub fn conclude(
     checks: &[Check],
     definition: &Description,
@@ -102,7 +105,8 @@ pub fn conclude(
 ) -> Vec<Report> {
     let names: Vec<String> = checks.iter().map(|check| check.name.clone()).collect();
     let variables = placeholders(definition, 0).in_run(&std::path::absolute(&run.path).unwrap_or_default());
-    let (nothing, never) = (History::new(), AtomicBool::new(false));
+    let nothing = History::new();
+    let never = AtomicBool::new(false);
     // The signal that has ended a run does not end its check, too.
     let stop = if ended_early(history) && stop.load(Ordering::Relaxed) { &never } else { stop };
 
@@ -167,8 +171,8 @@ pub fn conclude(
     with_nodes(&definition.application().roles.names(), || reports.chain(implied).collect())
 }
 
-/// Returns whether a command may rely on the end of a run: on final reads, on repairs, or on files that the nodes were still writing.
-/// Otherwise it gets only what a run with a shorter time limit could have given it.
+/// Returns whether a command may rely on the end of a run: on final reads, on repairs, or on files that the
+/// nodes were still writing. Otherwise it gets only what a run with a shorter time limit could have given it.
 fn may_need_end(check: &Check, definition: &Description, history: &History) -> bool {
     let words = |run: &str| {
         let variables = placeholders(definition, 0).in_run(Path::new(run));
@@ -200,30 +204,37 @@ pub fn with_coverage(
     reports
 }
 
-/// Returns the reports that only some runs have: whether the faults of the definition took effect, and whether faults left a
-/// real system hardly a success.
+/// Returns the reports that only some runs have: whether the faults of the definition took effect, and
+/// whether faults left a real system hardly a success.
 fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
-    let (names, unlimited) = (&test.application.faults, Budget::new(std::time::Duration::MAX, usize::MAX));
-    let own = (!names.is_empty()).then(|| OwnFaultCoverage(names.clone()).check(history, &unlimited));
+    let names = &test.application.faults;
+    let unlimited = Budget::new(std::time::Duration::MAX, usize::MAX);
+    let own = if !names.is_empty() {
+        Some(OwnFaultCoverage(names.clone()).check(history, &unlimited))
+    } else {
+        None
+    };
 
-    // Simulated runs are harsh on purpose and count by the thousand. Operations of the user have their own checker.
+    // Simulated runs are harsh on purpose and count by the thousand. Operations of the user have their own
+    // checker.
     let is_simulated = test.target == "sim" && !test.simulated_servers
         || test.workload.starts_with(workloads::maelstrom::PREFIX);
     let is_judged = !is_simulated && test.application.operations.is_none();
-    let few = is_judged.then(|| checkers::coverage::hardly_succeeded(history)).flatten();
+    let few = if is_judged { checkers::coverage::hardly_succeeded(history) } else { None };
     let required = if test.nemesis_optional { &[] } else { &test.named_faults.planned[..] };
     // Of the default faults, any may find nothing to hit, but not all.
     let is_default = test.nemesis_optional
         && test.spec().is_some_and(|it| it.allow_missing && it.operations.is_none())
         && !test.swarm;
     let spans = checkers::fault_spans(history);
-    let idle = (is_default && !spans.is_empty() && !spans.iter().any(checkers::FaultSpan::is_installed))
-        .then(|| {
-            Report::unknown(
-                "faults",
-                "no fault has taken effect; raise --time-limit, or choose others with --nemesis",
-            )
-        });
+    let idle = if is_default && !spans.is_empty() && !spans.iter().any(checkers::FaultSpan::is_installed) {
+        Some(Report::unknown(
+            "faults",
+            "no fault has taken effect; raise --time-limit, or choose others with --nemesis",
+        ))
+    } else {
+        None
+    };
     own.into_iter()
         .chain(idle)
         .chain(of_named_faults(required, history))
@@ -231,7 +242,8 @@ fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
         .collect()
 }
 
-/// Returns whether each of these kinds of faults took effect. The checker `coverage` knows only the basic kinds.
+/// Returns whether each of these kinds of faults took effect. The checker `coverage` knows only the basic
+/// kinds.
 pub fn of_named_faults(names: &[String], history: &History) -> Option<Report> {
     let unlimited = Budget::new(std::time::Duration::MAX, usize::MAX);
     let report = (!names.is_empty()).then(|| OwnFaultCoverage(names.to_vec()).check(history, &unlimited))?;
@@ -250,7 +262,8 @@ fn renamed(report: Report, name: &str) -> Report {
     Report { checker: name.to_owned(), anomalies, ..report }
 }
 
-/// Checks the history of a recorded run with the checkers that `spec` selects. `own` are the reports of its checks.
+/// Checks the history of a recorded run with the checkers that `spec` selects. `own` are the reports of its
+/// checks.
 ///
 /// # Errors
 /// If there is no such workload, or it does not support the consistency model.

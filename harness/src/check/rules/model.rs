@@ -1,4 +1,5 @@
-//! Checks linearizability against a model in any language: a program that gets a state and an operation, and returns the next states.
+//! Checks linearizability against a model in any language: a program that gets a state and an operation, and
+//! returns the next states.
 
 use super::look;
 use super::operations::{argument, as_json};
@@ -113,13 +114,14 @@ pub fn check(
 ) -> Result<Report, String> {
     let parts = selection.parts(history)?;
     let failed = |error: std::io::Error| format!("{}: {error}", check.command[0]);
-    let (mut command, mut errors) =
-        (look::prepare(check, variables, None)?, tempfile::tempfile().map_err(failed)?);
+    let mut command = look::prepare(check, variables, None)?;
+    let mut errors = tempfile::tempfile().map_err(failed)?;
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone().map_err(failed)?);
     let (mut child, tether) = linux::tether::Tether::spawn(&mut command).map_err(failed)?;
     let (mut input, output) =
         child.stdin.take().zip(child.stdout.take()).ok_or("the model has no standard input")?;
-    let ((requests, to_write), (written, responses)) = (mpsc::channel::<String>(), mpsc::channel());
+    let (requests, to_write) = mpsc::channel::<String>();
+    let (written, responses) = mpsc::channel();
     // The model may block either pipe.
     thread::spawn(move || {
         let mut output = BufReader::new(output);
@@ -142,7 +144,7 @@ pub fn check(
     let report = search(Arc::clone(&model), &parts, history, budget);
     let _ended = (child.kill(), drop(tether), child.wait());
     let Some(why) = model.lock().unwrap_or_else(PoisonError::into_inner).error.take() else {
-        let doubt = (report.verdict == Verdict::Invalid).then(|| selection.unlisted(history)).flatten();
+        let doubt = if report.verdict == Verdict::Invalid { selection.unlisted(history) } else { None };
         return doubt.map_or(Ok(report), |name| {
             Err(format!("the model rejects the history, but did not get {name}; add that to `operations`, or to `ignore` if it cannot change the state"))
         });
@@ -164,7 +166,8 @@ impl Selection<'_> {
 
     /// Returns the operations of each object that may have taken effect.
     fn parts<'h>(&self, history: &'h History) -> Result<Vec<Vec<Op<'h>>>, String> {
-        let (mut parts, mut unseen) = (BTreeMap::<String, Vec<Op<'h>>>::new(), self.operations.to_vec());
+        let mut parts = BTreeMap::<String, Vec<Op<'h>>>::new();
+        let mut unseen = self.operations.to_vec();
         for op in history.ops() {
             let json = as_json(&op, history);
             unseen.retain(|name| json["f"] != **name);
@@ -204,7 +207,8 @@ fn search(model: Arc<Mutex<Model>>, parts: &[Vec<Op<'_>>], history: &History, bu
         model.lock().unwrap_or_else(PoisonError::into_inner).step(state, input, result)
     };
     let specification = Specification::nondeterministic(Text("null".to_owned()), step);
-    let (mut anomalies, mut undecided) = (Vec::new(), None);
+    let mut anomalies = Vec::new();
+    let mut undecided = None;
     for ops in parts {
         let log = OperationLog::new();
         for op in ops {

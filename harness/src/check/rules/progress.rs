@@ -1,4 +1,5 @@
-//! Checks that each node of a role works again after the faults: its log must get a certain line while the load goes on.
+//! Checks that each node of a role works again after the faults: its log must get a certain line while the
+//! load goes on.
 //!
 //! A worker that lives but takes no jobs breaks no rule about data as long as another one does its work.
 
@@ -74,7 +75,8 @@ impl Log {
         let length = file.get_ref().metadata().map_or(0, |metadata| metadata.len());
         self.offset = file.seek(SeekFrom::Start(self.offset.min(length))).unwrap_or(0);
 
-        let (mut line, mut count) = (Vec::new(), 0);
+        let mut line = Vec::new();
+        let mut count = 0;
         while file.read_until(b'\n', &mut line).is_ok() && line.ends_with(b"\n") {
             self.offset += line.len() as u64;
             count += u64::from(pattern.is_match(line.trim_ascii_end()));
@@ -149,8 +151,8 @@ impl ProgressChecks {
         load
     }
 
-    /// Follows the logs while no fault is in force, if the operations are given. The recorded run may have begun its wait at any time,
-    /// so a new one begins whenever all nodes have worked.
+    /// Follows the logs while no fault is in force, if the operations are given. The recorded run may have
+    /// begun its wait at any time, so a new one begins whenever all nodes have worked.
     pub fn watch(&mut self, now: Time) {
         if !self.has_given_operations
             || self.wait.as_ref().is_some_and(|wait| now < wait.end + WATCH_INTERVAL)
@@ -164,7 +166,8 @@ impl ProgressChecks {
         }
     }
 
-    /// Reads the logs, and returns whether a node still has time to show its work. The first call must come when all faults are repaired.
+    /// Reads the logs, and returns whether a node still has time to show its work. The first call must come
+    /// when all faults are repaired.
     pub fn is_waiting(&mut self, now: Time) -> bool {
         let mut wait = self.wait.take().unwrap_or_else(|| Wait {
             begin: now,
@@ -223,14 +226,17 @@ impl ProgressChecks {
         serving: &[NodeId],
     ) -> Result<Report, String> {
         let wait = self.wait.as_ref().ok_or("the faults were not repaired while the load went on")?;
-        let stuck = Vec::from_iter(logs.iter().filter_map(|log| match &log.state {
-            State::Stuck(load) if serving.contains(&log.node) => Some((log, load)),
-            _ => None,
-        }));
+        let stuck: Vec<_> = logs
+            .iter()
+            .filter_map(|log| match &log.state {
+                State::Stuck(load) if serving.contains(&log.node) => Some((log, load)),
+                _ => None,
+            })
+            .collect();
         if !stuck.is_empty() {
             let anomalies =
                 stuck.iter().map(|(log, load)| anomaly(check, log, wait, load, history)).collect();
-            let names = Vec::from_iter(stuck.iter().map(|(log, _)| log.node.to_string())).join(", ");
+            let names = stuck.iter().map(|(log, _)| log.node.to_string()).collect::<Vec<_>>().join(", ");
             return Ok(Report::invalid(
                 &check.name,
                 format!("no work after the last repair: {names}"),
@@ -269,7 +275,8 @@ fn judge(
     }
 
     let limit = within.saturating_mul(PATIENCE);
-    let (of_operations, of_suites) = (silence.doubt_of_operations(1.0), silence.doubt_of_suites());
+    let of_operations = silence.doubt_of_operations(1.0);
+    let of_suites = silence.doubt_of_suites();
     let would_suffice = || silence.doubt_of_operations(limit.div_duration_f64(waited)).is_none();
     if of_operations.is_some() && waited < limit && would_suffice()
         || of_suites.is_some() && silence.awaits_suites(waited < limit)

@@ -1,6 +1,8 @@
-//! Compares replicas: after the repairs, each member must be ready, and a command must print the same for all of them.
+//! Compares replicas: after the repairs, each member must be ready, and a command must print the same for all
+//! of them.
 //!
-//! Clients seldom read each element through each node, so a replica that has lost or invented data can go unnoticed until it leads.
+//! Clients seldom read each element through each node, so a replica that has lost or invented data can go
+//! unnoticed until it leads.
 
 use super::{finding, look, undecided};
 use crate::spec::rules::{Check, Method};
@@ -16,7 +18,8 @@ use std::time::{Duration, Instant};
 use systems::command;
 use systems::internal::Description;
 
-/// The first pause before the replicas are read again. Each further one is twice as long, because a reading may be expensive.
+/// The first pause before the replicas are read again. Each further one is twice as long, because a reading
+/// may be expensive.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How long the command is repeated before the first operation, if it fails.
 const TRIAL: Duration = Duration::from_secs(10);
@@ -86,7 +89,7 @@ impl ReplicaCheck {
         // A node may refuse to work with damaged files.
         let damage =
             fault_spans(history).into_iter().filter(|it| !it.is_skipped() && it.fault.as_damage().is_some());
-        let damaged = BTreeSet::from_iter(damage.flat_map(|it| it.fault.victims()));
+        let damaged: BTreeSet<_> = damage.flat_map(|it| it.fault.victims()).collect();
         let Reading { states, absent, error } = self.await_agreement(cluster, &damaged, check.within, stop);
 
         let seconds = check.within.as_secs();
@@ -97,8 +100,8 @@ impl ReplicaCheck {
         }
         if found.is_empty() {
             let count = states.values().flatten().count();
-            let left_out =
-                String::from_iter(damaged.iter().map(|it| format!("; not compared: the damaged {it}")));
+            let left_out: String =
+                damaged.iter().map(|it| format!("; not compared: the damaged {it}")).collect();
             let agree = || {
                 Report::valid(
                     &check.name,
@@ -110,12 +113,11 @@ impl ReplicaCheck {
             return error.map_or_else(agree, |why| undecided(check, &why));
         }
 
-        let faults = Vec::from_iter(
-            fault_spans(history)
-                .into_iter()
-                .filter(|fault| !fault.is_skipped())
-                .map(|fault| fault.requested_at),
-        );
+        let faults: Vec<_> = fault_spans(history)
+            .into_iter()
+            .filter(|fault| !fault.is_skipped())
+            .map(|fault| fault.requested_at)
+            .collect();
         let anomaly = |(_, story): &(NodeId, String)| {
             finding::anomaly(
                 &check.name,
@@ -123,7 +125,7 @@ impl ReplicaCheck {
                 faults.clone(),
             )
         };
-        let names = Vec::from_iter(found.iter().map(|(node, _)| node.to_string())).join(", ");
+        let names = found.iter().map(|(node, _)| node.to_string()).collect::<Vec<_>>().join(", ");
         Report::invalid(
             &check.name,
             format!("not like the others: {names}"),
@@ -139,7 +141,8 @@ impl ReplicaCheck {
         limit: Duration,
         stop: &AtomicBool,
     ) -> Reading {
-        let (begin, mut pause) = (Instant::now(), PAUSE);
+        let begin = Instant::now();
+        let mut pause = PAUSE;
         loop {
             let is_last = begin.elapsed() >= limit || stop.load(Ordering::Relaxed);
             let reading = self.read(cluster, excused);
@@ -163,7 +166,8 @@ impl ReplicaCheck {
             };
 
             let command = look::prepare(&self.check, &variables.clone().in_run(&self.directory), None);
-            let (timeout, (report, result)) = (self.check.timeout, mpsc::channel());
+            let timeout = self.check.timeout;
+            let (report, result) = mpsc::channel();
             cluster.spawn_beside_clients(Box::new(move || {
                 let _unwanted =
                     report.send(command.and_then(|command| command::run(command, timeout, None)?.success()));
@@ -182,22 +186,26 @@ fn differences(states: &BTreeMap<String, Vec<NodeId>>) -> Vec<(NodeId, String)> 
     let Some((usual, majority)) = states.iter().max_by_key(|(_, nodes)| nodes.len()) else {
         return Vec::new();
     };
-    let others = Vec::from_iter(majority.iter().map(NodeId::to_string)).join(", ");
+    let others = majority.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
 
     let only_in = |one: &str, other: &str, verb: &str| {
-        let known = BTreeSet::from_iter(other.lines());
-        let lines = Vec::from_iter(one.lines().filter(|line| !known.contains(line)));
+        let known: BTreeSet<_> = other.lines().collect();
+        let lines: Vec<_> = one.lines().filter(|line| !known.contains(line)).collect();
         let shown = lines
             .iter()
             .take(MAX_LINES)
             .map(|line| format!("\n  {}", String::from_iter(line.chars().take(MAX_CHARACTERS))));
-        (!lines.is_empty())
-            .then(|| format!("\nLines that it {verb} ({}):{}", lines.len(), String::from_iter(shown)))
+        if !lines.is_empty() {
+            Some(format!("\nLines that it {verb} ({}):{}", lines.len(), String::from_iter(shown)))
+        } else {
+            None
+        }
     };
     let story = |node: &NodeId, output: &str| {
-        let parts = String::from_iter(
-            [only_in(usual, output, "lacks"), only_in(output, usual, "has instead")].into_iter().flatten(),
-        );
+        let parts: String = [only_in(usual, output, "lacks"), only_in(output, usual, "has instead")]
+            .into_iter()
+            .flatten()
+            .collect();
         let parts =
             if parts.is_empty() { " It has the same lines, in another order or number." } else { &parts };
         (*node, format!("{node} differs from {others}.{parts}"))

@@ -14,7 +14,8 @@ use regex::Regex;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-/// How long after the last repair a run of a suite may begin, and still count as one under faults: some faults take no time.
+/// How long after the last repair a run of a suite may begin, and still count as one under faults: some
+/// faults take no time.
 const AFTERMATH: Duration = Duration::from_secs(1);
 
 fn any_of(patterns: &[&str]) -> Regex {
@@ -92,7 +93,8 @@ fn has_successes(output: &str) -> bool {
 
 /// Returns why a run tested nothing, if its output shows that.
 pub fn ran_no_test(output: &str) -> Option<String> {
-    let (output, mut none) = (plain(output), None);
+    let output = plain(output);
+    let mut none = None;
     for counts in COUNTS.captures_iter(&output) {
         let numbers: Vec<&str> = counts.iter().skip(1).flatten().map(|number| number.as_str()).collect();
         // unittest also counts a skipped class as skipped, although it has not counted its tests.
@@ -112,12 +114,16 @@ pub fn ran_no_test(output: &str) -> Option<String> {
     ))
 }
 
-/// Returns why a run with the exit code 0 has not passed, if one of its streams ends with a report of failures.
+/// Returns why a run with the exit code 0 has not passed, if one of its streams ends with a report of
+/// failures.
 pub fn hides_failure(stream: &str) -> Option<String> {
     let last = plain(stream.trim_end().lines().last()?);
-    FAILURE.is_match(&last).then(|| {
-        format!("it exited with 0, but printed {last:?}; pass on the exit code of the tests, in a pipe with `bash -o pipefail`")
-    })
+    if !FAILURE.is_match(&last) {
+        return None;
+    }
+    Some(format!(
+        "it exited with 0, but printed {last:?}; pass on the exit code of the tests, in a pipe with `bash -o pipefail`"
+    ))
 }
 
 /// A run of a suite that has passed.
@@ -141,12 +147,19 @@ impl Pass {
         match self.answer {
             Answer::At(time) => Some(time),
             Answer::None => None,
-            Answer::Unobserved => (!nodes.iter().all(is_down)).then_some(self.end),
+            Answer::Unobserved => {
+                if !nodes.iter().all(is_down) {
+                    Some(self.end)
+                } else {
+                    None
+                }
+            }
         }
     }
 }
 
-/// Returns why these passes show nothing about the system under faults. With `is_shared`, answers may have been for others.
+/// Returns why these passes show nothing about the system under faults. With `is_shared`, answers may have
+/// been for others.
 pub fn missed_the_faults(
     passes: &[Pass],
     faults: &[FaultAttempt],
@@ -158,7 +171,8 @@ pub fn missed_the_faults(
     let last = faults.iter().map(|fault| fault.until.map_or(Time::NEVER, |until| until + AFTERMATH)).max()?;
     let contact = |pass: &Pass| pass.last_contact(&faults, nodes);
 
-    // A suite that passes without the system could not fail. Then one answer from before or after a fault proves too little.
+    // A suite that passes without the system could not fail. Then one answer from before or after a fault
+    // proves too little.
     let idle = passes.iter().find(|pass| contact(pass).is_none());
     let works_through = |pass: &Pass, fault: &FaultAttempt| {
         let middle = fault.until.map_or(pass.end, |until| fault.seen + until.since(fault.seen) / 2);
@@ -227,7 +241,8 @@ mod tests {
 
     #[test]
     fn a_suite_must_have_worked_with_the_nodes_under_faults() {
-        let (at, nodes) = (Time::from_secs, NodeId::all(2));
+        let at = Time::from_secs;
+        let nodes = NodeId::all(2);
         let missed = |victims: u16, is_shared, passes: &[(u64, u64, Answer<Time>)]| {
             let kill = FaultAttempt {
                 index: 0,
@@ -242,7 +257,8 @@ mod tests {
                 evidence: String::new(),
             };
             let pass = |&(begin, end, answer): &_| Pass { begin: at(begin), end: at(end), answer };
-            missed_the_faults(&Vec::from_iter(passes.iter().map(pass)), &[kill], &nodes, is_shared).is_some()
+            missed_the_faults(&passes.iter().map(pass).collect::<Vec<_>>(), &[kill], &nodes, is_shared)
+                .is_some()
         };
         let answered = |begin, end| (begin, end, Answer::At(at(end)));
 

@@ -1,6 +1,7 @@
 //! The commands of the program, each with all its options. Only [`parse`] reads a command line.
 //!
-//! Structs such as [`SweepArgs`] are public and exhaustive, so they cannot grow. A newer option is a further field of the variant.
+//! Structs such as [`SweepArgs`] are public and exhaustive, so they cannot grow. A newer option is a further
+//! field of the variant.
 
 use super::maelstrom::MaelstromArgs;
 use super::mapping::MappingArgs;
@@ -17,7 +18,8 @@ use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// Tests distributed systems: deploys a cluster, injects faults, records operations and checks their consistency
+/// Tests distributed systems: deploys a cluster, injects faults, records operations and checks their
+/// consistency
 #[derive(Debug, Parser)]
 #[command(name = "tribunal", version = concat!(cluster::version!(), env!("TRIBUNAL_COMMIT")))]
 struct Program {
@@ -47,8 +49,9 @@ pub enum Command {
         args: BenchArgs,
         /// Also measure this program, another checker, on the generated histories of registers.
         ///
-        /// It gets the path of a history.jsonl, and prints a JSON object with its "name", its "verdict" (valid, invalid or unknown), the
-        /// "seconds" that it took to check the parsed history, and its peak "memory" in bytes.
+        /// It gets the path of a history.jsonl, and prints a JSON object with its "name", its "verdict"
+        /// (valid, invalid or unknown), the "seconds" that it took to check the parsed history, and its peak
+        /// "memory" in bytes.
         #[arg(long, value_name = "PROGRAM")]
         peer: Option<PathBuf>,
     },
@@ -59,8 +62,8 @@ pub enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Show which faults each target can inject here, and how to enable the others. With a definition: start its cluster
-    /// and execute the operations of each workload
+    /// Show which faults each target can inject here, and how to enable the others. With a definition: start
+    /// its cluster and execute the operations of each workload
     Doctor {
         #[command(flatten)]
         args: DoctorArgs,
@@ -130,8 +133,9 @@ pub enum Command {
     Compare {
         #[command(flatten)]
         args: CompareArgs,
-        /// Failure scenarios to run: names such as leader-crash, files with plans, random for a mix of faults, or all [default: all for
-        /// the built-in protocols, unless OPTIONS choose faults; otherwise random]
+        /// Failure scenarios to run: names such as leader-crash, files with plans, random for a mix of
+        /// faults, or all [default: all for the built-in protocols, unless OPTIONS choose faults; otherwise
+        /// random]
         #[arg(long, alias = "scenario", value_name = "LIST", value_delimiter = ',')]
         scenarios: Vec<String>,
         #[command(flatten)]
@@ -159,8 +163,8 @@ pub enum Command {
     Serve(ServeArgs),
     /// Remove what killed runs left behind: mounts, containers, networks, images and files on hosts.
     ///
-    /// It also removes their volumes and their objects in Kubernetes, runs the repairs of their faults, and deletes the saved virtual
-    /// machines and unpacked images in your cache.
+    /// It also removes their volumes and their objects in Kubernetes, runs the repairs of their faults, and
+    /// deletes the saved virtual machines and unpacked images in your cache.
     Clean {
         #[command(flatten)]
         args: InfrastructureArgs,
@@ -188,7 +192,8 @@ pub enum Command {
     /// Run the processes of one node of a defined system (started by `test`)
     #[command(hide = true)]
     Supervise(systems::supervisor::SuperviseArgs),
-    /// Start a systemd unit, copy its log to standard output and exit when the unit ends (started by `supervise`)
+    /// Start a systemd unit, copy its log to standard output and exit when the unit ends (started by
+    /// `supervise`)
     #[command(hide = true)]
     Unit(systems::supervisor::UnitArgs),
     /// Wait for the process of `test` to exit and remove what it leaves behind (started by `test`)
@@ -229,7 +234,8 @@ pub enum MaelstromCommand {
     },
 }
 
-// The option of every command that reports something. A doc comment would replace the description of the command.
+// The option of every command that reports something. A doc comment would replace the description of the
+// command.
 #[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args)]
 pub struct Output {
     /// Print results as lines of JSON, and the usual text to standard error
@@ -285,12 +291,14 @@ pub fn parse(words: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Re
     Ok(Program::from_arg_matches(&matches)?.command)
 }
 
-/// Replaces the hint about an option that only other commands have, for which clap suggests to pass it as a value.
+/// Replaces the hint about an option that only other commands have, for which clap suggests to pass it as a
+/// value.
 fn with_owners_of_option(mut error: clap::Error) -> clap::Error {
     let (ErrorKind::UnknownArgument, Some(typed)) = (error.kind(), error.get(ContextKind::InvalidArg)) else {
         return error;
     };
-    let (typed, program) = (typed.to_string(), command());
+    let typed = typed.to_string();
+    let program = command();
     let is_it =
         |it: &clap::Arg| !it.is_hide_set() && it.get_long().is_some_and(|long| typed == format!("--{long}"));
     let owners = program.get_subcommands().filter(|it| !it.is_hide_set() && it.get_arguments().any(is_it));

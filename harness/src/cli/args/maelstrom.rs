@@ -23,7 +23,8 @@ pub struct MaelstromArgs {
     /// Arguments of the program
     #[arg(value_name = "ARGUMENT")]
     pub arguments: Vec<String>,
-    /// Workload: echo, unique-ids, broadcast, g-set, g-counter, pn-counter, lin-kv, kafka, txn-list-append or txn-rw-register
+    /// Workload: echo, unique-ids, broadcast, g-set, g-counter, pn-counter, lin-kv, kafka, txn-list-append or
+    /// txn-rw-register
     #[arg(long, short, default_value = "lin-kv", value_name = "NAME")]
     workload: String,
     /// Number of nodes, named from n0 [default: five, named from n1]

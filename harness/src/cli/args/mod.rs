@@ -54,26 +54,30 @@ pub struct CheckArgs {
     /// Use the checkers of this workload (see `tribunal list workloads`) [default: the workload in test.json]
     #[arg(long, short, conflicts_with = "model")]
     pub workload: Option<String>,
-    /// Check the history against this model (see `tribunal list models`) [default: guessed from the operations]
+    /// Check the history against this model (see `tribunal list models`) [default: guessed from the
+    /// operations]
     #[arg(long)]
     pub model: Option<String>,
-    /// Consistency model to check (see `tribunal list models`) [default: the strongest of the model or workload]
+    /// Consistency model to check (see `tribunal list models`) [default: the strongest of the model or
+    /// workload]
     #[arg(long, value_name = "LEVEL")]
     pub expect: Option<String>,
     /// Time limit for checking one history; after it the verdict is `unknown`
     #[arg(long, default_value = "60s", value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true)]
     pub time_budget: Duration,
-    /// Memory limit for checking one history; beyond it the verdict is `unknown` [default: half of the memory that the
-    /// machine or the cgroup has left]
+    /// Memory limit for checking one history; beyond it the verdict is `unknown` [default: half of the memory
+    /// that the machine or the cgroup has left]
     #[arg(long, value_parser = byte_size::parse, value_name = "BYTES")]
     pub memory_budget: Option<usize>,
     /// Input format: auto, jsonl, compact, edn, json, csv, log, dbcop, plume or awdit
     #[arg(long, default_value = "auto", value_parser = format)]
     pub format: FileFormat,
-    /// Initial value of every register, if the format is edn, json or log [default: nil, which means never written]
+    /// Initial value of every register, if the format is edn, json or log [default: nil, which means never
+    /// written]
     #[arg(long, value_name = "VALUE", allow_negative_numbers = true)]
     pub initial: Option<i64>,
-    /// Treat nil as an unknown result when it is read, instead of an unwritten register or an empty list or set
+    /// Treat nil as an unknown result when it is read, instead of an unwritten register or an empty list or
+    /// set
     #[arg(long)]
     pub nil_is_unknown: bool,
     /// Transaction records of the nodes, for --model atomicity (see docs/reference/transactions.md)
@@ -105,7 +109,8 @@ fn format(name: &str) -> Result<FileFormat, String> {
 /// The environment variable for `--histories`.
 pub const CORPUS_VARIABLE: &str = "TRIBUNAL_CORPUS";
 
-/// Returns the parser for the value of `--store`. An empty `TRIBUNAL_STORE`, as CI files set it, counts as unset.
+/// Returns the parser for the value of `--store`. An empty `TRIBUNAL_STORE`, as CI files set it, counts as
+/// unset.
 pub fn store() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new()
         .map(|path| if path.is_empty() { PathBuf::from(STORE) } else { PathBuf::from(path) })
@@ -142,7 +147,8 @@ pub struct BenchArgs {
     /// Print the result of each benchmark as one line of JSON
     #[arg(long)]
     pub json: bool,
-    /// Directory of recorded histories with their MANIFEST.tsv [default: shared/corpus in or above the current directory]
+    /// Directory of recorded histories with their MANIFEST.tsv [default: shared/corpus in or above the
+    /// current directory]
     #[arg(long = "histories", alias = "corpus", value_name = "DIR", env = CORPUS_VARIABLE, value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub corpus: Option<PathBuf>,
     /// Run this benchmark in this process (started by `bench` for each one)
@@ -175,7 +181,8 @@ pub struct ListArgs {
     pub what: Option<Topic>,
 }
 
-/// Arguments of `tribunal warden`, the process that cleans up if the controller, which runs the test, is killed.
+/// Arguments of `tribunal warden`, the process that cleans up if the controller, which runs the test, is
+/// killed.
 #[derive(Debug, Clone, clap::Args)]
 pub struct WardenArgs {
     /// Id of the process that runs the test
@@ -233,13 +240,15 @@ pub struct InitArgs {
 /// The options of `tribunal init`.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct MoreInitArgs {
-    /// Example to write: a key-value service, a shop with PostgreSQL, Redis and a load balancer, or nodes for Maelstrom's protocol
+    /// Example to write: a key-value service, a shop with PostgreSQL, Redis and a load balancer, or nodes for
+    /// Maelstrom's protocol
     #[arg(long, value_name = "NAME", value_parser = ["kv", "shop", "maelstrom"], default_value = "kv")]
     pub example: String,
     /// Write a definition for this Compose file instead of an example; DIR is . by default
     #[arg(long, value_name = "FILE", conflicts_with = "example")]
     pub compose: Option<PathBuf>,
-    /// Write a definition for this file or directory of manifests for Kubernetes; can be repeated; DIR is . by default
+    /// Write a definition for this file or directory of manifests for Kubernetes; can be repeated; DIR is .
+    /// by default
     #[arg(long, value_name = "PATH", conflicts_with_all = ["example", "compose"])]
     pub manifests: Vec<PathBuf>,
     /// Write a definition for the pods that run in this namespace of Kubernetes; DIR is . by default

@@ -29,8 +29,8 @@ pub struct CompareArgs {
     /// Directory for the result and its runs
     #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
     pub store: PathBuf,
-    /// Options of `tribunal test` for every run [default: in the simulator if possible, with those faults of partition, kill,
-    /// pause and packets that all systems tolerate]
+    /// Options of `tribunal test` for every run [default: in the simulator if possible, with those faults of
+    /// partition, kill, pause and packets that all systems tolerate]
     #[arg(last = true, value_name = "OPTIONS")]
     pub options: Vec<String>,
 }
@@ -55,23 +55,28 @@ pub struct CompareArgs {
 The exit code is that of the worst run. Runs that Ctrl-C or SIGTERM prevented count as unknown.")]
 #[command(arg = trust())]
 pub struct ReplayArgs {
-    /// Run directory, a file bug.tribunal that `tribunal shrink` wrote, or a directory of such files to run as regression tests
+    /// Run directory, a file bug.tribunal that `tribunal shrink` wrote, or a directory of such files to run
+    /// as regression tests
     #[arg(value_name = "RUN")]
     pub run: PathBuf,
     /// Number of runs; only the count of anomalies is printed if there are several
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub times: u32,
-    /// Repeat a run of --on vm even if QEMU, the kernel or a program has changed, so that its history will differ
+    /// Repeat a run of --on vm even if QEMU, the kernel or a program has changed, so that its history will
+    /// differ
     #[arg(long)]
     pub inexact: bool,
-    /// Stop a run of --on vm or sim for --shell (vm only) or --branches: at a time such as 12.3s, or just before an event such
-    /// as anomaly, new-leader:2 (the second one) or fault:3-1s (a second before the third fault)
+    /// Stop a run of --on vm or sim for --shell (vm only) or --branches: at a time such as 12.3s, or just
+    /// before an event such as anomaly, new-leader:2 (the second one) or fault:3-1s (a second before the
+    /// third fault)
     #[arg(long, value_name = "TIME")]
     pub until: Option<StopTime>,
-    /// Continue N times from there with other seeds, and keep the runs with anomalies (see docs/guides/replay.md)
+    /// Continue N times from there with other seeds, and keep the runs with anomalies (see
+    /// docs/guides/replay.md)
     #[arg(long, requires = "until", conflicts_with_all = ["times", "shell"], value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub branches: Option<u32>,
-    /// Open a shell in the machine that --until stopped: with its files, processes and sockets (see docs/guides/vm.md)
+    /// Open a shell in the machine that --until stopped: with its files, processes and sockets (see
+    /// docs/guides/vm.md)
     #[arg(long, requires = "until", conflicts_with = "times")]
     pub shell: bool,
     /// Directory for run directories
@@ -82,8 +87,8 @@ pub struct ReplayArgs {
 // The options of `tribunal replay` for which `ReplayArgs`, which is public and exhaustive, has no field.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct MoreReplayArgs {
-    /// Find the moment at which the anomaly of an exact run became likely: continue the run N times with other seeds from each of
-    /// up to 16 moments, and draw the result in the report [default: 8]
+    /// Find the moment at which the anomaly of an exact run became likely: continue the run N times with
+    /// other seeds from each of up to 16 moments, and draw the result in the report [default: 8]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "8", value_name = "N", conflicts_with_all = ["until", "times"], value_parser = clap::value_parser!(u32).range(2..=1_000))]
     pub cause: Option<u32>,
     /// Leave out the planted bug of the run, as if it were fixed
@@ -104,7 +109,8 @@ pub struct ShrinkArgs {
     /// Run directory, or a file bug.tribunal that `tribunal shrink` wrote
     #[arg(value_name = "RUN")]
     pub run: PathBuf,
-    /// Time limit; after it the smallest run so far is the result [default: 5m; 15m for runs in virtual machines]
+    /// Time limit; after it the smallest run so far is the result [default: 5m; 15m for runs in virtual
+    /// machines]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION")]
     pub time_budget: Option<Duration>,
     /// Number of times that a smaller run is tried before it counts as free of the anomaly [default: 3; in
@@ -131,7 +137,8 @@ Runs with an anomaly are grouped and, in the simulator, shrunk. The exit code is
 that Ctrl-C or SIGTERM ended early counts as unknown.")]
 #[command(arg = trust().help("With --resume: use the definitions, programs, images and hosts that a downloaded or copied sweep names, without a question"))]
 pub struct SweepArgs {
-    /// Systems under test: names, definitions, or `--compose FILE` [default: with --bug, a protocol that can have the bug]
+    /// Systems under test: names, definitions, or `--compose FILE` [default: with --bug, a protocol that can
+    /// have the bug]
     #[arg(required_unless_present_any = ["suite", "resume", "bug"], value_name = "SYSTEM")]
     pub systems: Vec<String>,
     /// Seeds: a number of them, or a range such as 1001-2000
@@ -140,14 +147,15 @@ pub struct SweepArgs {
     /// Workloads [default: that of each system]
     #[arg(long, short, value_name = "NAMES", value_delimiter = ',')]
     pub workload: Vec<String>,
-    /// Planted bugs to enable, one at a time, or `all`. The result has a table of the seeds until each was found
+    /// Planted bugs to enable, one at a time, or `all`. The result has a table of the seeds until each was
+    /// found
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub bug: Vec<String>,
     /// Read the combinations from this file (see docs/guides/sweeps.md)
     #[arg(long, value_name = "FILE", conflicts_with_all = ["systems", "seeds", "workload", "bug", "options"])]
     pub suite: Option<PathBuf>,
-    /// Run only one part of the tests: 2/5 for the second of five parts, or auto to read this from variables of GitLab,
-    /// CircleCI, Buildkite or Slurm. In your own Kubernetes Job, add the number of parts: auto/5
+    /// Run only one part of the tests: 2/5 for the second of five parts, or auto to read this from variables
+    /// of GitLab, CircleCI, Buildkite or Slurm. In your own Kubernetes Job, add the number of parts: auto/5
     #[arg(long, value_name = "PART")]
     pub shard: Option<String>,
     /// Number of tests at the same time [default: one per CPU with --on sim or vm, else 1]
@@ -165,7 +173,8 @@ pub struct SweepArgs {
     /// Do not search for the smallest run of each anomaly
     #[arg(long)]
     pub no_shrink: bool,
-    /// Continue the sweep in this directory, and repeat its tests that ended with an error instead of a verdict
+    /// Continue the sweep in this directory, and repeat its tests that ended with an error instead of a
+    /// verdict
     #[arg(long, value_name = "DIR", conflicts_with_all = ["systems", "seeds", "suite", "shard", "workload", "bug", "max_anomalies", "options"])]
     pub resume: Option<PathBuf>,
     /// Directory for the sweep
@@ -179,17 +188,19 @@ pub struct SweepArgs {
 // The options of `tribunal sweep` for which `SweepArgs`, which is public and exhaustive, has no field.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct MoreSweepArgs {
-    /// Consistency model to check, or `recovery` for a test suite that may fail during faults but must pass after them
+    /// Consistency model to check, or `recovery` for a test suite that may fail during faults but must pass
+    /// after them
     #[arg(long, value_name = "LEVEL", conflicts_with_all = ["suite", "resume"])]
     pub expect: Option<String>,
     /// Start only these services of a Compose file, and those that they depend on
     #[arg(long, alias = "service", value_name = "LIST", value_delimiter = ',', conflicts_with_all = ["suite", "resume"])]
     pub services: Vec<String>,
-    /// Run each seed with the defaults of `tribunal test` [default: --swarm, unless the options name faults or operations]
+    /// Run each seed with the defaults of `tribunal test` [default: --swarm, unless the options name faults
+    /// or operations]
     #[arg(long, conflicts_with_all = ["suite", "resume"])]
     pub no_swarm: bool,
-    /// Cut the power of nodes just before their writes, syncs, renames and sends, in the simulator. The seeds choose the calls, and
-    /// prefer rare ones (see docs/guides/crash-points.md)
+    /// Cut the power of nodes just before their writes, syncs, renames and sends, in the simulator. The seeds
+    /// choose the calls, and prefer rare ones (see docs/guides/crash-points.md)
     #[arg(long, conflicts_with_all = ["suite", "resume", "bug"])]
     pub crash_points: bool,
     /// Run the tests in pods of this image, as one Job. --jobs is then the number
@@ -269,7 +280,8 @@ pub struct ServeArgs {
   tribunal runs store/sweep-* --older-than 30d --delete
       runs that sweeps have kept; the results of the sweeps remain")]
 pub struct RunsArgs {
-    /// Sweeps whose runs to list or delete, such as store/sweep-20260314T092653.589 [default: all runs outside of sweeps]
+    /// Sweeps whose runs to list or delete, such as store/sweep-20260314T092653.589 [default: all runs
+    /// outside of sweeps]
     #[arg(value_name = "DIR")]
     pub sweeps: Vec<PathBuf>,
     /// Only runs with this verdict: valid, invalid or unknown
@@ -307,7 +319,8 @@ fn age(text: &str) -> Result<Duration, String> {
 /// The name of the option that gives the consent beforehand.
 const TRUST: &str = "trust";
 
-/// Returns the option `--trust`. It is no field of the commands' arguments, because those are public and exhaustive.
+/// Returns the option `--trust`. It is no field of the commands' arguments, because those are public and
+/// exhaustive.
 pub fn trust() -> Arg {
     Arg::new(TRUST).long(TRUST).action(ArgAction::SetTrue).help(
         "Use the definition, programs, images and hosts that a downloaded or copied run names, without a question",

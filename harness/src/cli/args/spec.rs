@@ -13,7 +13,8 @@ impl TestArgs {
         args.refuse_ignored().map(|()| args.outline()).map_err(|error| error.to_string())
     }
 
-    /// Refuses the options that a run would ignore. `tribunal test` takes `--dry-run` out before, and every other command would run.
+    /// Refuses the options that a run would ignore. `tribunal test` takes `--dry-run` out before, and every
+    /// other command would run.
     fn refuse_ignored(&self) -> Result<(), HarnessError> {
         if self.dry_run {
             return Err(HarnessError::new(
@@ -24,8 +25,8 @@ impl TestArgs {
         refuse_without_effect(self)
     }
 
-    /// Returns the arguments with their target chosen and usable, and why that is local processes. The process must have a single
-    /// thread, because an unprivileged user may enter a new user namespace.
+    /// Returns the arguments with their target chosen and usable, and why that is local processes. The
+    /// process must have a single thread, because an unprivileged user may enter a new user namespace.
     pub(crate) fn resolved(self) -> Result<(TestArgs, Option<String>), HarnessError> {
         let (on, why) = self.target_options().target(self.on).resolve_for(&self.system)?;
         Ok((TestArgs { on: TargetName::of(&on), ..self }, why))
@@ -37,7 +38,8 @@ impl TestArgs {
         self.outline().with_files_read()
     }
 
-    /// Returns the test with empty files in place of those that the options name, and without the options of other targets.
+    /// Returns the test with empty files in place of those that the options name, and without the options of
+    /// other targets.
     pub(crate) fn outline(&self) -> TestSpec {
         // Destructured completely, so that the compiler reports a missing option.
         let TestArgs {

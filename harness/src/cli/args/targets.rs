@@ -16,7 +16,8 @@ pub enum TargetName {
     Auto,
     /// Deterministic simulation in virtual time
     Sim,
-    /// Local processes; partitions and packet faults only for protocols of the built-in reference node, such as raft
+    /// Local processes; partitions and packet faults only for protocols of the built-in reference node, such
+    /// as raft
     Local,
     /// Local processes in one network namespace each; the kernel injects partitions and packet faults
     Netns,
@@ -118,19 +119,20 @@ pub struct EngineArgs {
         value_name = "COMMAND",
         value_parser = StringValueParser::new().map(absolute), help_heading = "Containers")]
     pub docker_command: String,
-    /// Run this build of Tribunal in containers and on hosts, instead of the one in use (see docs/guides/install.md)
+    /// Run this build of Tribunal in containers and on hosts, instead of the one in use (see
+    /// docs/guides/install.md)
     #[arg(long, value_name = "FILE", env = STATIC_BINARY_VARIABLE, value_parser = OsStringValueParser::new().map(PathBuf::from), help_heading = "Containers")]
     pub static_binary: Option<PathBuf>,
-    /// Use these running containers for --on docker, one per node, in this order. They get faults and repairs, but
-    /// are not created or removed (see docs/guides/docker.md)
+    /// Use these running containers for --on docker, one per node, in this order. They get faults and
+    /// repairs, but are not created or removed (see docs/guides/docker.md)
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Containers")]
     pub containers: Vec<String>,
-    /// Without a system: start the services of this Compose file and test them. With a system: use its running containers for
-    /// --on docker, as with --containers
+    /// Without a system: start the services of this Compose file and test them. With a system: use its
+    /// running containers for --on docker, as with --containers
     #[arg(long, value_name = "FILE", conflicts_with = "containers", help_heading = "Containers")]
     pub compose: Option<PathBuf>,
-    /// Image of the system under test for --on docker, instead of the one that its definition names, or for --on vm, instead
-    /// of the programs of this machine
+    /// Image of the system under test for --on docker, instead of the one that its definition names, or for
+    /// --on vm, instead of the programs of this machine
     #[arg(long, value_name = "NAME", help_heading = "Containers")]
     pub image: Option<String>,
 }
@@ -150,8 +152,8 @@ pub struct SshArgs {
     /// SSH client configuration; `none` for no file [default: ~/.ssh/config, then /etc/ssh/ssh_config]
     #[arg(long, value_name = "FILE", help_heading = "SSH")]
     pub ssh_config: Option<PathBuf>,
-    /// Private key to try first [default: keys of ssh-agent, then those in ~/.ssh]. The passphrase is read from the
-    /// terminal or TRIBUNAL_SSH_PASSPHRASE
+    /// Private key to try first [default: keys of ssh-agent, then those in ~/.ssh]. The passphrase is read
+    /// from the terminal or TRIBUNAL_SSH_PASSPHRASE
     #[arg(long, value_name = "FILE", help_heading = "SSH")]
     pub key: Option<PathBuf>,
     /// Password to try if no key is accepted
@@ -177,14 +179,15 @@ pub struct PodArgs {
     /// Context of kubectl for --on kubernetes [default: the current one]
     #[arg(long, value_name = "NAME", help_heading = "Kubernetes")]
     pub kube_context: Option<String>,
-    /// Apply this file or directory of manifests in a new namespace, instead of those that the definition names; can be repeated
-    /// (see docs/guides/pods.md)
+    /// Apply this file or directory of manifests in a new namespace, instead of those that the definition
+    /// names; can be repeated (see docs/guides/pods.md)
     #[arg(long, value_name = "PATH", help_heading = "Kubernetes")]
     pub manifests: Vec<PathBuf>,
     /// Test the pods that run in this namespace already. They get faults, and may be deleted
     #[arg(long, value_name = "NAME", value_parser = namespace, help_heading = "Kubernetes")]
     pub namespace: Option<String>,
-    /// Labels of the pods to test in --namespace, such as app=etcd [default: the workloads that the roles name]
+    /// Labels of the pods to test in --namespace, such as app=etcd [default: the workloads that the roles
+    /// name]
     #[arg(long, value_name = "LABELS", value_parser = NonEmptyStringValueParser::new(), help_heading = "Kubernetes")]
     pub selector: Option<String>,
     /// Image with this version of Tribunal that the cluster can pull [default: tribunal:VERSION]
@@ -193,13 +196,14 @@ pub struct PodArgs {
     /// Create no privileged helper pods; only the fault `pod` is possible then
     #[arg(long, help_heading = "Kubernetes")]
     pub unprivileged: bool,
-    /// Keep these kinds, fields or names of the manifests although they may affect what others own, such as CronJob,hostPath. The
-    /// warnings and errors of a run name them
+    /// Keep these kinds, fields or names of the manifests although they may affect what others own, such as
+    /// CronJob,hostPath. The warnings and errors of a run name them
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new(), help_heading = "Kubernetes")]
     pub allow: Vec<String>,
 }
 
-/// Refuses what is no name of a namespace. An empty one, as from an unset variable, would stand for the default of kubectl.
+/// Refuses what is no name of a namespace. An empty one, as from an unset variable, would stand for the
+/// default of kubectl.
 pub(super) fn namespace(name: &str) -> Result<String, String> {
     let is_label =
         !name.is_empty() && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
@@ -223,8 +227,8 @@ impl PodArgs {
     }
 }
 
-/// Makes the path of a command absolute, because other processes that clean up run it in other directories. A name without
-/// a slash stays as it is, and is looked up in `PATH`.
+/// Makes the path of a command absolute, because other processes that clean up run it in other directories. A
+/// name without a slash stays as it is, and is looked up in `PATH`.
 fn absolute(command: String) -> String {
     match std::path::absolute(&command) {
         Ok(path) if command.contains('/') => path.display().to_string(),
@@ -279,7 +283,8 @@ pub struct MisplacedOption {
     pub flag: &'static str,
     /// The target that it requires.
     pub target: TargetName,
-    /// Whether version 0.1 accepted and ignored it. Users' scripts may contain it, so it causes only a warning.
+    /// Whether version 0.1 accepted and ignored it. Users' scripts may contain it, so it causes only a
+    /// warning.
     pub was_ignored: bool,
 }
 
@@ -307,7 +312,8 @@ impl TargetOptions {
         }
     }
 
-    /// Returns whether there is an option that names the hosts, the containers, the engine or the cluster of a target.
+    /// Returns whether there is an option that names the hosts, the containers, the engine or the cluster of
+    /// a target.
     pub fn point_to(&self, name: TargetName) -> bool {
         let InfrastructureArgs { engine, ssh, pods } = &self.infrastructure;
         match name {
@@ -320,7 +326,8 @@ impl TargetOptions {
         }
     }
 
-    /// Returns the targets that can be examined or cleaned with these options. Hosts and clusters are contacted only if they are named.
+    /// Returns the targets that can be examined or cleaned with these options. Hosts and clusters are
+    /// contacted only if they are named.
     pub fn reachable(&self) -> Vec<TargetName> {
         let is_reachable = |name: &TargetName| match name {
             TargetName::Auto => false,
@@ -335,13 +342,14 @@ impl TargetOptions {
     /// # Errors
     /// If one is invalid.
     pub fn validate(&self) -> Result<(), HarnessError> {
-        self.reachable()
-            .into_iter()
-            .try_for_each(|name| self.target(name).backend().default_nodes().map(drop))
+        for name in self.reachable() {
+            self.target(name).backend().default_nodes().map(drop)?;
+        }
+        Ok(())
     }
 
-    /// Returns the options that apply to none of the `targets`. Values from environment variables do not count, since they are set
-    /// for all runs.
+    /// Returns the options that apply to none of the `targets`. Values from environment variables do not
+    /// count, since they are set for all runs.
     pub fn misplaced(&self, targets: &[TargetName]) -> Vec<MisplacedOption> {
         use TargetName::{Docker, Kubernetes, Ssh, Vm};
 

@@ -29,12 +29,15 @@ use workloads::KeyDistribution;
   tribunal test raft --on sim --swarm
       each seed injects a different mix of faults")]
 pub struct TestArgs {
-    /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, a Compose file, or Kubernetes manifests
+    /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, a Compose file, or
+    /// Kubernetes manifests
     pub system: String,
-    // It must come before the options that it looks at, because clap removes each from the matches when it reads it.
+    // It must come before the options that it looks at, because clap removes each from the matches when it
+    // reads it.
     #[command(flatten)]
     pub chosen_defaults: ChosenDefaults,
-    /// Change the setting KEY in the `[settings]` section of the system's definition, or one of a protocol, to VALUE; can be repeated
+    /// Change the setting KEY in the `[settings]` section of the system's definition, or one of a protocol,
+    /// to VALUE; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::setting, help_heading = "System", hide_short_help = true)]
     pub set: Vec<String>,
     /// Set the option KEY in the `[client]` section of the system's definition to VALUE; can be repeated
@@ -43,12 +46,12 @@ pub struct TestArgs {
     /// Enable a planted bug in the system (see `tribunal list bugs`)
     #[arg(long, alias = "flaw", value_name = "NAME", help_heading = "System")]
     pub bug: Option<String>,
-    /// Workload to run (see `tribunal list workloads`) [default: `commit` for atomic commitment protocols, otherwise the
-    /// first that the system supports]
+    /// Workload to run (see `tribunal list workloads`) [default: `commit` for atomic commitment protocols,
+    /// otherwise the first that the system supports]
     #[arg(long, short, help_heading = "Workload")]
     pub workload: Option<String>,
-    /// Consistency model to check (see `tribunal list workloads`), or `recovery` for a test suite that may fail during faults but must
-    /// pass after them [default: the system's documented guarantee]
+    /// Consistency model to check (see `tribunal list workloads`), or `recovery` for a test suite that may
+    /// fail during faults but must pass after them [default: the system's documented guarantee]
     #[arg(long, value_name = "LEVEL", help_heading = "Workload")]
     pub expect: Option<String>,
     /// Start only these services of a Compose file, and those that they depend on
@@ -61,7 +64,8 @@ pub struct TestArgs {
         hide_short_help = true
     )]
     pub services: Vec<String>,
-    /// Time between two starts of a test runner such as pytest in the simulator [default: 15s; 0s with --plan or --nemesis-file]
+    /// Time between two starts of a test runner such as pytest in the simulator [default: 15s; 0s with --plan
+    /// or --nemesis-file]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", help_heading = "Workload", hide_short_help = true)]
     pub suite_interval: Option<Duration>,
     /// What a search has learned from the passes of the suite without faults, which are then left out
@@ -100,33 +104,34 @@ pub struct TestArgs {
     /// Duration of the main phase, in which clients send operations and faults are injected
     #[arg(long, default_value = "30s", value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload")]
     pub time_limit: Duration,
-    /// Time after which a client gives up on one operation, and records its outcome as `info`. --time-limit is the length of
-    /// the test [default: 1s]
+    /// Time after which a client gives up on one operation, and records its outcome as `info`. --time-limit
+    /// is the length of the test [default: 1s]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
     pub timeout: Option<Duration>,
     /// Retry rejected and disconnected operations on other nodes until --timeout
     #[arg(long, help_heading = "Workload", hide_short_help = true)]
     pub retry: bool,
-    /// Faults to inject: a list such as `partition,kill`; `none`; or `all` for every kind that the target supports and the
-    /// system tolerates, except `damage` [default: those of partition, kill, pause and packets that `all` includes]
+    /// Faults to inject: a list such as `partition,kill`; `none`; or `all` for every kind that the target
+    /// supports and the system tolerates, except `damage` [default: those of partition, kill, pause and
+    /// packets that `all` includes]
     ///
-    /// After `:` an item can name a variant or the affected nodes: `partition:ring`, `kill:loop`, `pause:primaries`,
-    /// `partition:mute:n1+n3`. After `@` it can name the event that triggers it: `kill@new-leader`. See `tribunal
-    /// list nemeses` and docs/reference/faults.md.
+    /// After `:` an item can name a variant or the affected nodes: `partition:ring`, `kill:loop`,
+    /// `pause:primaries`, `partition:mute:n1+n3`. After `@` it can name the event that triggers it:
+    /// `kill@new-leader`. See `tribunal list nemeses` and docs/reference/faults.md.
     #[arg(long, aliases = ["faults", "fault"], value_name = "LIST", help_heading = "Faults")]
     pub nemesis: Option<String>,
     /// Read faults, weights, times and limits from this file (see docs/reference/nemesis-file.md)
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "plan"], help_heading = "Faults", hide_short_help = true)]
     pub nemesis_file: Option<PathBuf>,
-    /// Delay single threads of the nodes at random moments, so that others overtake them: shows races between threads (with
-    /// --on sim, vm, netns or local)
+    /// Delay single threads of the nodes at random moments, so that others overtake them: shows races between
+    /// threads (with --on sim, vm, netns or local)
     #[arg(long, help_heading = "Faults", hide_short_help = true)]
     pub delay_threads: bool,
     /// Show this many CPUs to each server of --on sim [default: 1, 2 or 4, by the seed]
     #[arg(long, value_name = "N", help_heading = "Faults", hide_short_help = true)]
     pub processors: Option<u32>,
-    /// Inject these faults once, each when a node reaches its place after its time, such as 2s:kill:held=150ms@function:flush
-    /// (see docs/reference/places.md)
+    /// Inject these faults once, each when a node reaches its place after its time, such as
+    /// 2s:kill:held=150ms@function:flush (see docs/reference/places.md)
     #[arg(
         long = "strike",
         value_name = "LIST",
@@ -135,7 +140,8 @@ pub struct TestArgs {
         hide_short_help = true
     )]
     pub strikes: Vec<String>,
-    /// Run the command once, and let these of its requests fail, such as 7:request:lose; `tribunal steps` prints such commands
+    /// Run the command once, and let these of its requests fail, such as 7:request:lose; `tribunal steps`
+    /// prints such commands
     #[arg(
         long = "step",
         value_name = "LIST",
@@ -144,7 +150,8 @@ pub struct TestArgs {
         hide_short_help = true
     )]
     pub steps: Vec<String>,
-    /// Continue without requested faults that the target cannot inject, or that find nothing to hit under a test suite; the report lists them
+    /// Continue without requested faults that the target cannot inject, or that find nothing to hit under a
+    /// test suite; the report lists them
     #[arg(long, help_heading = "Faults", hide_short_help = true)]
     pub allow_missing: bool,
     /// Follow this fault plan (plan.json of another run, or your own) instead of generating one
@@ -165,11 +172,13 @@ pub struct TestArgs {
     /// Random seed [default: random]
     #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Randomness")]
     pub seed: Option<u64>,
-    /// Let the seed choose faults, workload, and the numbers of nodes, clients and keys, except where other flags set them
+    /// Let the seed choose faults, workload, and the numbers of nodes, clients and keys, except where other
+    /// flags set them
     #[arg(long, conflicts_with = "plan", help_heading = "Randomness")]
     pub swarm: bool,
-    /// From a time of the test on, continue with another seed: for faults, and for random delays of the simulator or random
-    /// numbers of the kernel (with --on sim or vm). `tribunal replay --branches` uses this
+    /// From a time of the test on, continue with another seed: for faults, and for random delays of the
+    /// simulator or random numbers of the kernel (with --on sim or vm). `tribunal replay --branches` uses
+    /// this
     #[arg(
         long,
         value_name = "TIME:SEED",
@@ -181,7 +190,8 @@ pub struct TestArgs {
     /// Where to run the nodes
     #[arg(long, value_enum, default_value = "auto", value_name = "TARGET", help_heading = "Where it runs")]
     pub on: TargetName,
-    /// Number of nodes [default: as the definition says, or 5; with --on ssh, all hosts]. Remaining hosts are spares that can join the cluster. With roles, such as app=3
+    /// Number of nodes [default: as the definition says, or 5; with --on ssh, all hosts]. Remaining hosts are
+    /// spares that can join the cluster. With roles, such as app=3
     #[arg(
         long,
         alias = "node-count",
@@ -198,7 +208,8 @@ pub struct TestArgs {
     /// Directory for run directories
     #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store(), help_heading = "Checking and output")]
     pub store: PathBuf,
-    /// Time limit for checking the history, which begins when --time-limit is over; after it the verdict is `unknown`
+    /// Time limit for checking the history, which begins when --time-limit is over; after it the verdict is
+    /// `unknown`
     #[arg(long, default_value = "60s", value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Checking and output", hide_short_help = true)]
     pub time_budget: Duration,
     /// Keep the nodes' data directories even if the verdict is valid
@@ -217,15 +228,17 @@ pub struct TestArgs {
     /// Test suite or job that must succeed under faults, in place of a workload
     #[arg(last = true, value_name = "COMMAND")]
     pub command: Vec<String>,
-    /// Keep an operation open for this time after --timeout while its client goes on, and record an answer that still comes
-    /// [default: 0s; with --swarm, some seconds]
+    /// Keep an operation open for this time after --timeout while its client goes on, and record an answer
+    /// that still comes [default: 0s; with --swarm, some seconds]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
     pub late_answers: Option<Duration>,
-    /// What a disk keeps in a power cut: ext4, or posix for only what was synced [default: ext4, unless the definition chooses]
+    /// What a disk keeps in a power cut: ext4, or posix for only what was synced [default: ext4, unless the
+    /// definition chooses]
     #[arg(long, value_parser = str::parse::<DiskModel>, value_name = "MODEL", help_heading = "Faults", hide_short_help = true)]
     pub disk_model: Option<DiskModel>,
-    /// Sync the files of a server's first start (synced), leave them to power cuts (unsynced), or kill a simulated server at
-    /// the Nth write, sync or rename of that start (killed:N) [default: synced in 80 % of runs; unsynced with --plan]
+    /// Sync the files of a server's first start (synced), leave them to power cuts (unsynced), or kill a
+    /// simulated server at the Nth write, sync or rename of that start (killed:N) [default: synced in 80 % of
+    /// runs; unsynced with --plan]
     #[arg(long, value_parser = str::parse::<FirstStart>, value_name = "STATE", help_heading = "Faults", hide_short_help = true)]
     pub first_start: Option<FirstStart>,
 }

@@ -1,5 +1,6 @@
-//! Rewrites a command line as people type it into the one that clap and the sweeps understand: names in any case, numbers such as
-//! `50.0` ([`history::typed`]), and Jepsen's habits. What an option accepts follows from its definition.
+//! Rewrites a command line as people type it into the one that clap and the sweeps understand: names in any
+//! case, numbers such as `50.0` ([`history::typed`]), and Jepsen's habits. What an option accepts follows
+//! from its definition.
 
 use clap::{Arg, Command};
 use history::typed;
@@ -11,8 +12,8 @@ const NAMES: [&str; 6] = ["bug", "concurrency", "expect", "format", "key_dist", 
 /// The options that can be repeated, with the separator by which their values are joined.
 const LISTS: [(&str, &str); 2] = [("nemesis", ","), ("compose", ":")];
 
-/// Returns the command line, which begins with the program's name, in normal form. What is not understood stays as it is, for
-/// clap to refuse.
+/// Returns the command line, which begins with the program's name, in normal form. What is not understood
+/// stays as it is, for clap to refuse.
 pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
     let program = super::command();
@@ -25,14 +26,18 @@ pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut last = words.iter().position(|word| word == "--").map_or_else(Vec::new, |at| words.split_off(at));
     let own = words.split_off(2);
     // Sweeps take Compose files as a test does.
-    let with_compose =
-        is_of_many_runs(command).then(|| command.clone().arg(Arg::new("compose").long("compose")));
+    let with_compose = if is_of_many_runs(command) {
+        Some(command.clone().arg(Arg::new("compose").long("compose")))
+    } else {
+        None
+    };
     words.extend(options(with_compose.as_ref().unwrap_or(command), own));
     // After `test`, these are the words of a command.
     let has_test_options = command.get_name() != "test" && command.get_arguments().any(Arg::is_last_set);
     words.extend(match program.find_subcommand("test") {
         Some(test) if has_test_options => {
-            // The options of tests may be followed by a command, which needs no second `--` if it stands alone.
+            // The options of tests may be followed by a command, which needs no second `--` if it stands
+            // alone.
             let is_command =
                 |it: &OsString| !it.as_encoded_bytes().starts_with(b"-") && is_of_many_runs(command);
             if last.get(1).is_some_and(is_command) {
@@ -61,7 +66,8 @@ fn options(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
     let mut normal: Vec<OsString> = Vec::new();
     // Where the value of each of the `LISTS` is in `normal`.
     let mut lists: [Option<usize>; LISTS.len()] = [None; LISTS.len()];
-    let (mut words, mut has_positional) = (words.into_iter().peekable(), false);
+    let mut words = words.into_iter().peekable();
+    let mut has_positional = false;
     while let Some(word) = words.next() {
         let Some((arg, attached)) = word.to_str().and_then(|word| option(command, word)) else {
             let positional =
@@ -149,7 +155,7 @@ fn value(arg: &Arg, text: &str) -> String {
             .to_owned(),
         "workload" => text.split(',').map(known).collect::<Vec<_>>().join(","),
         "concurrency" | "seeds" if typed::whole_number(text).is_some() => number(text),
-        "nemesis" => Vec::from_iter(text.split(',').map(fault)).join(","),
+        "nemesis" => text.split(',').map(fault).collect::<Vec<_>>().join(","),
         id if NAMES.contains(&id) || !arg.get_possible_values().is_empty() => names(text),
         _ if integers.iter().any(|integer| arg.get_value_parser().type_id() == *integer) => number(text),
         _ => text.to_owned(),

@@ -24,8 +24,9 @@ pub fn refuse_without_effect(args: &TestArgs) -> Result<(), HarnessError> {
     outline.refuse_without_effect()
 }
 
-/// Removes the options that version 0.1 of `tribunal test` accepted and ignored, and returns a warning for each. Users' scripts
-/// and recorded runs may contain them, so they must not end a run. Newer commands and options refuse what would be ignored.
+/// Removes the options that version 0.1 of `tribunal test` accepted and ignored, and returns a warning for
+/// each. Users' scripts and recorded runs may contain them, so they must not end a run. Newer commands and
+/// options refuse what would be ignored.
 pub fn without_ignored_options(mut args: TestArgs) -> (TestArgs, Vec<String>) {
     let on = args.on;
     let misplaced = args.target_options().misplaced(&[on]);

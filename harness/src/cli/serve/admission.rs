@@ -1,7 +1,8 @@
 //! Decides what the client of a request may do.
 //!
-//! The printed address has a key as the first part of its path. It is not kept in a cookie, because browsers send those to all ports
-//! of a host, also to the servers of other users. A client without the key is judged by its user.
+//! The printed address has a key as the first part of its path. It is not kept in a cookie, because browsers
+//! send those to all ports of a host, also to the servers of other users. A client without the key is judged
+//! by its user.
 
 use super::peer::Connection;
 use crate::store::files;
@@ -19,7 +20,8 @@ const ENTER: u32 = 0o011;
 
 /// The keys of one server: one for all pages, and one for each run.
 ///
-/// A stored page may be from a stranger, and its scripts can read its address. So links to a run have a key for that run alone.
+/// A stored page may be from a stranger, and its scripts can read its address. So links to a run have a key
+/// for that run alone.
 pub struct Keys(Hmac<Sha1>);
 
 impl Keys {
@@ -72,7 +74,8 @@ pub enum Admission {
 }
 
 impl Admission {
-    /// Judges a request with this `key`, which asks for the run at `place` or for something else. Returns `None` to refuse it.
+    /// Judges a request with this `key`, which asks for the run at `place` or for something else. Returns
+    /// `None` to refuse it.
     pub fn of(
         keys: &Keys,
         (key, place): (&str, Option<&str>),
@@ -90,7 +93,7 @@ impl Admission {
         if user == 0 || user == nix::unistd::geteuid().as_raw() {
             return Some(Admission::Owner);
         }
-        is_public(store).then_some(Admission::Reader)
+        if is_public(store) { Some(Admission::Reader) } else { None }
     }
 }
 
@@ -127,7 +130,8 @@ mod tests {
 
     #[test]
     fn a_client_on_another_machine_needs_a_key_of_this_server() {
-        let (keys, others) = (Keys::new().unwrap(), Keys::new().unwrap());
+        let keys = Keys::new().unwrap();
+        let others = Keys::new().unwrap();
         let end = |text: &str| text.parse().unwrap();
         let connection = Connection { client: end("192.0.2.1:40000"), server: end("192.0.2.2:8474") };
         let judge = |key: &str, place| Admission::of(&keys, (key, place), connection, Path::new("store"));
@@ -149,8 +153,12 @@ mod tests {
             |name: &str, mode| fs::set_permissions(store.path().join(name), Permissions::from_mode(mode));
         fs::create_dir_all(store.path().join("run/nodes/n1/data")).unwrap();
         let shown = ["", "run", "run/nodes", "run/nodes/n1", "run/test.json", "run/nodes/n1/node.log"];
-        shown[4..].iter().for_each(|file| fs::write(store.path().join(file), "").unwrap());
-        shown.iter().for_each(|name| set(name, 0o755).unwrap());
+        for file in shown[4..].iter() {
+            fs::write(store.path().join(file), "").unwrap();
+        }
+        for name in shown.iter() {
+            set(name, 0o755).unwrap();
+        }
         set("run/nodes/n1/data", 0o700).unwrap();
         assert!(is_readable(store.path()));
 

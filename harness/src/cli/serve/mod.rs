@@ -1,8 +1,9 @@
 //! `tribunal serve`: shows the runs of a store as web pages.
 //!
-//! [`admission`] decides which clients get an answer. A page of another site must not read through such a client's browser, even if
-//! its name points to this address (DNS rebinding), so requests must name an address or localhost as host, and their own site as
-//! origin. Runs are looked up in the list of the store, so that no path leads out of it.
+//! [`admission`] decides which clients get an answer. A page of another site must not read through such a
+//! client's browser, even if its name points to this address (DNS rebinding), so requests must name an
+//! address or localhost as host, and their own site as origin. Runs are looked up in the list of the store,
+//! so that no path leads out of it.
 
 mod admission;
 mod pages;
@@ -60,8 +61,9 @@ const FILES: [&str; 9] = [
     "bug.tribunal",
 ];
 
-/// Shows the runs of a store as web pages, until the program is ended. Returns only after an error: `Exit::Usage` if the server
-/// cannot accept connections at the address of `--listen`, and `Exit::Harness` if it cannot start.
+/// Shows the runs of a store as web pages, until the program is ended. Returns only after an error:
+/// `Exit::Usage` if the server cannot accept connections at the address of `--listen`, and `Exit::Harness` if
+/// it cannot start.
 pub fn serve(args: &ServeArgs) -> Exit {
     terminal::start_logging();
     let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
@@ -89,7 +91,8 @@ struct Server {
 
 async fn accept(server: Arc<Server>) -> io::Result<()> {
     let listener = TcpListener::bind(server.args.listen).await?;
-    let (address, key) = (listener.local_addr()?, server.keys.of_store());
+    let address = listener.local_addr()?;
+    let key = server.keys.of_store();
     terminal::print(&format!("http://{address}/{key}/ shows the runs in {}\n", server.args.store.display()));
 
     loop {
@@ -131,7 +134,8 @@ async fn answer(
         },
         _ => return Ok(not_allowed("only GET is supported, and POST to delete runs")),
     };
-    let (path, query) = (head.uri.path().to_owned(), head.uri.query().unwrap_or_default().to_owned());
+    let path = head.uri.path().to_owned();
+    let query = head.uri.query().unwrap_or_default().to_owned();
     // Reading a store and drawing a page would block other connections.
     let page =
         tokio::task::spawn_blocking(move || admit(&server, connection, (&path, &query), form.as_deref()));
@@ -187,14 +191,15 @@ fn admit(
     (path, query): (&str, &str),
     form: Option<&[u8]>,
 ) -> PageResponse {
-    let (Server { args, keys }, path) = (server, pages::decoded(path));
+    let Server { args, keys } = server;
+    let path = pages::decoded(path);
     let (key, route) = route(&path);
     let place = if let Route::Run(place, _) = &route { Some(place.as_str()) } else { None };
     let Some(admission) = Admission::of(keys, (key, place), connection, &args.store) else {
         return text(StatusCode::FORBIDDEN, "open the whole address that `tribunal serve` has printed");
     };
 
-    let keys = (admission == Admission::Key).then_some(keys);
+    let keys = if admission == Admission::Key { Some(keys) } else { None };
     let site = Site { args, keys, may_delete: admission != Admission::Reader };
     let page = match (route, form) {
         (Route::Delete, Some(form)) => Ok(delete(&site, form)),
@@ -224,7 +229,8 @@ fn list(site: &Site<'_>, query: &str) -> Result<PageResponse, HarnessError> {
             &pages::findings(&sweep, site),
         )));
     }
-    let (runs, sweeps) = (runs::all(&args.store)?, kept_runs::sweeps(&args.store)?);
+    let runs = runs::all(&args.store)?;
+    let sweeps = kept_runs::sweeps(&args.store)?;
     let sweeps = sweeps
         .into_iter()
         .map(|sweep| kept_runs::of_sweep(&sweep).map(|runs| (sweep, runs)))
@@ -239,7 +245,7 @@ fn list(site: &Site<'_>, query: &str) -> Result<PageResponse, HarnessError> {
 fn compare(site: &Site<'_>, query: &str) -> Result<PageResponse, HarnessError> {
     let chosen = form_urlencoded::parse(query.as_bytes()).filter(|(field, _)| field == "run").take(2);
     let runs = chosen.map(|(_, place)| find(site.args, &place)).collect::<Result<Vec<_>, _>>()?;
-    Ok(html(pages::comparison(&Vec::from_iter(runs.into_iter().flatten()), site)))
+    Ok(html(pages::comparison(&runs.into_iter().flatten().collect::<Vec<_>>(), site)))
 }
 
 /// Finds a run by its place in the store, also one of a sweep.
@@ -270,7 +276,8 @@ fn run_page(run: &ListedRun) -> PageResponse {
     let directory = &run.run_directory.path;
     match run.verdict.map(|_| files::read(directory, results::PAGE)) {
         Some(Ok(bytes)) => {
-            // The file may be from a stranger. With an origin of its own, its scripts can neither read nor delete other runs.
+            // The file may be from a stranger. With an origin of its own, its scripts can neither read nor
+            // delete other runs.
             let mut response = respond(StatusCode::OK, "text/html; charset=utf-8", bytes);
             let sandbox = HeaderValue::from_static("sandbox allow-scripts");
             response.headers_mut().append(CONTENT_SECURITY_POLICY, sandbox);
@@ -353,7 +360,8 @@ fn html(page: String) -> PageResponse {
 }
 
 fn respond(status: StatusCode, kind: &'static str, bytes: Vec<u8>) -> PageResponse {
-    // Report pages have their style and script in themselves and unpack their data from an address of the kind `data:`.
+    // Report pages have their style and script in themselves and unpack their data from an address of the
+    // kind `data:`.
     let policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src data:; \
                   frame-src 'self'; frame-ancestors 'self'; form-action 'self'";
     let mut response = Response::new(Full::new(Bytes::from(bytes)));

@@ -30,13 +30,14 @@ impl Site<'_> {
     }
 }
 
-/// Returns the path of a run or a sweep below the directory of all runs, such as `raft-register/20260314T092653.589`. It stands
-/// for the run in the addresses of pages.
+/// Returns the path of a run or a sweep below the directory of all runs, such as
+/// `raft-register/20260314T092653.589`. It stands for the run in the addresses of pages.
 pub fn place(path: &Path, args: &ServeArgs) -> String {
     path.strip_prefix(&args.store).unwrap_or(path).display().to_string()
 }
 
-/// Returns the address of the page of the run at this [place]. Users may have renamed directories, also with spaces or `%`.
+/// Returns the address of the page of the run at this [place]. Users may have renamed directories, also with
+/// spaces or `%`.
 fn run_address(place: &str, site: &Site<'_>) -> String {
     let key = site.keys.map(|keys| format!("/{}", keys.of_run(place))).unwrap_or_default();
     format!("{key}/run/{}", markup::address(place))
@@ -69,9 +70,10 @@ pub fn no_runs(args: &ServeArgs) -> String {
     page(TITLE, body, context! { store })
 }
 
-/// Returns the web page with the list of runs, and of the sweeps that have kept other runs. `query`, the part of its address
-/// after `?`, selects runs by `system`, `workload`, `verdict` and `since` (a date), such as `system=raft&since=2026-03-14`, and
-/// names the sweep to which all runs belong, if any. The HTML `above` precedes the list.
+/// Returns the web page with the list of runs, and of the sweeps that have kept other runs. `query`, the part
+/// of its address after `?`, selects runs by `system`, `workload`, `verdict` and `since` (a date), such as
+/// `system=raft&since=2026-03-14`, and names the sweep to which all runs belong, if any. The HTML `above`
+/// precedes the list.
 pub fn list(
     runs: &[ListedRun],
     sweeps: &[(PathBuf, Vec<ListedRun>)],
@@ -100,8 +102,8 @@ pub fn list(
         let size = megabytes(runs.iter().map(|run| run.bytes).sum());
         context! { size, states => count_states(runs), address => list_address(store, site), place => place(store, site.args) }
     };
-    let (runs, sweeps): (Vec<_>, Vec<_>) =
-        (shown.map(|run| row(run, site)).collect(), sweeps.iter().map(sweep).collect());
+    let runs: Vec<_> = shown.map(|run| row(run, site)).collect();
+    let sweeps: Vec<_> = sweeps.iter().map(sweep).collect();
     let list = markup::filled(
         include_str!("list.html"),
         context! { wanted, filters, runs, sweeps, base => site.base(), can_delete => site.args.allow_delete && site.may_delete },
@@ -111,8 +113,8 @@ pub fn list(
 
 /// Returns the findings of a sweep, which may be in progress, as its own page has them.
 pub fn findings(sweep: &Path, site: &Site<'_>) -> String {
-    let (mut triage, link) =
-        (Triage::read(&[sweep.to_owned()]), |run: &Path| Some(run_address(&place(run, site.args), site)));
+    let mut triage = Triage::read(&[sweep.to_owned()]);
+    let link = |run: &Path| Some(run_address(&place(run, site.args), site));
     let found = results::read(sweep).map(|results| {
         triage.recognise(&results);
         Report::new(&results, &triage).html(&link, &triage.places)
@@ -122,7 +124,8 @@ pub fn findings(sweep: &Path, site: &Site<'_>) -> String {
 
 /// Returns what the templates show of a run.
 fn row(run: &ListedRun, site: &Site<'_>) -> minijinja::Value {
-    let (place, test) = (place(&run.run_directory.path, site.args), &run.test);
+    let place = place(&run.run_directory.path, site.args);
+    let test = &run.test;
     let cells = (
         run.state(),
         &test.system,
@@ -134,8 +137,8 @@ fn row(run: &ListedRun, site: &Site<'_>) -> minijinja::Value {
     context! { cells, anomaly => run.anomaly, size => megabytes(run.bytes), address => run_address(&place, site), place }
 }
 
-/// Returns the web page with two runs side by side and the differences of their configurations; without two runs, the page asks
-/// for them.
+/// Returns the web page with two runs side by side and the differences of their configurations; without two
+/// runs, the page asks for them.
 pub fn comparison(runs: &[ListedRun], site: &Site<'_>) -> String {
     let fields = [0, 1]
         .map(|side| runs.get(side).and_then(|run| serde_json::to_value(&run.test).ok()).unwrap_or_default());

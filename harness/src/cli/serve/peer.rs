@@ -17,7 +17,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Returns the user that has created the client's socket; `None` if it is on another machine, or was closed.
+    /// Returns the user that has created the client's socket; `None` if it is on another machine, or was
+    /// closed.
     pub fn user(self) -> Option<u32> {
         let tables = TABLES.iter().cycle().take(READINGS * TABLES.len());
         let mut lines = tables
@@ -37,7 +38,8 @@ impl Connection {
     }
 }
 
-/// Parses an address such as `0100007F:211A`, which consists of words of 32 bits in the byte order of this machine.
+/// Parses an address such as `0100007F:211A`, which consists of words of 32 bits in the byte order of this
+/// machine.
 fn address(text: &str) -> Option<(IpAddr, u16)> {
     let (host, port) = text.split_once(':')?;
     let word = |at| Some(u32::from_str_radix(host.get(at..at + 8)?, 16).ok()?.to_ne_bytes());

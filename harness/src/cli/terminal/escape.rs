@@ -1,5 +1,6 @@
-//! Escapes text for terminals and for the logs of CI systems. Messages quote logs of nodes, responses and files of strangers, none
-//! of which may move the cursor or issue a command. The escapes are those of JSON, so a result in JSON keeps its meaning.
+//! Escapes text for terminals and for the logs of CI systems. Messages quote logs of nodes, responses and
+//! files of strangers, none of which may move the cursor or issue a command. The escapes are those of JSON,
+//! so a result in JSON keeps its meaning.
 
 use crate::spec::secrets::masked_log_line;
 use std::fmt::Write as _;
@@ -8,8 +9,8 @@ use std::io::{self, Write};
 /// The colours of verdicts, and their end.
 const COLOURS: [&str; 4] = ["\x1b[1;31m", "\x1b[1;32m", "\x1b[1;33m", "\x1b[0m"];
 
-/// Returns text without control characters, and without commands of GitHub Actions or Azure Pipelines. With `colours`, those of
-/// verdicts remain.
+/// Returns text without control characters, and without commands of GitHub Actions or Azure Pipelines. With
+/// `colours`, those of verdicts remain.
 pub fn escaped(text: &str, colours: bool) -> String {
     let text = escape_controls(text, if colours { &COLOURS } else { &[] });
     let line = |line: &str| {

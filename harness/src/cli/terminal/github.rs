@@ -1,7 +1,7 @@
 //! Results where GitHub Actions shows them: an annotation, and a summary of the step.
 //!
-//! GitHub reads commands from standard output (`::error title=…::text`) and a file in Markdown that it names in
-//! `GITHUB_STEP_SUMMARY`.
+//! GitHub reads commands from standard output (`::error title=…::text`) and a file in Markdown that it names
+//! in `GITHUB_STEP_SUMMARY`.
 
 use crate::check::analyze::Analysis;
 use crate::cli::exit::Exit;
@@ -14,8 +14,9 @@ use std::fmt::Write as _;
 use std::fs::OpenOptions;
 use std::io::Write as _;
 
-/// Shows the result of the run `name` in GitHub Actions, if this program runs there: in the summary of the step, and as an
-/// annotation unless the verdict is valid. `reproduce` is the command that repeats the run; `None` leaves it out.
+/// Shows the result of the run `name` in GitHub Actions, if this program runs there: in the summary of the
+/// step, and as an annotation unless the verdict is valid. `reproduce` is the command that repeats the run;
+/// `None` leaves it out.
 pub fn publish(name: &str, analysis: &Analysis, reproduce: Option<&str>) {
     if is_here() {
         terminal::print_unescaped(&annotation(name, analysis));
@@ -23,8 +24,8 @@ pub fn publish(name: &str, analysis: &Analysis, reproduce: Option<&str>) {
     }
 }
 
-/// Shows the results of many runs in GitHub Actions, if this program runs there: an annotation for each group of equal
-/// anomalies (its name, its exit code, and its text), and the plain text `page` as a summary.
+/// Shows the results of many runs in GitHub Actions, if this program runs there: an annotation for each group
+/// of equal anomalies (its name, its exit code, and its text), and the plain text `page` as a summary.
 pub fn publish_groups(groups: impl Iterator<Item = (String, Exit, String)>, page: &str) {
     if is_here() {
         for (name, exit, text) in groups {

@@ -51,8 +51,9 @@ pub fn data(value: impl FnOnce() -> Value) {
     }
 }
 
-/// Sends log lines to standard error: warnings, or what `RUST_LOG` selects. The warnings of `fuser`, the library behind lossy
-/// disks, are left out, because it reports every disk that is removed under its node, which is a fault that we inject.
+/// Sends log lines to standard error: warnings, or what `RUST_LOG` selects. The warnings of `fuser`, the
+/// library behind lossy disks, are left out, because it reports every disk that is removed under its node,
+/// which is a fault that we inject.
 pub fn start_logging() {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn,fuser=off"));
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
@@ -86,8 +87,8 @@ pub fn print(text: &str) {
     print_result(text);
 }
 
-/// Prints a result to standard output. Returns `Exit::Harness` if that fails, otherwise `Exit::Valid`, whatever the
-/// result is. A closed pipe is not an error.
+/// Prints a result to standard output. Returns `Exit::Harness` if that fails, otherwise `Exit::Valid`,
+/// whatever the result is. A closed pipe is not an error.
 pub fn print_result(text: &str) -> Exit {
     print_unescaped(&escape::escaped(text, stdout().is_terminal()))
 }

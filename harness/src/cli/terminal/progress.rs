@@ -27,7 +27,8 @@ pub struct Progress {
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Progress {
-    /// Creates the line for a run; `limit` is the duration of its main phase. Prints only warnings unless it is `wanted`.
+    /// Creates the line for a run; `limit` is the duration of its main phase. Prints only warnings unless it
+    /// is `wanted`.
     pub fn new(limit: Duration, wanted: bool) -> Progress {
         Progress {
             drawn: None,
@@ -39,8 +40,8 @@ impl Progress {
         }
     }
 
-    /// Redraws the line, unless it was redrawn only recently. `now` is the time since the start of the run, and `tally`
-    /// has the counts so far.
+    /// Redraws the line, unless it was redrawn only recently. `now` is the time since the start of the run,
+    /// and `tally` has the counts so far.
     fn tick(&mut self, now: Time, tally: &Tally) {
         if !self.enabled || self.drawn.is_some_and(|drawn| drawn.elapsed() < REDRAW_INTERVAL) {
             return;

@@ -12,8 +12,8 @@ use std::{process, thread};
 
 static STOP: OnceLock<Arc<AtomicBool>> = OnceLock::new();
 
-/// Returns a flag that becomes true at the first Ctrl-C or SIGTERM, so that a run can end cleanly. All runs of this
-/// process share it.
+/// Returns a flag that becomes true at the first Ctrl-C or SIGTERM, so that a run can end cleanly. All runs
+/// of this process share it.
 pub fn stop_flag() -> Result<Arc<AtomicBool>, HarnessError> {
     install().map_err(not_installed)
 }
@@ -39,15 +39,15 @@ fn install() -> io::Result<Arc<AtomicBool>> {
     Ok(stop)
 }
 
-/// Returns the exit code for an error that left a run without a result: `Exit::Unknown` after Ctrl-C or SIGTERM, which may have
-/// caused it, and otherwise `Exit::Harness`.
+/// Returns the exit code for an error that left a run without a result: `Exit::Unknown` after Ctrl-C or
+/// SIGTERM, which may have caused it, and otherwise `Exit::Harness`.
 pub fn exit_after_error() -> Exit {
     let is_stopped = STOP.get().is_some_and(|stop| stop.load(Ordering::Relaxed));
     if is_stopped { Exit::Unknown } else { Exit::Harness }
 }
 
-/// Returns the flag of [`stop_flag`], which then also becomes true when the user closes the terminal. For commands that need
-/// the terminal: others may continue without it (`nohup`).
+/// Returns the flag of [`stop_flag`], which then also becomes true when the user closes the terminal. For
+/// commands that need the terminal: others may continue without it (`nohup`).
 pub fn stop_flag_at_terminal() -> Result<Arc<AtomicBool>, HarnessError> {
     let stop = stop_flag()?;
     if stdin().is_terminal() {
@@ -56,7 +56,8 @@ pub fn stop_flag_at_terminal() -> Result<Arc<AtomicBool>, HarnessError> {
     Ok(stop)
 }
 
-/// Makes the first Ctrl-C or SIGTERM call `last` and end this process. For commands that have nothing else to clean up.
+/// Makes the first Ctrl-C or SIGTERM call `last` and end this process. For commands that have nothing else to
+/// clean up.
 pub fn on_signal(last: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let mut signals = Signals::new([SIGINT, SIGTERM])?;
     thread::spawn(move || {

@@ -38,8 +38,8 @@ impl Listener for SweepProgress {
             return Terminal.status(line);
         }
 
-        let (now, mut next) =
-            (self.begun.elapsed(), self.next.lock().unwrap_or_else(PoisonError::into_inner));
+        let now = self.begun.elapsed();
+        let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         if line.is_empty() {
             *next = self.first;
         } else if now >= *next {

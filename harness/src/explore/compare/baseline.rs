@@ -18,8 +18,8 @@ use std::path::Path;
 /// The share by which a value may be worse than the baseline before it counts.
 const TOLERANCE: f64 = 0.05;
 
-/// The options that a comparison takes from its baseline, unless they are given. They describe the load. A baseline may come from a
-/// stranger, so it chooses no program, file or host.
+/// The options that a comparison takes from its baseline, unless they are given. They describe the load. A
+/// baseline may come from a stranger, so it chooses no program, file or host.
 const INHERITED: [&str; 13] = [
     "--workload",
     "--expect",
@@ -38,7 +38,8 @@ const INHERITED: [&str; 13] = [
 
 /// Completes a request by the options and the scenarios that its baseline records.
 pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
-    let (given, recorded) = (&request.test_options, &baseline.options);
+    let given = &request.test_options;
+    let recorded = &baseline.options;
     let has_other_workload =
         value_of(given, "--workload").is_some_and(|it| Some(it) != value_of(recorded, "--workload"));
     let faults = if choose_faults(given) || baseline.systems.is_empty() {
@@ -81,7 +82,8 @@ pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
 /// Reads the baseline of a comparison that will be stored in `store`.
 ///
 /// # Errors
-/// If it cannot be read, or the result would replace it: a value that became worse would then be reported only once.
+/// If it cannot be read, or the result would replace it: a value that became worse would then be reported
+/// only once.
 pub fn read(path: &Path, store: &Path) -> Result<Comparison, HarnessError> {
     let result = fs::canonicalize(store.join(DATA));
     let is_result = fs::canonicalize(path).is_ok_and(|path| result.is_ok_and(|result| result == path));
@@ -108,8 +110,8 @@ pub fn differences(
     syntax: &dyn Syntax,
 ) -> Result<Vec<String>, HarnessError> {
     let options = &plan.outline.options;
-    let levels =
-        Vec::from_iter(plan.outline.columns().into_iter().map(|it| (it.system.clone(), it.level.clone())));
+    let levels: Vec<_> =
+        plan.outline.columns().into_iter().map(|it| (it.system.clone(), it.level.clone())).collect();
     let systems: Vec<String> = levels.iter().map(|(system, _)| system.clone()).collect();
     let measured: Vec<String> = baseline.columns().iter().map(|before| before.system.clone()).collect();
     let missing: Vec<&str> =
@@ -153,8 +155,8 @@ pub fn differences(
     Ok(warnings)
 }
 
-/// Returns the cells that have become unsafe, and the metrics that are worse in every run than in any run of the baseline, by more
-/// than [`TOLERANCE`].
+/// Returns the cells that have become unsafe, and the metrics that are worse in every run than in any run of
+/// the baseline, by more than [`TOLERANCE`].
 pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
     let mut found = Vec::new();
     for (row, cell) in now.scenarios.iter().flat_map(|row| row.cells.iter().map(move |cell| (row, cell))) {
@@ -226,17 +228,35 @@ fn measurements<'b>(baseline: &'b Comparison, scenario: &str) -> Vec<&'b SystemM
     }
 }
 
-/// Returns by how much a metric may be worse in any case; `None` if it is not compared in this scenario. Among all metrics of all
-/// scenarios, some would be worse by chance.
+/// Returns by how much a metric may be worse in any case; `None` if it is not compared in this scenario.
+/// Among all metrics of all scenarios, some would be worse by chance.
 fn noise(metric: Metric, scenario: &str) -> Option<f64> {
     match metric {
-        Metric::UnavailableMs | Metric::BlockedMs => (scenario != RANDOM).then_some(500.0),
-        Metric::ServedPercent => (scenario != RANDOM).then_some(10.0),
+        Metric::UnavailableMs | Metric::BlockedMs => {
+            if scenario != RANDOM {
+                Some(500.0)
+            } else {
+                None
+            }
+        }
+        Metric::ServedPercent => {
+            if scenario != RANDOM {
+                Some(10.0)
+            } else {
+                None
+            }
+        }
         Metric::AbortedPercent | Metric::TimeoutPercent | Metric::RefusedPercent => None,
         Metric::CalmP50Ms | Metric::MessagesPerOk | Metric::BytesPerOk | Metric::SyncsPerOk => {
-            [RANDOM, NO_FAULT].contains(&scenario).then_some(0.0)
+            if [RANDOM, NO_FAULT].contains(&scenario) { Some(0.0) } else { None }
         }
-        _ => (scenario == RANDOM).then_some(0.0),
+        _ => {
+            if scenario == RANDOM {
+                Some(0.0)
+            } else {
+                None
+            }
+        }
     }
 }
 

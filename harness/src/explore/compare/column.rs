@@ -34,13 +34,15 @@ impl Column {
         })?;
         let argument = if let SystemSpec::Protocol(info) = &system { info.name } else { argument }.to_owned();
 
-        let (mut options, mut name) = (Vec::new(), argument.clone());
+        let mut options = Vec::new();
+        let mut name = argument.clone();
         for part in variant.split(',').map(str::trim).filter(|part| !part.is_empty()) {
             let Some((key, value)) = part.split_once('=') else {
                 let why = format!("its variant must be a list of NAME=VALUE, as in {argument}:nodes=3");
                 return Err(HarnessError::new(format!("compare {argument}"), why));
             };
-            let (key, setting) = (typed::name(key), ["--set".to_owned(), part.to_owned()]);
+            let key = typed::name(key);
+            let setting = ["--set".to_owned(), part.to_owned()];
 
             name.push(if options.is_empty() { ':' } else { ',' });
             name.push_str(&passwords::hide(&setting)[1]);

@@ -4,8 +4,9 @@ use crate::spec::faults::DEFAULT_FAULTS;
 use history::FaultKind;
 use std::iter;
 
-/// The default faults that all compared systems tolerate. Systems that document guarantees only without faults do not count:
-/// otherwise nothing would be broken for any system, and the most fragile one would be the fastest.
+/// The default faults that all compared systems tolerate. Systems that document guarantees only without
+/// faults do not count: otherwise nothing would be broken for any system, and the most fragile one would be
+/// the fastest.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct CommonFaults {
     /// The faults as a list for `--nemesis`.
@@ -19,11 +20,13 @@ pub struct CommonFaults {
 }
 
 impl CommonFaults {
-    /// Finds the common faults. `defaults` has the name of each system, and the faults that `tribunal test` injects into it by
-    /// default, as a list for `--nemesis`.
+    /// Finds the common faults. `defaults` has the name of each system, and the faults that `tribunal test`
+    /// injects into it by default, as a list for `--nemesis`.
     pub fn of(defaults: &[(String, String)]) -> CommonFaults {
         let (exposed, tolerant): (Vec<_>, Vec<_>) = defaults.iter().partition(|(_, list)| list == "none");
-        let (mut common, mut limited, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
+        let mut common = Vec::new();
+        let mut limited = Vec::new();
+        let mut left_out = Vec::new();
 
         for kind in DEFAULT_FAULTS {
             let whole = kind.name();
@@ -134,7 +137,7 @@ mod tests {
     fn only_a_kind_of_which_nothing_is_injected_is_called_left_out() {
         let notes = |lists: [&str; 2]| {
             let named = |(name, list): (&str, &str)| (name.to_owned(), list.to_owned());
-            CommonFaults::of(&Vec::from_iter(["a", "b"].into_iter().zip(lists).map(named))).notes()
+            CommonFaults::of(&["a", "b"].into_iter().zip(lists).map(named).collect::<Vec<_>>()).notes()
         };
 
         let limited = notes(["partition,kill,pause,packets", "partition,kill:one,pause,packets"]);

@@ -19,18 +19,20 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::{fs, thread};
 
-/// An empty file in each run that is kept only for the page. The next comparison in its store deletes such runs.
+/// An empty file in each run that is kept only for the page. The next comparison in its store deletes such
+/// runs.
 const MARK: &str = "kept-for-comparison";
 
 /// The width of the progress bar.
 const BAR: usize = 30;
 
 impl Comparison {
-    /// Executes and measures the runs of a plan until `stop` becomes true. The conclusion is valid unless the harness failed: verdicts
-    /// are part of the measurements.
+    /// Executes and measures the runs of a plan until `stop` becomes true. The conclusion is valid unless the
+    /// harness failed: verdicts are part of the measurements.
     pub fn run(plan: ComparePlan, stop: &AtomicBool, listener: &dyn Listener) -> (Comparison, Conclusion) {
         let ComparePlan { outline: mut comparison, tests } = plan;
-        let (total, begun) = (tests.iter().flatten().count(), AtomicUsize::new(0));
+        let total = tests.iter().flatten().count();
+        let begun = AtomicUsize::new(0);
         let run = |spec: TestSpec| {
             let number = begun.fetch_add(1, Ordering::Relaxed) + 1;
             listener.status(&format!(
@@ -49,7 +51,8 @@ impl Comparison {
             .scenarios
             .iter_mut()
             .flat_map(|Row { name, cells, .. }| cells.iter_mut().zip(std::iter::repeat(name != RANDOM)));
-        let (queue, has_failed) = (Mutex::new(cells.zip(tests)), AtomicBool::new(false));
+        let queue = Mutex::new(cells.zip(tests));
+        let has_failed = AtomicBool::new(false);
         let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
         let work = || {
             while let Some(((cell, is_named), runs)) = next() {
@@ -76,7 +79,7 @@ impl Comparison {
 
     /// Deletes the runs that only earlier comparisons in this store have kept.
     pub(super) fn delete_earlier_runs(&self, store: &Path) -> Result<(), HarnessError> {
-        let kept = Vec::from_iter(self.cells().filter_map(|cell| Some(store.join(cell.run.as_ref()?))));
+        let kept: Vec<_> = self.cells().filter_map(|cell| Some(store.join(cell.run.as_ref()?))).collect();
         let is_earlier =
             |path: &Path| files::metadata(path, MARK).is_ok() && kept.iter().all(|kept| kept != path);
         runs::all(store)?
@@ -87,8 +90,9 @@ impl Comparison {
 }
 
 impl Cell {
-    /// Calls `run` for each test until `stop` becomes true, and measures the results. An error ends only the run in which it occurs. A
-    /// run that was cut short is not measured, but an anomaly in it counts. So it is with a run of a named scenario that lacks a fault.
+    /// Calls `run` for each test until `stop` becomes true, and measures the results. An error ends only the
+    /// run in which it occurs. A run that was cut short is not measured, but an anomaly in it counts. So it
+    /// is with a run of a named scenario that lacks a fault.
     fn measure(
         &mut self,
         tests: Vec<TestSpec>,
@@ -97,7 +101,8 @@ impl Cell {
         listener: &dyn Listener,
         run: impl Fn(TestSpec) -> Result<RunResult, HarnessError>,
     ) -> Conclusion {
-        let (system, mut conclusion) = (self.measured.system.clone(), Conclusion::Valid);
+        let system = self.measured.system.clone();
+        let mut conclusion = Conclusion::Valid;
         let mut fail = |error: &HarnessError| {
             listener.error(&HarnessError::new(format!("test {system}"), error));
             conclusion = Conclusion::Error;
@@ -115,7 +120,8 @@ impl Cell {
                 }
             };
 
-            let (is_invalid, failure) = (result.verdict() == Verdict::Invalid, result.failure.take());
+            let is_invalid = result.verdict() == Verdict::Invalid;
+            let failure = result.failure.take();
             let is_complete = result.history.began(Phase::Done).is_some();
             match &failure {
                 Some(failure) if is_complete => listener.warning(&format!(
@@ -172,8 +178,8 @@ impl Cell {
     }
 
     fn add_measurements(&mut self, result: &RunResult) {
-        let (measured, timeline) =
-            (&mut self.measured, Timeline::of(&result.history, &result.analysis.faults, result.file.rate));
+        let measured = &mut self.measured;
+        let timeline = Timeline::of(&result.history, &result.analysis.faults, result.file.rate);
         // With --swarm, runs can have different workloads, and the last one is recorded.
         measured.level = result.file.level();
 
@@ -226,7 +232,8 @@ mod tests {
             seeds.iter().map(run).collect::<Vec<_>>()
         };
         let run = |args: TestSpec| -> Result<RunResult, HarnessError> {
-            let (seed, failure) = (args.seed, HarnessError::new("stop the cluster", "a mount is busy"));
+            let seed = args.seed;
+            let failure = HarnessError::new("stop the cluster", "a mount is busy");
             if seed == Some(1) {
                 return Err(failure);
             }
@@ -234,7 +241,8 @@ mod tests {
             result.failure = Some(failure).filter(|_| seed != Some(4));
             if seed == Some(2) {
                 // The last event is the end of the run.
-                let (recorded, mut cut_short) = (result.history.entries(), History::new());
+                let recorded = result.history.entries();
+                let mut cut_short = History::new();
                 for entry in &recorded[..recorded.len() - 1] {
                     cut_short.push(entry.time, entry.event.clone()).unwrap();
                 }

@@ -10,16 +10,18 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-/// A measured property of a run, by which `tribunal compare` compares systems. Only operations that began before the end of the
-/// main phase count.
+/// A measured property of a run, by which `tribunal compare` compares systems. Only operations that began
+/// before the end of the main phase count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Metric {
-    /// The share of all operations that succeeded, in percent. Operations with an unknown outcome did not succeed.
+    /// The share of all operations that succeeded, in percent. Operations with an unknown outcome did not
+    /// succeed.
     OkPercent,
     /// The number of successful operations per second of the main phase.
     OkPerSecond,
-    /// The share of successes among the operations that began under a fault, in percent. Without faults, all operations count.
+    /// The share of successes among the operations that began under a fault, in percent. Without faults, all
+    /// operations count.
     ServedPercent,
     /// The share of all operations that the system aborted, in percent.
     AbortedPercent,
@@ -33,24 +35,27 @@ pub enum Metric {
     BlockedMs,
     /// The median latency of successful operations that began without an active fault, in milliseconds.
     CalmP50Ms,
-    /// The 99th percentile of the latency of successful operations that began without an active fault, in milliseconds.
+    /// The 99th percentile of the latency of successful operations that began without an active fault, in
+    /// milliseconds.
     CalmP99Ms,
     /// The median latency of successful operations that began under a fault, in milliseconds.
     FaultyP50Ms,
     /// The 99th percentile of the latency of successful operations that began under a fault, in milliseconds.
     FaultyP99Ms,
-    /// The longest outage: the longest time in the main phase without a successful operation, in milliseconds.
+    /// The longest outage: the longest time in the main phase without a successful operation, in
+    /// milliseconds.
     OutageMs,
-    /// The median time from a fault to the first success of an operation that began after it, or to the end of the run if
-    /// none succeeded, in milliseconds.
+    /// The median time from a fault to the first success of an operation that began after it, or to the end
+    /// of the run if none succeeded, in milliseconds.
     RecoveryMs,
-    /// The number of messages between nodes per successful operation, both in the main phase. Missing if no messages were
-    /// recorded.
+    /// The number of messages between nodes per successful operation, both in the main phase. Missing if no
+    /// messages were recorded.
     MessagesPerOk,
-    /// The size of the messages between nodes per successful operation in bytes, both in the main phase. Missing if it was not
-    /// measured.
+    /// The size of the messages between nodes per successful operation in bytes, both in the main phase.
+    /// Missing if it was not measured.
     BytesPerOk,
-    /// How often nodes synced a file to disk per successful operation, both in the main phase. Missing if it was not counted.
+    /// How often nodes synced a file to disk per successful operation, both in the main phase. Missing if it
+    /// was not counted.
     SyncsPerOk,
 }
 
@@ -105,7 +110,8 @@ impl Metric {
     }
 }
 
-/// Returns whether the system has executed an operation. A compare-and-set that found another value has got its answer, too.
+/// Returns whether the system has executed an operation. A compare-and-set that found another value has got
+/// its answer, too.
 pub fn is_answered(outcome: &Outcome) -> bool {
     match outcome {
         // HTTP services report a failed condition in the body of a success, or as 412.
@@ -128,8 +134,8 @@ fn kind_of_failure(outcome: &Outcome) -> Metric {
     }
 }
 
-/// Returns the metrics of a run. A metric is missing if there was nothing to measure, such as no operation under a
-/// fault.
+/// Returns the metrics of a run. A metric is missing if there was nothing to measure, such as no operation
+/// under a fault.
 pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap<Metric, f64> {
     let history = &result.history;
     let (begin, end) = main_phase(history);
@@ -138,11 +144,15 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
         result.analysis.faults.iter().filter(|attempt| attempt.result != "skipped").collect();
     let is_faulty =
         |at: Time| made.iter().any(|fault| fault.at <= at && fault.until.is_none_or(|until| at < until));
-    let (mut calls, mut calm, mut faulty, mut successes) = (0_u64, Vec::new(), Vec::new(), Vec::new());
+    let mut calls = 0_u64;
+    let mut calm = Vec::new();
+    let mut faulty = Vec::new();
+    let mut successes = Vec::new();
     for op in history.ops().filter(|op| time(op.invoked) < end) {
         calls += 1;
         if let Some(done) = op.completed.filter(|_| is_success(op.outcome)) {
-            let (from, to) = (time(op.invoked), time(done));
+            let from = time(op.invoked);
+            let to = time(done);
             successes.push(to);
             let latencies = if is_faulty(from) { &mut faulty } else { &mut calm };
             latencies.push(to.since(from).as_secs_f64() * 1e3);
@@ -193,9 +203,9 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
     measures
 }
 
-/// Returns the time from a fault that took effect at `fault` to the first success of an operation that began after it. If
-/// none succeeded, also not after the repair of all faults, this is the time to the end of the history. `None` if no
-/// operation of the main phase began after the fault, so that nothing shows its effect.
+/// Returns the time from a fault that took effect at `fault` to the first success of an operation that began
+/// after it. If none succeeded, also not after the repair of all faults, this is the time to the end of the
+/// history. `None` if no operation of the main phase began after the fault, so that nothing shows its effect.
 fn recovery(history: &History, fault: Time, is_success: fn(&Outcome) -> bool) -> Option<Duration> {
     let time = |event: usize| history.entries()[event].time;
     let (_, end) = main_phase(history);
@@ -208,27 +218,31 @@ fn recovery(history: &History, fault: Time, is_success: fn(&Outcome) -> bool) ->
     Some(successes.min().unwrap_or(last).since(fault))
 }
 
-/// Returns the quantile at `share`; `None` if there are no values. 0.5 gives the median, which lies midway between the two
-/// middle values of an even number: the lower one alone would favour whatever is worst in one of two runs.
+/// Returns the quantile at `share`; `None` if there are no values. 0.5 gives the median, which lies midway
+/// between the two middle values of an even number: the lower one alone would favour whatever is worst in one
+/// of two runs.
 pub fn quantile(mut values: Vec<f64>, share: f64) -> Option<f64> {
     values.sort_unstable_by(f64::total_cmp);
     let lower = history::quantile(&values, share)?;
     Some(if share == 0.5 { lower.midpoint(values[values.len() / 2]) } else { lower })
 }
 
-/// Counts the operations that failed or have an unknown outcome, by their outcome in words. Digits are left out of the words,
-/// so that the same reason on two nodes counts as one.
+/// Counts the operations that failed or have an unknown outcome, by their outcome in words. Digits are left
+/// out of the words, so that the same reason on two nodes counts as one.
 pub fn count_failures(history: &History) -> BTreeMap<String, usize> {
     let mut reasons = BTreeMap::new();
     let reason = |op: Op<'_>| match op.outcome {
         answered if is_answered(answered) => None,
         other => Some(without_numbers(&other.to_string())),
     };
-    history.ops().filter_map(reason).for_each(|reason| *reasons.entry(reason).or_default() += 1);
+    for reason in history.ops().filter_map(reason) {
+        *reasons.entry(reason).or_default() += 1;
+    }
     reasons
 }
 
-/// Removes numbers, such as those of nodes and values, which would make every reason different. Codes of errors stay.
+/// Removes numbers, such as those of nodes and values, which would make every reason different. Codes of
+/// errors stay.
 fn without_numbers(reason: &str) -> String {
     static NUMBER: LazyLock<Regex> =
         LazyLock::new(|| Regex::new("((?:status|error) [0-9]+)|[0-9]+").expect("the pattern is valid"));
@@ -240,8 +254,8 @@ mod tests {
     use super::*;
     use history::{Call, Event, FailReason, Key, NodeId, Phase, ProcessId, Reply};
 
-    /// Returns a history with a read in seconds 1, 3 and 6 of the main phase, and one in the final phase. Each takes a
-    /// second; `successes` says which of them succeed.
+    /// Returns a history with a read in seconds 1, 3 and 6 of the main phase, and one in the final phase.
+    /// Each takes a second; `successes` says which of them succeed.
     fn history(successes: [bool; 4]) -> History {
         let mut history = History::new();
         let mut push = |second, event| history.push(Time::from_secs(second), event).unwrap();
@@ -250,7 +264,9 @@ mod tests {
             if begin == 12 {
                 push(10, Event::Phase(Phase::Final));
             }
-            let (process, node, call) = (ProcessId(0), NodeId(1), Call::Read { key: Key(0) });
+            let process = ProcessId(0);
+            let node = NodeId(1);
+            let call = Call::Read { key: Key(0) };
             push(begin, Event::Invoke { process, node, call });
             let failure = Outcome::Fail(FailReason::Unreachable);
             let outcome = if succeeds { Outcome::Ok(Reply::Read(None)) } else { failure };

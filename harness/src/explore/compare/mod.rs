@@ -1,6 +1,7 @@
 //! Runs the same operations at the same rate under the same faults against several systems.
 //!
-//! A comparison is a matrix. Each column is a system or a variant of one, each row a failure scenario, and each cell has several runs.
+//! A comparison is a matrix. Each column is a system or a variant of one, each row a failure scenario, and
+//! each cell has several runs.
 
 pub mod baseline;
 mod column;
@@ -82,7 +83,8 @@ pub struct SystemMeasurement {
     pub system: String,
     /// The workload and the consistency model that was checked, such as `register: linearizable`.
     pub level: String,
-    /// The worst verdict of the system's runs, with its reason unless it is valid, such as `invalid: stale read`.
+    /// The worst verdict of the system's runs, with its reason unless it is valid, such as
+    /// `invalid: stale read`.
     pub verdict: String,
     /// The number of faults that took effect, by kind.
     pub faults: BTreeMap<String, usize>,

@@ -1,4 +1,5 @@
-//! Chooses the runs of a comparison: the same target, workload and faults for all systems, as far as that is possible.
+//! Chooses the runs of a comparison: the same target, workload and faults for all systems, as far as that is
+//! possible.
 
 use super::column::Column;
 use super::common_faults::CommonFaults;
@@ -16,7 +17,8 @@ use std::path::PathBuf;
 
 /// The most clients that a scenario gets by default.
 const MAX_CLIENTS: f64 = 500.0;
-/// The operations per second from which each of five nodes can be expected to get a write within a fifth of a second.
+/// The operations per second from which each of five nodes can be expected to get a write within a fifth of a
+/// second.
 const STEADY_RATE: f64 = 200.0;
 
 /// What to compare.
@@ -62,9 +64,12 @@ impl ComparePlan {
 
         let mut notes = notes(request, &columns, &scenarios);
         if !choose_faults(&request.test_options) {
-            let common = CommonFaults::of(&Vec::from_iter(
-                columns.iter().map(|it| (it.column.name.clone(), it.file.nemesis_list.clone())),
-            ));
+            let common = CommonFaults::of(
+                &columns
+                    .iter()
+                    .map(|it| (it.column.name.clone(), it.file.nemesis_list.clone()))
+                    .collect::<Vec<_>>(),
+            );
             for column in &mut columns {
                 column.spec.faults = Faults::List(common.nemesis.clone());
             }
@@ -123,7 +128,8 @@ impl ComparePlan {
 
         let Scenario { name, mut title, mut about, .. } = scenario;
         if let Some(PreparedColumn { spec, file, .. }) = columns.first().filter(|_| name == RANDOM) {
-            let (faults, time) = (spec.faults.list().unwrap_or("those of the options"), spec.time_limit);
+            let faults = spec.faults.list().unwrap_or("those of the options");
+            let time = spec.time_limit;
             about = format!(
                 "Each run lasts {time:?}, with {} clients. Faults: {}.",
                 file.concurrency,
@@ -150,7 +156,7 @@ fn with_defaults(request: &CompareOptions, columns: &mut [Column]) -> Result<Vec
 
     let mut options: Vec<String> = Vec::new();
     if !has("--on") {
-        let systems = Vec::from_iter(columns.iter().map(|column| column.argument.clone()));
+        let systems: Vec<_> = columns.iter().map(|column| column.argument.clone()).collect();
         options.extend(["--on".to_owned(), default_target(&systems).name().to_owned()]);
     }
     if !has("--workload") {
@@ -198,8 +204,9 @@ fn prepare(
     columns.into_iter().zip(specs).map(prepared).collect()
 }
 
-/// Makes the clients of the built-in protocols behave as those of a service do, so that a scenario measures the protocol. They try
-/// other nodes, and there are so many that new operations begin while earlier ones hang.
+/// Makes the clients of the built-in protocols behave as those of a service do, so that a scenario measures
+/// the protocol. They try other nodes, and there are so many that new operations begin while earlier ones
+/// hang.
 fn choose_clients(spec: &mut TestSpec, columns: &[PreparedColumn]) {
     spec.retry |= columns.iter().all(|it| it.column.system.detects_retries());
     if columns.iter().all(|it| it.column.is_protocol()) && spec.concurrency.is_none() && spec.rate > 0.0 {
@@ -231,18 +238,22 @@ fn conditions(request: &CompareOptions, columns: &[PreparedColumn]) -> String {
 fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<String> {
     let mut notes = Vec::new();
     if columns.windows(2).any(|pair| pair[0].file.workload != pair[1].file.workload) {
-        let own =
-            Vec::from_iter(columns.iter().map(|it| format!("{} runs {}", it.column.name, it.file.workload)))
-                .join(", ");
+        let own = columns
+            .iter()
+            .map(|it| format!("{} runs {}", it.column.name, it.file.workload))
+            .collect::<Vec<_>>()
+            .join(", ");
         notes.push(format!(
             "No workload suits all systems: {own}. The rows of successes, latency, messages, bytes and syncs cannot be compared between \
              workloads. Safety and outages can."
         ));
     }
     if columns.windows(2).any(|pair| pair[0].file.nodes != pair[1].file.nodes) {
-        let sizes =
-            Vec::from_iter(columns.iter().map(|it| format!("{} has {}", it.column.name, it.file.nodes)))
-                .join(", ");
+        let sizes = columns
+            .iter()
+            .map(|it| format!("{} has {}", it.column.name, it.file.nodes))
+            .collect::<Vec<_>>()
+            .join(", ");
         notes.push(format!("The numbers of nodes differ: {sizes}."));
     }
     for PreparedColumn { column, file, .. } in columns {
@@ -302,19 +313,22 @@ mod tests {
         let prepared = |words: &[&str]| {
             let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
             let mut parts = words.split(|word| *word == "--").map(owned);
-            let (systems, test_options) = (parts.next().unwrap(), parts.next().unwrap_or_default());
+            let systems = parts.next().unwrap();
+            let test_options = parts.next().unwrap_or_default();
             let scenarios = vec![RANDOM.to_owned()];
             let request =
                 CompareOptions { systems, scenarios, runs: 3, test_options, store: store.path().to_owned() };
             let ComparePlan { outline, tests } = ComparePlan::of(&request, &CommandLine).unwrap();
-            let (options, notes) = (outline.options, outline.notes.concat());
+            let options = outline.options;
+            let notes = outline.notes.concat();
             let mut lists: Vec<_> =
                 tests.into_iter().flatten().map(|run| run.faults.list().unwrap().to_owned()).collect();
             lists.dedup();
             assert!(lists.len() == 1 && options.contains(&lists[0]), "{options:?}: {lists:?}");
             (lists.remove(0), notes)
         };
-        let (all, limit) = ("partition,kill,pause,packets", "kill (viewstamped: only kill:one)");
+        let all = "partition,kill,pause,packets";
+        let limit = "kill (viewstamped: only kill:one)";
         for (words, nemesis, note) in [
             (&["raft", "multipaxos"][..], all, ""),
             (&["raft", "viewstamped"], "partition,kill:one,pause,packets", limit),

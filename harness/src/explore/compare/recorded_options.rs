@@ -37,10 +37,10 @@ pub fn default_target(systems: &[String]) -> Target {
     if simulated { Target::sim() } else { Target::Auto }
 }
 
-/// Returns the options of a comparison of these systems in one spelling, so that options with the same meaning are equal:
-/// ordered, without defaults and passwords, and with the faults and the target that earlier versions did not record. The
-/// workload and the consistency model are left out, because each system can have its own. `None` if this version does not
-/// support an option.
+/// Returns the options of a comparison of these systems in one spelling, so that options with the same
+/// meaning are equal: ordered, without defaults and passwords, and with the faults and the target that
+/// earlier versions did not record. The workload and the consistency model are left out, because each system
+/// can have its own. `None` if this version does not support an option.
 pub fn in_one_spelling(options: &[String], systems: &[String], syntax: &dyn Syntax) -> Option<Vec<String>> {
     let mut words = vec!["test", "raft"];
     if !has_option(options, "--on") {

@@ -16,7 +16,8 @@ pub const RANDOM: &str = "random";
 pub const NO_FAULT: &str = "no-fault";
 pub const ALL: &str = "all";
 
-/// Its short partition only fixes the moment of the crash, on any target: a node that crashes loses the messages that are under way.
+/// Its short partition only fixes the moment of the crash, on any target: a node that crashes loses the
+/// messages that are under way.
 const CRASH_AFTER_VOTES: &str = "crash-after-votes";
 
 /// How long clients go on after the last step of a plan.
@@ -62,7 +63,7 @@ pub fn is_built_in(name: &str) -> bool {
 /// # Errors
 /// If one is neither.
 pub fn select(words: &[String]) -> Result<Vec<Scenario>, HarnessError> {
-    let names = Vec::from_iter(BUILT_IN.iter().map(|(name, _)| *name).chain([RANDOM]));
+    let names: Vec<_> = BUILT_IN.iter().map(|(name, _)| *name).chain([RANDOM]).collect();
     let expanded = words
         .iter()
         .flat_map(|word| if history::typed::name(word) == ALL { names.clone() } else { vec![word.trim()] });
@@ -98,8 +99,8 @@ pub fn select(words: &[String]) -> Result<Vec<Scenario>, HarnessError> {
 }
 
 impl Scenario {
-    /// Returns whether its failure happens only if the leader handles a write during a short partition. That partition must end
-    /// before any node begins an election.
+    /// Returns whether its failure happens only if the leader handles a write during a short partition. That
+    /// partition must end before any node begins an election.
     pub fn needs_timely_write(&self) -> bool {
         [CRASH_AFTER_VOTES, "constrained-election"].contains(&self.name.as_str())
     }
@@ -120,7 +121,8 @@ impl Scenario {
         }
     }
 
-    /// Returns a test with the faults and the duration of this scenario, and whether they are outside the guarantees of its system.
+    /// Returns a test with the faults and the duration of this scenario, and whether they are outside the
+    /// guarantees of its system.
     ///
     /// # Errors
     /// If the plan is invalid for this cluster.
@@ -134,8 +136,8 @@ impl Scenario {
         let plan = Plan::read(&text, &registry(system), nodes, Rng::new(0));
         let plan = plan.map_err(|why| HarnessError::new(format!("run the scenario {}", self.name), why))?;
 
-        let requests =
-            Vec::from_iter(plan.0.iter().filter_map(|step| Some(step.action.intent()?.clone().into())));
+        let requests: Vec<_> =
+            plan.0.iter().filter_map(|step| Some(step.action.intent()?.clone().into())).collect();
         crate::spec::faults::check_leader(system, &requests)?;
 
         let faults = plan.0.iter().map(|step| &step.action).filter(|action| !action.is_repair());
@@ -144,10 +146,8 @@ impl Scenario {
         let is_outside = faults.any(|action| !is_tolerated(action, system, nodes));
 
         let last = plan.0.last().map_or(Duration::ZERO, |step| Duration::from_nanos(step.at.0));
-        let (faults, time_limit) = (
-            Faults::Plan(Input::Text { file: self.name.clone().into(), text }),
-            SHORTEST.max(last + AFTER_LAST_STEP),
-        );
+        let faults = Faults::Plan(Input::Text { file: self.name.clone().into(), text });
+        let time_limit = SHORTEST.max(last + AFTER_LAST_STEP);
         Ok((
             TestSpec { faults, time_limit, nemesis_interval: None, swarm: false, ..spec.clone() },
             is_outside,
@@ -183,10 +183,10 @@ mod tests {
     #[test]
     fn a_scenario_is_marked_if_its_system_does_not_promise_to_survive_it() {
         let outside = |name: &str| {
-            let (system, mut all) =
-                (systems::internal::find(name).unwrap(), select(&[ALL.to_owned()]).unwrap());
+            let system = systems::internal::find(name).unwrap();
+            let mut all = select(&[ALL.to_owned()]).unwrap();
             all.retain(|scenario| scenario.apply(&TestSpec::new(name), &system, 5).unwrap().1);
-            Vec::from_iter(all.into_iter().map(|scenario| scenario.name)).join(" ")
+            all.into_iter().map(|scenario| scenario.name).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(outside("raft"), "");
         assert_eq!(outside("viewstamped"), "slow-disk power-loss");

@@ -8,7 +8,8 @@ use history::{History, Time};
 /// The shortest time without a successful write that counts as an outage, in seconds.
 const SHORTEST_OUTAGE: f64 = 0.25;
 
-/// At a low rate, an outage must last as long as this many writes usually take to be sent. Shorter gaps occur by chance.
+/// At a low rate, an outage must last as long as this many writes usually take to be sent. Shorter gaps occur
+/// by chance.
 const WRITES_IN_OUTAGE: f64 = 12.0;
 
 /// The number of intervals that a plot has at most, and the length of the shortest in seconds.
@@ -68,10 +69,10 @@ impl Timeline {
 
     fn new(operations: &[Operation], mut faults: Vec<Period>, end: f64, planned_rate: f64) -> Timeline {
         let has_writes = operations.iter().any(|op| op.is_write);
-        let writes = Vec::from_iter(operations.iter().filter(|op| op.is_write || !has_writes));
+        let writes: Vec<_> = operations.iter().filter(|op| op.is_write || !has_writes).collect();
 
         faults.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let mut beginnings = Vec::from_iter(faults.iter().map(|(from, _)| *from));
+        let mut beginnings: Vec<_> = faults.iter().map(|(from, _)| *from).collect();
         // Steps in quick succession make up one failure, which is complete with the last.
         beginnings.reverse();
         beginnings.dedup_by(|earlier, later| *later - *earlier < SHORTEST_OUTAGE);
@@ -82,7 +83,8 @@ impl Timeline {
                 .filter(|op| op.begin >= fault)
                 .map(|op| op.success.unwrap_or(end))
                 .reduce(f64::min)?;
-            // A real fault takes a moment to come into force, so an outage that begins soon afterwards belongs to it.
+            // A real fault takes a moment to come into force, so an outage that begins soon afterwards
+            // belongs to it.
             let outage = outages.iter().find(|(from, to)| *from < fault + SHORTEST_OUTAGE && *to > success);
             Some(1e3 * (outage.map_or(success, |(_, to)| *to) - fault))
         };
@@ -98,7 +100,8 @@ impl Timeline {
         let exposed = operations.iter().filter(|op| {
             faults.is_empty() || faults.iter().any(|(from, to)| (*from..*to).contains(&op.begin))
         });
-        let (sent, served) = (exposed.clone().count(), exposed.filter(|op| op.success.is_some()).count());
+        let sent = exposed.clone().count();
+        let served = exposed.filter(|op| op.success.is_some()).count();
 
         // Clients that hang send less than before. What they could not send has not succeeded either.
         let due = faults.first().filter(|(calm, _)| *calm >= 1.0).map_or(0.0, |(calm, _)| {
@@ -148,14 +151,15 @@ impl Timeline {
 }
 
 fn outages(writes: &[&Operation], end: f64) -> Vec<Period> {
-    // Clients that hang send nothing, so the mean would be too long. The median of random arrivals is 0.69 of their mean.
+    // Clients that hang send nothing, so the mean would be too long. The median of random arrivals is 0.69 of
+    // their mean.
     let usual = quantile(writes.windows(2).map(|pair| pair[1].begin - pair[0].begin).collect(), 0.5)
         .unwrap_or_default()
         / 0.69;
     let shortest = SHORTEST_OUTAGE.max(WRITES_IN_OUTAGE * usual).min(end);
 
-    let mut times =
-        Vec::from_iter(writes.iter().filter_map(|op| Some(op.success?.min(end))).chain([0.0, end]));
+    let mut times: Vec<_> =
+        writes.iter().filter_map(|op| Some(op.success?.min(end))).chain([0.0, end]).collect();
     times.sort_by(f64::total_cmp);
     times
         .windows(2)
@@ -171,7 +175,8 @@ mod tests {
     /// Returns ten seconds of alternating reads and writes, of which the writes fail in a period.
     fn timeline(per_second: u32, (from, to): Period) -> Timeline {
         let operation = |number: u32| {
-            let (begin, is_write) = (f64::from(number) / f64::from(per_second), number.is_multiple_of(2));
+            let begin = f64::from(number) / f64::from(per_second);
+            let is_write = number.is_multiple_of(2);
             Operation {
                 begin,
                 is_write,
@@ -179,7 +184,7 @@ mod tests {
             }
         };
         Timeline::new(
-            &Vec::from_iter((0..10 * per_second).map(operation)),
+            &(0..10 * per_second).map(operation).collect::<Vec<_>>(),
             vec![(2.0, 6.0), (1.875, 2.0)],
             10.0,
             per_second.into(),

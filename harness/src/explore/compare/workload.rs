@@ -7,7 +7,8 @@ use protocols::internal::commits_across_nodes;
 /// The workload whose transactions write keys of several nodes.
 const COMMIT: &str = "commit";
 
-/// With the few keys by which that workload provokes bugs, conflicts between clients would hide the effect of faults.
+/// With the few keys by which that workload provokes bugs, conflicts between clients would hide the effect of
+/// faults.
 const KEYS_OF_COMMIT: &str = "1000";
 
 /// Returns the options for all columns. If no workload suits them all, the columns get options of their own.
@@ -41,7 +42,11 @@ pub fn needs_transactions(column: &Column) -> bool {
 /// Returns the level that a system documents for these transactions; `None` if it cannot execute them.
 fn level_of_commit(column: &Column) -> Option<&str> {
     let level = documented_level(&column.system, workloads::lookup(COMMIT).ok()?).ok()?;
-    (!column.is_protocol() || supports(&column.system, workloads::lookup("rw").ok()?)).then_some(level)
+    if !column.is_protocol() || supports(&column.system, workloads::lookup("rw").ok()?) {
+        Some(level)
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
@@ -57,7 +62,7 @@ mod tests {
             ("raft zab 2pc sharded", "--workload commit --keys 1000", 0),
             ("raft paxos abd 2pc", "", 2),
         ] {
-            let mut columns = Vec::from_iter(systems.split(' ').map(|name| Column::parse(name).unwrap()));
+            let mut columns: Vec<_> = systems.split(' ').map(|name| Column::parse(name).unwrap()).collect();
             assert_eq!(choose(&mut columns, false).join(" "), common, "{systems}");
             assert_eq!(
                 columns.iter().filter(|column| !column.options.is_empty()).count(),

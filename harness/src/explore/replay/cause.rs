@@ -1,7 +1,7 @@
 //! Finds the moment of an exact run at which its anomaly became likely.
 //!
-//! The run is continued from several moments with other seeds. Before the cause, few of these branches have the anomaly, and
-//! after it most do. So the search halves the period in which their share rises most.
+//! The run is continued from several moments with other seeds. Before the cause, few of these branches have
+//! the anomaly, and after it most do. So the search halves the period in which their share rises most.
 
 use super::Replay;
 use crate::explore::Listener;
@@ -20,8 +20,8 @@ const MOMENTS: usize = 16;
 const MILLISECOND: u64 = 1_000_000;
 
 impl Replay<'_> {
-    /// Branches the run `count` times at each moment that the search chooses. `repeated` is its repetition. If `stop` becomes
-    /// true, it returns the moments so far.
+    /// Branches the run `count` times at each moment that the search chooses. `repeated` is its repetition.
+    /// If `stop` becomes true, it returns the moments so far.
     ///
     /// # Errors
     /// If the run has no anomaly, or a branch cannot run.
@@ -124,7 +124,8 @@ impl Replay<'_> {
     }
 }
 
-/// A branch that an error has ended before the anomaly proves nothing. Counting it as sound could move the cause to a wrong moment.
+/// A branch that an error has ended before the anomaly proves nothing. Counting it as sound could move the
+/// cause to a wrong moment.
 fn shows_anomaly(is_found: bool, failure: Option<HarnessError>, at: Time) -> Result<bool, HarnessError> {
     match failure {
         Some(error) if !is_found => {
@@ -146,13 +147,14 @@ fn answer(cause: &Cause, run: &RunResult) -> String {
     });
     let moments = course.map(|it| it.moments).unwrap_or_default();
     let Some([from, to]) = cause.jump().map(|pair| pair.map(|it| it.time)) else {
-        let faults = Vec::from_iter(moments.iter().filter(|it| it.evidence.is_some()).map(|it| it.line()));
+        let faults: Vec<_> = moments.iter().filter(|it| it.evidence.is_some()).map(|it| it.line()).collect();
         return unsynced
             .or((!faults.is_empty()).then(|| format!("The nearest faults: {}.", faults.join("; "))))
             .unwrap_or_default();
     };
 
-    // A fault says more than an operation. Without either, the delay of a message or the order of threads has decided.
+    // A fault says more than an operation. Without either, the delay of a message or the order of threads has
+    // decided.
     let between = run.history.entries().iter().filter(|it| (from..=to).contains(&it.time));
     let fault = between.clone().find(|it| matches!(it.event, Event::Inject(_) | Event::Died { .. }));
     let line = |it: &history::TimedEvent| format!("{} {:.200}", it.time, it.event.to_string());
@@ -164,13 +166,17 @@ fn answer(cause: &Cause, run: &RunResult) -> String {
     let next = moments.iter().find(|it| it.time > to).map(|it| {
         format!("The history has no event then, so messages or threads decide what follows: {}.", it.line())
     });
-    Vec::from_iter(
-        event.map(|it| format!("That is when this happens: {it}.")).or(next).into_iter().chain(unsynced),
-    )
-    .join(" ")
+    event
+        .map(|it| format!("That is when this happens: {it}."))
+        .or(next)
+        .into_iter()
+        .chain(unsynced)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
-/// Measures the chance at both ends of a period in milliseconds, and then wherever it jumps. `measure` returns `None` to give up.
+/// Measures the chance at both ends of a period in milliseconds, and then wherever it jumps. `measure`
+/// returns `None` to give up.
 fn search(
     anomaly: String,
     [begin, end]: [u64; 2],

@@ -8,7 +8,8 @@ use crate::store::run_directory::RunDirectory;
 use history::History;
 use linux::virtual_time::internal::REVISION;
 
-/// What a repetition is compared with. It is noted beforehand, because the new run takes over the link `latest`.
+/// What a repetition is compared with. It is noted beforehand, because the new run takes over the link
+/// `latest`.
 pub struct Original<'r> {
     run: &'r RecordedRun,
     directory: Option<RunDirectory>,
@@ -27,7 +28,8 @@ pub struct Difference {
 #[derive(PartialEq, Eq)]
 pub enum HistoryMatch {
     Same,
-    /// The events are the same, but a custom check has seen something else, as this sentence says. It is no part of the history.
+    /// The events are the same, but a custom check has seen something else, as this sentence says. It is no
+    /// part of the history.
     OtherResult(String),
     Different {
         /// What may have caused it, as the end of a sentence with its punctuation.
@@ -76,8 +78,13 @@ fn other_result(directory: &RunDirectory, run: &RecordedRun, repeated: &RunResul
     };
     rules::stored(directory, &run.test.application.checks, &repeated.history).iter().find_map(|stored| {
         let now = repeated.analysis.reports.iter().find(|it| it.checker == stored.checker);
-        let (before, now) = (result(stored), now.map_or("missing".to_owned(), result));
-        (before != now).then(|| format!("the check {:?} was {before}, and is now {now}", stored.checker))
+        let before = result(stored);
+        let now = now.map_or("missing".to_owned(), result);
+        if before != now {
+            Some(format!("the check {:?} was {before}, and is now {now}", stored.checker))
+        } else {
+            None
+        }
     })
 }
 
@@ -94,7 +101,8 @@ fn first_difference(recorded: &History, repeated: &History) -> Option<String> {
 
 /// Returns why a repeated run may differ, as far as it is known.
 fn reason(run: &RecordedRun) -> String {
-    let (recorded, own) = (&run.test.version, cluster::version!());
+    let recorded = &run.test.version;
+    let own = cluster::version!();
     let revision = run.test.simulator_revision.unwrap_or(0);
 
     if run.spec.on.properties().has_copies {

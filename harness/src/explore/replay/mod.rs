@@ -59,12 +59,14 @@ impl<'r> Replay<'r> {
         self.spec.time_limit
     }
 
-    /// Repeats the run `count` times, to see how often it fails again on real processes. All run directories are kept.
+    /// Repeats the run `count` times, to see how often it fails again on real processes. All run directories
+    /// are kept.
     pub fn several(&self, count: u32, stop: &AtomicBool, listener: &dyn RunListener) -> RepeatedRuns {
         RepeatedRuns::of(count, true, stop, listener, |_| self.prepare()?.run(&mut Silent, stop))
     }
 
-    /// Continues the run from the time `at` with `count` other seeds. Keeps the run directories of those that are not valid.
+    /// Continues the run from the time `at` with `count` other seeds. Keeps the run directories of those that
+    /// are not valid.
     pub fn branches(
         &self,
         at: Time,
@@ -81,8 +83,8 @@ impl<'r> Replay<'r> {
         })
     }
 
-    /// Repeats the run up to the time `until`, and opens a shell in its machine. Before that, `stopped` gets the number of events
-    /// until then if they are the recorded ones.
+    /// Repeats the run up to the time `until`, and opens a shell in its machine. Before that, `stopped` gets
+    /// the number of events until then if they are the recorded ones.
     ///
     /// # Errors
     /// If the run fails before that time.
@@ -107,12 +109,14 @@ fn repeated(run: &RecordedRun, store: PathBuf) -> Result<TestSpec, HarnessError>
     let spec = run.spec.clone().with_files_read()?;
     let spec = TestSpec { on: spec.on.clone().resolve()?.0, store, ..spec };
 
-    // Where runs are exact, the seed repeats everything. On real clusters the generator would react to their timing.
+    // Where runs are exact, the seed repeats everything. On real clusters the generator would react to their
+    // timing.
     if spec.on.properties().replays_exactly || spec.operations.is_some() {
         return Ok(spec);
     }
 
-    let (history, plan) = (run.history()?, run.run_directory.path.join(PLAN_FILE));
+    let history = run.history()?;
+    let plan = run.run_directory.path.join(PLAN_FILE);
     // Elections take another time than before, so single reads could fail at the end.
     let operations =
         Operations { finale: Vec::new(), own_final: true, ..Operations::of(&history, run.test.concurrency) };

@@ -42,15 +42,17 @@ pub struct RepeatedRuns {
     pub verdicts: Vec<Verdict>,
     /// The errors of the harness.
     pub errors: Vec<HarnessError>,
-    /// The number of runs with each anomaly, and the directory of the first one. Only the first anomaly of a run counts.
+    /// The number of runs with each anomaly, and the directory of the first one. Only the first anomaly of a
+    /// run counts.
     pub anomalies: BTreeMap<String, (u32, PathBuf)>,
     /// Whether the directories of valid runs are kept.
     keep_valid: bool,
 }
 
 impl RepeatedRuns {
-    /// Calls `run` with the numbers from 1 to `count`. An error ends only the run in which it occurs. If `stop` becomes true, the
-    /// last run counts only if it has an anomaly, and the conclusion is at best unknown.
+    /// Calls `run` with the numbers from 1 to `count`. An error ends only the run in which it occurs. If
+    /// `stop` becomes true, the last run counts only if it has an anomaly, and the conclusion is at best
+    /// unknown.
     pub(super) fn of(
         count: u32,
         keep_valid: bool,
@@ -58,7 +60,9 @@ impl RepeatedRuns {
         listener: &dyn RunListener,
         run: impl Fn(u32) -> Result<RunResult, HarnessError>,
     ) -> RepeatedRuns {
-        let (verdicts, errors, anomalies) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let verdicts = Vec::new();
+        let errors = Vec::new();
+        let anomalies = BTreeMap::new();
         let mut runs =
             RepeatedRuns { conclusion: Conclusion::Valid, verdicts, errors, anomalies, keep_valid };
 
@@ -111,8 +115,9 @@ impl RepeatedRuns {
         self.add_errors(result.failure.into_iter().chain(written.err()), listener);
     }
 
-    /// Adds the result of a run that a signal cut short. What it has recorded can show an anomaly, but nothing else. If there is
-    /// no result, the signal may be the cause. Other errors count, such as a failed cleanup.
+    /// Adds the result of a run that a signal cut short. What it has recorded can show an anomaly, but
+    /// nothing else. If there is no result, the signal may be the cause. Other errors count, such as a failed
+    /// cleanup.
     fn add_interrupted(
         &mut self,
         number: u32,
@@ -136,7 +141,8 @@ impl RepeatedRuns {
         }
     }
 
-    /// Returns whether there is nothing but one error, several times. Then it concerns all runs, as that of a missing program.
+    /// Returns whether there is nothing but one error, several times. Then it concerns all runs, as that of a
+    /// missing program.
     fn all_fail_alike(&self) -> bool {
         let is_same = self.errors.windows(2).all(|pair| pair[0] == pair[1]);
         self.verdicts.is_empty() && self.errors.len() >= SAME_ERRORS && is_same

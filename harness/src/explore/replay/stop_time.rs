@@ -1,4 +1,5 @@
-//! The time at which `tribunal replay --until` stops a run: a given one, or shortly before an event of the recorded run.
+//! The time at which `tribunal replay --until` stops a run: a given one, or shortly before an event of the
+//! recorded run.
 
 use crate::spec::suggest;
 use history::AwaitedEvent;
@@ -67,7 +68,8 @@ impl FromStr for StopTime {
             Some((number, lead)) => (number, nemesis::duration(lead.trim())?),
             None => (rest, LEAD),
         };
-        let (name, number) = (event.name(), number.trim().strip_prefix(':').unwrap_or("1"));
+        let name = event.name();
+        let number = number.trim().strip_prefix(':').unwrap_or("1");
         let number = number.parse().ok().filter(|number| *number > 0);
         let number =
             number.ok_or_else(|| format!("expected a number from 1 after the colon, as in {name}:2"))?;
@@ -109,7 +111,8 @@ mod tests {
 
     #[test]
     fn only_well_formed_texts_name_an_event() {
-        let (parts, mut rng) = (["fault", ":", "-", "0", "2", "s", " ", "é"], Rng::new(1));
+        let parts = ["fault", ":", "-", "0", "2", "s", " ", "é"];
+        let mut rng = Rng::new(1);
         let mut events = 0;
         for _ in 0..20_000 {
             let length = rng.below(7);

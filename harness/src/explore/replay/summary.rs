@@ -4,11 +4,12 @@ use super::repeated_runs::RepeatedRuns;
 use crate::report::count::counted;
 use checkers::Verdict;
 
-/// Returns as text in how many runs an anomaly was found, not counting those with the verdict `unknown`; `None` if there are no
-/// others.
+/// Returns as text in how many runs an anomaly was found, not counting those with the verdict `unknown`;
+/// `None` if there are no others.
 pub fn share_of_anomalies(verdicts: &[Verdict]) -> Option<String> {
     let count = |verdict: Verdict| verdicts.iter().filter(|other| **other == verdict).count() as u32;
-    let (failures, undecided) = (count(Verdict::Invalid), count(Verdict::Unknown));
+    let failures = count(Verdict::Invalid);
+    let undecided = count(Verdict::Unknown);
     let decided = failures + count(Verdict::Valid);
     if decided == 0 {
         return None;
@@ -27,7 +28,8 @@ pub fn share_of_anomalies(verdicts: &[Verdict]) -> Option<String> {
     ))
 }
 
-/// Returns the number of branches with an anomaly as text, and for each anomaly the command that repeats the first one.
+/// Returns the number of branches with an anomaly as text, and for each anomaly the command that repeats the
+/// first one.
 pub fn of_branches(branches: &RepeatedRuns) -> String {
     let total: u32 = branches.anomalies.values().map(|(count, _)| count).sum();
     let errors = match branches.errors.len() {
@@ -47,7 +49,9 @@ pub fn of_branches(branches: &RepeatedRuns) -> String {
 
 /// Returns the 95 % confidence interval of a share, in percent (Wilson's score interval).
 fn confidence(count: u32, of: u32) -> (f64, f64) {
-    let (count, of, z) = (f64::from(count), f64::from(of.max(1)), 1.96);
+    let count = f64::from(count);
+    let of = f64::from(of.max(1));
+    let z = 1.96;
     let share = count / of;
     let middle = share + z * z / (2.0 * of);
     let width = z * (share * (1.0 - share) / of + z * z / (4.0 * of * of)).sqrt();

@@ -10,8 +10,8 @@ use cluster::HarnessError;
 use history::{History, NodeId, Phase, Time};
 
 impl StopTime {
-    /// Returns the time at which to stop this run, and reports it if it follows from an event. A run that `branches` can stop
-    /// only in its main phase.
+    /// Returns the time at which to stop this run, and reports it if it follows from an event. A run that
+    /// `branches` can stop only in its main phase.
     ///
     /// # Errors
     /// If the run has no such event, did not reach the time, or cannot be read.
@@ -83,12 +83,13 @@ impl StopEvent {
     }
 }
 
-/// Returns when a node reported to be the leader that was not among the last ones to do so. `leaders` has all changes, as in
-/// [`Observations::leaders`]. The first leaders of a run do not count.
+/// Returns when a node reported to be the leader that was not among the last ones to do so. `leaders` has all
+/// changes, as in [`Observations::leaders`]. The first leaders of a run do not count.
 fn new_leaders(leaders: &[(Time, Vec<NodeId>)]) -> Vec<(Time, NodeId)> {
     let known: Vec<_> = leaders.iter().filter(|(_, nodes)| !nodes.is_empty()).collect();
     let new = known.windows(2).filter_map(|pair| {
-        let ((_, before), (time, nodes)) = (pair[0], pair[1]);
+        let (_, before) = pair[0];
+        let (time, nodes) = pair[1];
         Some((*time, *nodes.iter().find(|node| !before.contains(node))?))
     });
     new.collect()

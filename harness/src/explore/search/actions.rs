@@ -9,7 +9,8 @@ use nemesis::internal::{Intent, Strike, describe};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The lengths of holds, in milliseconds. A cluster that tolerates no pause gets only what any busy machine does to a thread.
+/// The lengths of holds, in milliseconds. A cluster that tolerates no pause gets only what any busy machine
+/// does to a thread.
 const HOLDS: [u64; 6] = [10, 30, 150, 150, 400, 400];
 const SHORT_HOLDS: [u64; 2] = [10, 50];
 /// The time for the longest hold, a restart and some requests.
@@ -40,7 +41,8 @@ pub struct Promise {
     pub roles: Roles,
     /// The roles that the user neither builds nor mounts, if there are others.
     pub stock_roles: Vec<String>,
-    /// If a test runner is the load, the milliseconds that part its requests into equal shares. Nothing happens at other times.
+    /// If a test runner is the load, the milliseconds that part its requests into equal shares. Nothing
+    /// happens at other times.
     pub requests: Vec<u64>,
     pub nodes: u16,
     /// The length of the main phase.
@@ -63,7 +65,8 @@ impl Action {
         [Hold, StopDuringHold, StopAfterHold, Kill, PowerCut, Isolate, Pause, Fail, Administer]
     };
 
-    /// Returns the actions that make sense at a place. Other machines and disks see only calls, so a fault at once needs no other place.
+    /// Returns the actions that make sense at a place. Other machines and disks see only calls, so a fault at
+    /// once needs no other place.
     pub fn at(place: &str) -> &'static [Action] {
         use Action::*;
         match PlaceKind::of(place) {
@@ -108,7 +111,8 @@ impl Promise {
             .any(|it| it.description.name == "pause" && matches!(it.of, None | Some(Selector::All)))
     }
 
-    /// Keeps only a share of the faults of the definition. One of them may have a bug of its own, which would end each run before any other shows.
+    /// Keeps only a share of the faults of the definition. One of them may have a bug of its own, which would
+    /// end each run before any other shows.
     pub fn keep_custom_faults(&mut self, share: f64, rng: &mut Rng) {
         self.faults.retain(|fault| fault.description.name != "own" || rng.coin(share));
     }
@@ -136,7 +140,8 @@ impl Promise {
         action == Action::Hold || !self.faults_of(action).is_empty()
     }
 
-    /// Returns how many stops leave the nodes time to serve. Further ones would meet the functions of requests only during recoveries.
+    /// Returns how many stops leave the nodes time to serve. Further ones would meet the functions of
+    /// requests only during recoveries.
     pub fn most_stops(&self) -> u64 {
         // The rest of an ordinary suite fails after the first.
         if !self.requests.is_empty() {
@@ -183,8 +188,8 @@ impl Promise {
             intent = intent.of(Selector::All);
         }
 
-        // Before a stop, the other threads need time to store what they have seen. At a call they need only answer, and would
-        // otherwise store what it has not.
+        // Before a stop, the other threads need time to store what they have seen. At a call they need only
+        // answer, and would otherwise store what it has not.
         let holds = match (action, self.holds(intent.of.as_ref())) {
             (Action::StopDuringHold, all) if !PlaceKind::of(place).is_code() => &all[..2],
             (Action::StopDuringHold | Action::StopAfterHold, all) => &all[1..],
@@ -208,7 +213,8 @@ impl Promise {
             None => from,
         };
 
-        // A node mostly comes back at once, which leaves time for more strikes, and sometimes when it has fallen behind.
+        // A node mostly comes back at once, which leaves time for more strikes, and sometimes when it has
+        // fallen behind.
         let lasting = if is_stop && rng.below(8) > 0 {
             rng.between(1, 100)
         } else {

@@ -63,12 +63,15 @@ impl Aim {
         promise.keep_custom_faults(0.3, &mut streams.split("kept operations"));
         let has_stock = streams.split("stock").coin(tuning.stock_services);
 
-        let (roles, mut holds, mut faults) = (promise.roles.clone(), Queue::default(), Queue::default());
+        let roles = promise.roles.clone();
+        let mut holds = Queue::default();
+        let mut faults = Queue::default();
         if let Some(scope) = ledger.scopes.get(scope) {
             let changed = ledger.systems.get(&scope.system).map(|it| &it.changed).filter(|it| !it.is_empty());
             let is_allowed = Action::ALL.map(|action| promise.allows(action));
             for (name, place) in scope.places.iter().filter(|(_, place)| place.is_reached) {
-                let (chance, role) = (scope.chance_of(place), roles.of(NodeId(place.node)));
+                let chance = scope.chance_of(place);
+                let role = roles.of(NodeId(place.node));
                 if !has_stock && role.is_some_and(|it| promise.stock_roles.iter().any(|stock| stock == it)) {
                     continue;
                 }
@@ -81,7 +84,8 @@ impl Aim {
             }
         }
 
-        // A blind run of a cluster has many faults of the swarm, which reach rare code but leave no time for more stops.
+        // A blind run of a cluster has many faults of the swarm, which reach rare code but leave no time for
+        // more stops.
         let may_stop = !is_blind(self.seed) || promise.nodes == 1;
         let is_first = holds.own_pairs() + faults.own_pairs() == 0;
         let mut draft = Draft {
@@ -96,7 +100,8 @@ impl Aim {
             strategy: "",
         };
         for strategy in strategies::ALL {
-            let (mut rng, share) = (streams.split(strategy.name), (strategy.share)(tuning));
+            let mut rng = streams.split(strategy.name);
+            let share = (strategy.share)(tuning);
             let has_room = !draft.is_complete && (draft.may_stop || !strategy.stops_often);
             if has_room && (rng.coin(share) || is_first && share > 0.0) {
                 draft.strategy = strategy.name;
@@ -117,7 +122,8 @@ impl<'d> Draft<'d> {
         self.push(strike, Some((pair.name.to_owned(), pair.action)));
     }
 
-    /// Keeps later strategies from adding stops, which would end a long hold, a shutdown or a catch-up before it has had its effect.
+    /// Keeps later strategies from adding stops, which would end a long hold, a shutdown or a catch-up before
+    /// it has had its effect.
     pub fn forbid_further_stops(&mut self) {
         self.may_stop = false;
     }
@@ -131,14 +137,16 @@ impl<'d> Draft<'d> {
         }
     }
 
-    /// Parts the run into `count` periods, in milliseconds. Its last tenth shows what the last strike has done.
+    /// Parts the run into `count` periods, in milliseconds. Its last tenth shows what the last strike has
+    /// done.
     pub fn slots(&self, count: u64) -> Vec<(u64, u64)> {
         let length = (self.promise.milliseconds * 9 / 10 / count.max(1)).max(1);
         (0..count).map(|slot| (slot * length, length)).collect()
     }
 
-    /// Adds strikes at the pairs of a queue that were tried least, of which about one hits in each of `count` periods. A small program
-    /// gets its pairs several times, because a strike meets another thread only now and then.
+    /// Adds strikes at the pairs of a queue that were tried least, of which about one hits in each of `count`
+    /// periods. A small program gets its pairs several times, because a strike meets another thread only now
+    /// and then.
     pub fn fill_slots(&mut self, all: &Queue<'d>, count: u64, rng: &mut Rng) {
         let mut queue = all.clone();
         for (slot, length) in self.slots(count) {

@@ -3,7 +3,8 @@
 use super::record::{Record, Tally};
 use std::collections::BTreeMap;
 
-/// Returns the table of a search. `runs` has the records of each run, with the places of the strikes that its smallest runs still need.
+/// Returns the table of a search. `runs` has the records of each run, with the places of the strikes that its
+/// smallest runs still need.
 pub fn table<'r>(runs: impl Iterator<Item = (&'r [Record], Vec<&'r str>)>) -> String {
     let mut sums = BTreeMap::<&str, [usize; 4]>::new();
     for (records, deciding) in runs {

@@ -1,4 +1,5 @@
-//! A corpus: a directory with one file of records for each search. Corpora are joined by putting their files together.
+//! A corpus: a directory with one file of records for each search. Corpora are joined by putting their files
+//! together.
 
 use super::Record;
 use crate::store::files;
@@ -22,7 +23,8 @@ struct Header {
     records: usize,
 }
 
-/// Reads all records, the oldest first. A damaged file is left out with a warning: a cache must not end a nightly job.
+/// Reads all records, the oldest first. A damaged file is left out with a warning: a cache must not end a
+/// nightly job.
 ///
 /// # Errors
 /// If the directory exists and cannot be listed.

@@ -1,4 +1,5 @@
-//! What the searches of a system have reached and tried, and what they never have: for the terminal and for a page.
+//! What the searches of a system have reached and tried, and what they never have: for the terminal and for a
+//! page.
 
 use super::Ledger;
 use crate::report::count::counted;
@@ -44,9 +45,10 @@ impl Coverage {
             *places.entry(name).or_default() |= pairs > 0;
         }
 
-        let kinds = Vec::from_iter(
-            places.iter().map(|(name, is_struck)| (name.split(':').next().unwrap_or_default(), *is_struck)),
-        );
+        let kinds: Vec<_> = places
+            .iter()
+            .map(|(name, is_struck)| (name.split(':').next().unwrap_or_default(), *is_struck))
+            .collect();
         let counted =
             |all: &[(&str, bool)]| (all[0].0.to_owned(), all.len(), all.iter().filter(|it| it.1).count());
         coverage.kinds = kinds.chunk_by(|one, other| one.0 == other.0).map(counted).collect();
@@ -58,7 +60,9 @@ impl Coverage {
             let module = modules.entry(&function.module).or_default();
             let is_reached = places.contains_key(&*format!("function:{name}"));
             (module.all, module.reached) = (module.all + 1, module.reached + usize::from(is_reached));
-            module.never.extend((!is_reached).then(|| name.clone()));
+            if !is_reached {
+                module.never.push(name.clone());
+            }
         }
         coverage.modules =
             modules.into_iter().map(|(name, it)| Module { name: name.to_owned(), ..it }).collect();
@@ -73,13 +77,14 @@ impl Coverage {
         if kinds.is_empty() {
             return format!("\nno place in {system} was reached, so no run had strikes\n");
         }
-        let kinds = Vec::from_iter(
-            kinds.iter().map(|(kind, reached, struck)| format!("{struck} of {reached} {kind} places")),
-        );
+        let kinds: Vec<_> = kinds
+            .iter()
+            .map(|(kind, reached, struck)| format!("{struck} of {reached} {kind} places"))
+            .collect();
         let mut text = format!("\nplaces in {system} that this search and earlier ones have reached:\n");
         let _ = writeln!(text, "  struck:     {}", kinds.join(", "));
-        let (pairs, tries) =
-            (counted(*pairs, "pair", "pairs"), counted(*tries, "aimed strike", "aimed strikes"));
+        let pairs = counted(*pairs, "pair", "pairs");
+        let tries = counted(*tries, "aimed strike", "aimed strikes");
         let _ = writeln!(text, "  tried:      {pairs} of a place and an action, in {tries}");
 
         let (reached, all) = modules.iter().fold((0, 0), |sum, it| (sum.0 + it.reached, sum.1 + it.all));

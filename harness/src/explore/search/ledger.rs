@@ -7,7 +7,8 @@ use crate::run::places::Explored;
 use linux::virtual_time::internal::{Catalogued, Depth, Survey, Visit};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A place that a run reaches within so many milliseconds, and before any fault, is taken to recur all the time.
+/// A place that a run reaches within so many milliseconds, and before any fault, is taken to recur all the
+/// time.
 const STEADY_WITHIN: u64 = 1_000;
 
 #[derive(Debug, Default)]
@@ -72,7 +73,9 @@ pub(super) fn functions_in(place: &str) -> impl Iterator<Item = &str> {
 impl Ledger {
     pub fn of<'r>(records: impl IntoIterator<Item = &'r Record>) -> Ledger {
         let mut ledger = Ledger::default();
-        records.into_iter().for_each(|record| ledger.add(record));
+        for record in records {
+            ledger.add(record);
+        }
         ledger
     }
 
@@ -95,9 +98,9 @@ impl Ledger {
             Record::Tried { scope, seed, pairs, missed, .. } => {
                 self.last_seed = self.last_seed.max(*seed % (u64::MAX / 2));
                 let places = &mut self.scope(scope).places;
-                pairs.iter().for_each(|(name, action)| {
-                    places.entry(name.clone()).or_default().tries[*action as usize] += 1
-                });
+                for (name, action) in pairs.iter() {
+                    places.entry(name.clone()).or_default().tries[*action as usize] += 1;
+                }
                 if let Some(place) = missed.as_ref().and_then(|name| places.get_mut(name)) {
                     (place.is_reached, place.is_steady) = (false, false);
                 }
@@ -121,7 +124,9 @@ impl Ledger {
                 Some(now) => functions.insert(function.clone(), now.clone()),
                 None => functions.remove(function),
             };
-            changed.extend((is_new_build && before != *now).then(|| function.clone()));
+            if is_new_build && before != *now {
+                changed.insert(function.clone());
+            }
         }
         for scope in self.scopes.values_mut().filter(|scope| scope.system == name && !changed.is_empty()) {
             let is_gone = |function: &str| changed.contains(function) && !functions.contains_key(function);
@@ -130,12 +135,15 @@ impl Ledger {
                 .places
                 .iter_mut()
                 .filter(|(place, _)| functions_in(place).any(|it| changed.contains(it)));
-            affected.for_each(|(_, place)| place.tries = Default::default());
+            for (_, place) in affected {
+                place.tries = Default::default();
+            }
         }
         system.changed.extend(changed);
     }
 
-    /// Counts the places that a run has reached. A corpus does without these counts, since a few runs give them back.
+    /// Counts the places that a run has reached. A corpus does without these counts, since a few runs give
+    /// them back.
     pub(super) fn count(&mut self, scope: &str, depth: Depth, survey: &Survey) {
         let scope = self.scope(scope);
         scope.surveys = [scope.surveys[0] + u32::from(depth == Depth::All), scope.surveys[1] + 1];
@@ -147,7 +155,8 @@ impl Ledger {
     /// Returns the records of a run.
     pub(super) fn news(&self, system: &str, scope: &str, aim: &Aim, explored: Explored) -> Vec<Record> {
         let Explored { survey, hits, first_fault, .. } = explored;
-        let (known, mut records) = (self.scopes.get(scope), Vec::new());
+        let known = self.scopes.get(scope);
+        let mut records = Vec::new();
 
         for (file, functions) in survey.functions {
             let before =
@@ -155,16 +164,14 @@ impl Ledger {
             let gone =
                 before.keys().filter(|name| !functions.contains_key(*name)).map(|name| (name.clone(), None));
             let new = functions.iter().filter(|(name, now)| before.get(*name) != Some(now));
-            let changes =
-                BTreeMap::from_iter(gone.chain(new.map(|(name, now)| (name.clone(), Some(now.clone())))));
-            records.extend((!changes.is_empty()).then(|| Record::Functions {
-                system: system.to_owned(),
-                file,
-                changes,
-            }));
+            let changes: BTreeMap<_, _> =
+                gone.chain(new.map(|(name, now)| (name.clone(), Some(now.clone())))).collect();
+            if !changes.is_empty() {
+                records.push(Record::Functions { system: system.to_owned(), file, changes });
+            }
         }
 
-        let strikes = Vec::from_iter(aim.strikes.iter().filter(|strike| hits.contains(strike)).cloned());
+        let strikes: Vec<_> = aim.strikes.iter().filter(|strike| hits.contains(strike)).cloned().collect();
         let run = Run { seed: aim.seed, strikes, first_fault };
         let mut places = survey.places;
         places.retain(|name, visit| {
@@ -188,7 +195,8 @@ impl Ledger {
         }
 
         let pairs = aim.chosen.iter().filter(|it| hits.contains(&it.strike)).filter_map(|it| it.pair.clone());
-        let (scope, pairs) = (scope.to_owned(), Vec::from_iter(pairs));
+        let scope = scope.to_owned();
+        let pairs = Vec::from_iter(pairs);
 
         records.push(Record::Tried {
             scope: scope.clone(),
@@ -198,12 +206,9 @@ impl Ledger {
             strategies,
             new_places,
         });
-        records.extend((!places.is_empty()).then(|| Record::Reached {
-            system: system.to_owned(),
-            scope,
-            run,
-            places,
-        }));
+        if !places.is_empty() {
+            records.push(Record::Reached { system: system.to_owned(), scope, run, places });
+        }
         records
     }
 }

@@ -1,4 +1,5 @@
-//! Guides a sweep: gives its runs strikes at the places that were tried least, and remembers where they have been.
+//! Guides a sweep: gives its runs strikes at the places that were tried least, and remembers where they have
+//! been.
 //!
 //! Each run leaves [`Record`]s. The [`Ledger`] is their sum, and a corpus keeps them for later searches.
 
@@ -64,8 +65,8 @@ impl Guide {
 
     /// Chooses the strikes of the next run of a scope. Without a promise, it gets none.
     pub fn aim(&mut self, scope: &str, seed: u64, promise: Option<Promise>) -> Aim {
-        let (progress, mut rng) =
-            (self.scopes.entry(scope.to_owned()).or_default(), Rng::new(seed).split("search"));
+        let progress = self.scopes.entry(scope.to_owned()).or_default();
+        let mut rng = Rng::new(seed).split("search");
         progress.begun += 1;
 
         let is_whole = !progress.is_surveyed || rng.coin(self.tuning.whole_surveys);
@@ -105,9 +106,13 @@ impl Guide {
         progress.baseline = progress.baseline.take().or_else(|| explored.as_ref()?.baseline.clone());
         progress.is_surveyed |= explored.as_ref().is_some_and(|it| !it.survey.places.is_empty());
 
-        explored.iter().for_each(|explored| self.ledger.count(scope, aim.depth, &explored.survey));
+        for explored in explored.iter() {
+            self.ledger.count(scope, aim.depth, &explored.survey);
+        }
         let records = explored.map_or(Vec::new(), |explored| self.ledger.news(system, scope, aim, explored));
-        records.iter().for_each(|record| self.ledger.add(record));
+        for record in records.iter() {
+            self.ledger.add(record);
+        }
         records
     }
 }

@@ -1,7 +1,8 @@
 //! The order in which pairs of a place and an action get their turns.
 //!
-//! Within a class of places, those that were tried least come first. The classes share the strikes, or a few renames would wait for
-//! thousands of functions, and the functions of each request for some that hardly any run reaches.
+//! Within a class of places, those that were tried least come first. The classes share the strikes, or a few
+//! renames would wait for thousands of functions, and the functions of each request for some that hardly any
+//! run reaches.
 
 use super::actions::Action;
 use super::ledger::Place;
@@ -56,8 +57,8 @@ type Ranks<'l> = BTreeMap<(u32, u32), Vec<Pair<'l>>>;
 pub struct Queue<'l>(BTreeMap<Class<'l>, Ranks<'l>>);
 
 impl Class<'_> {
-    /// Threads meet in the functions that each request passes, and a disk keeps what a fault has done. Libraries have more code than a
-    /// program, and more users who have tested it.
+    /// Threads meet in the functions that each request passes, and a disk keeps what a fault has done.
+    /// Libraries have more code than a program, and more users who have tested it.
     fn weight(self) -> f64 {
         match (self.sort, self.frequency) {
             _ if !self.is_own => 0.1,
@@ -83,8 +84,8 @@ impl<'l> Queue<'l> {
             false => Frequency::Rare,
         };
 
-        // A power cut shows most of what a kill does, and a plain hold is often followed by some stop anyway. But the
-        // moments after a rare event come only once.
+        // A power cut shows most of what a kill does, and a plain hold is often followed by some stop anyway.
+        // But the moments after a rare event come only once.
         let tries = place.tries[action as usize];
         let delay = match action {
             Action::StopDuringHold | Action::PowerCut | Action::Hold => 0,
@@ -108,7 +109,8 @@ impl<'l> Queue<'l> {
         self.take(self.draw_class(is_wanted, rng)?, rng)
     }
 
-    /// Draws the class of the next strike. A class that has completed more rounds than others gets a lower share.
+    /// Draws the class of the next strike. A class that has completed more rounds than others gets a lower
+    /// share.
     pub fn draw_class(&self, is_wanted: impl Fn(&Class<'l>) -> bool, rng: &mut Rng) -> Option<Class<'l>> {
         let rounds = |ranks: &Ranks<'_>| ranks.keys().next().map_or(0, |rank| rank.0);
         let has_urgent = self.0.keys().any(|class| class.is_urgent);
@@ -122,7 +124,8 @@ impl<'l> Queue<'l> {
         let least = usual.map(|(_, ranks)| rounds(ranks)).min().unwrap_or(0);
 
         let is_open = |it: &Class<'_>| if has_urgent { it.is_urgent } else { it.is_own || !has_untried };
-        let (mut sum, mut drawn) = (0.0, None);
+        let mut sum = 0.0;
+        let mut drawn = None;
         for (class, ranks) in self.0.iter().filter(|(it, _)| is_open(it) && is_wanted(it)) {
             let size = f64::from((ranks.values().map(Vec::len).sum::<usize>() + 1).ilog2());
             let lead = (f64::from(rounds(ranks)) + 1.0) / (f64::from(least) + 1.0);

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Record {
-    /// The own functions of a file differ from those before: these are new or changed, and those without a value are gone.
+    /// The own functions of a file differ from those before: these are new or changed, and those without a
+    /// value are gone.
     Functions { system: String, file: String, changes: BTreeMap<String, Option<Catalogued>> },
     /// A run was the first to reach these places, or to show that they are steady.
     Reached { system: String, scope: String, run: Run, places: BTreeMap<String, Visit> },

@@ -17,7 +17,8 @@ fn parsed(text: &str) -> Strike {
     Strike::parse(text, &Registry::default()).unwrap()
 }
 
-/// A program of which each run reaches all functions but one, and as many in a library. `build` is the digest of the first.
+/// A program of which each run reaches all functions but one, and as many in a library. `build` is the digest
+/// of the first.
 struct Program {
     functions: u32,
     build: u32,
@@ -40,10 +41,9 @@ impl Program {
                     .insert(format!("function:{name}{number}"), Visit { is_own, first: Some((5, 1)) });
             }
         }
-        survey.places.extend(
-            (aim.seed % 5 == RARE_SEED)
-                .then(|| ("rename:rare".to_owned(), Visit { is_own: true, first: Some((7_000, 1)) })),
-        );
+        if aim.seed % 5 == RARE_SEED {
+            survey.places.insert("rename:rare".to_owned(), Visit { is_own: true, first: Some((7_000, 1)) });
+        }
 
         let hits =
             aim.strikes.iter().filter(|it| *it != NONE && survey.places.contains_key(parsed(it).at.place));
@@ -88,7 +88,7 @@ fn a_second_search_repeats_hardly_a_pair_and_begins_with_what_has_changed() {
 fn each_pair_gets_its_turn_also_at_a_rare_place() {
     let records = Program { functions: 5, build: 1 }.search(&[], 120);
     let count = |part| {
-        BTreeSet::from_iter(pairs(&records).into_iter().filter(|(place, _)| place.contains(part))).len()
+        pairs(&records).into_iter().filter(|(place, _)| place.contains(part)).collect::<BTreeSet<_>>().len()
     };
     assert_eq!(["own", "rare", "library"].map(count), [15, 4, 15]);
 
@@ -100,14 +100,17 @@ fn each_pair_gets_its_turn_also_at_a_rare_place() {
 #[test]
 fn a_strategy_can_be_left_out_and_the_others_are_recorded_with_their_hits() {
     let used = |tuning: &str| {
-        let (mut guide, program) = (Guide::new(Ledger::of(&[])), Program { functions: 30, build: 1 });
+        let mut guide = Guide::new(Ledger::of(&[]));
+        let program = Program { functions: 30, build: 1 };
         guide.tuning = tuning.parse().unwrap();
-        let runs = Vec::from_iter((2..30).map(|seed| {
-            let aim = guide.aim("db", seed, Some(promise("kill,pause", 1)));
-            guide.learn(("db", "db"), &aim, Some(program.run(&aim)), 1.0)
-        }));
+        let runs: Vec<_> = (2..30)
+            .map(|seed| {
+                let aim = guide.aim("db", seed, Some(promise("kill,pause", 1)));
+                guide.learn(("db", "db"), &aim, Some(program.run(&aim)), 1.0)
+            })
+            .collect();
         let table = contributions::table(runs.iter().map(|records| (&records[..], Vec::new())));
-        Vec::from_iter(table.lines().skip(2).filter_map(|line| line.split_whitespace().next())).join(" ")
+        table.lines().skip(2).filter_map(|line| line.split_whitespace().next()).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(used("rare_code=0"), "graceful_stops holds long_holds random_holds stops");
     assert_eq!(
@@ -119,7 +122,8 @@ fn a_strategy_can_be_left_out_and_the_others_are_recorded_with_their_hits() {
 
 #[test]
 fn a_run_of_custom_faults_has_few_kills_and_no_other_strategy() {
-    let (mut guide, program) = (Guide::new(Ledger::default()), Program { functions: 30, build: 1 });
+    let mut guide = Guide::new(Ledger::default());
+    let program = Program { functions: 30, build: 1 };
     guide.tuning.custom_faults = 1.0;
     let first = guide.aim("db", RARE_SEED, None);
     guide.learn(("db", "db"), &first, Some(program.run(&first)), 1.0);
@@ -153,11 +157,10 @@ fn stock_services_get_few_strikes() {
     with_stock.roles = Roles::new(('a'..='j').map(|name| (name.to_string(), 1)));
     with_stock.stock_roles = ('b'..='j').map(String::from).collect();
 
-    let pairs = Vec::from_iter(
-        (3..23)
-            .flat_map(|seed| guide.aim("db", seed, Some(with_stock.clone())).chosen)
-            .filter_map(|it| it.pair),
-    );
+    let pairs: Vec<_> = (3..23)
+        .flat_map(|seed| guide.aim("db", seed, Some(with_stock.clone())).chosen)
+        .filter_map(|it| it.pair)
+        .collect();
     let own = pairs.iter().filter(|(place, _)| place.ends_with('0')).count();
     assert!(3 * own > 2 * pairs.len(), "{own} of {}", pairs.len());
 }
@@ -176,25 +179,27 @@ fn what_runs_only_after_an_early_fault_is_not_steady() {
 
 #[test]
 fn no_stop_ends_a_long_hold_a_shutdown_or_an_outage_with_restarts() {
-    let (mut guide, program) = (Guide::new(Ledger::default()), Program { functions: 30, build: 1 });
+    let mut guide = Guide::new(Ledger::default());
+    let program = Program { functions: 30, build: 1 };
     let first = guide.aim("db", 2, None);
     guide.learn(("db", "db"), &first, Some(program.run(&first)), 1.0);
-    let runs =
-        Vec::from_iter((3..100).map(|seed| guide.aim("db", seed, Some(promise("kill,pause,partition", 3)))));
+    let runs: Vec<_> =
+        (3..100).map(|seed| guide.aim("db", seed, Some(promise("kill,pause,partition", 3)))).collect();
     let has = |aim: &Aim, strategy, fault| {
         aim.chosen.iter().any(|it| it.strategy == strategy && it.strike.contains(fault))
     };
 
     assert!(runs.iter().any(|aim| has(aim, "stops", "kill")));
     for (strategy, fault) in [("long_holds", "hold"), ("graceful_stops", "terminate"), ("outages", "kill")] {
-        let own = Vec::from_iter(runs.iter().filter(|aim| has(aim, strategy, fault)));
+        let own: Vec<_> = runs.iter().filter(|aim| has(aim, strategy, fault)).collect();
         assert!(!own.is_empty() && own.iter().all(|aim| !has(aim, "stops", "")), "{strategy}");
     }
 }
 
 #[test]
 fn strikes_stay_within_the_promise() {
-    let (promise, mut rng) = (promise("crash:lost:n3,partition:isolate:one", 3), Rng::new(1));
+    let promise = promise("crash:lost:n3,partition:isolate:one", 3);
+    let mut rng = Rng::new(1);
     let all =
         Action::ALL.repeat(30).into_iter().filter_map(|it| promise.strike(("sync:save", it), 0, &mut rng));
     let mut faults = BTreeSet::new();
@@ -207,7 +212,8 @@ fn strikes_stay_within_the_promise() {
 
 #[test]
 fn a_corpus_is_read_whole_or_not_at_all() {
-    let (program, directory) = (Program { functions: 3, build: 1 }, tempfile::tempdir().unwrap());
+    let program = Program { functions: 3, build: 1 };
+    let directory = tempfile::tempdir().unwrap();
     let records = program.search(&[], 4);
     corpus::write(directory.path(), "a", &Vec::from_iter(&records)).unwrap();
     let text = crate::store::files::read_text(directory.path(), "a.corpus.jsonl").unwrap();
@@ -215,9 +221,11 @@ fn a_corpus_is_read_whole_or_not_at_all() {
     assert!((0..text.len() - 1).all(|end| corpus::parse(&text[..end]).is_err()));
 
     // Damage that leaves valid records must not end a search.
-    let (mut rng, mut readable) = (Rng::new(1), 0);
+    let mut rng = Rng::new(1);
+    let mut readable = 0;
     for _ in 0..tiers::scaled(200, 20_000) {
-        let (at, mut damaged) = (rng.below(text.len() as u64) as usize, text.clone());
+        let at = rng.below(text.len() as u64) as usize;
+        let mut damaged = text.clone();
         damaged.replace_range(at..=at, rng.pick(&["", ",", "@", "x", "18446744073709551615"]).unwrap());
         if let Ok(records) = corpus::parse(&damaged) {
             program.search(&records, 3);

@@ -1,5 +1,5 @@
-//! The shares and lengths of a search. The hidden option `--tuning` changes them, as in `holds=0,rare_counts=[20]`, so that
-//! the worth of each can be measured.
+//! The shares and lengths of a search. The hidden option `--tuning` changes them, as in
+//! `holds=0,rare_counts=[20]`, so that the worth of each can be measured.
 
 use serde::Deserialize;
 use std::str::FromStr;
@@ -22,8 +22,8 @@ pub struct Tuning {
     pub whole_surveys: f64,
     /// The share of the runs in which the places of stock services count like those of the user's own.
     pub stock_services: f64,
-    /// The numbers of stops and of holds that a run can have. Systems differ in how long they take to recover. A hold costs nothing,
-    /// but many leave a system little time to work.
+    /// The numbers of stops and of holds that a run can have. Systems differ in how long they take to
+    /// recover. A hold costs nothing, but many leave a system little time to work.
     pub stop_counts: Vec<u64>,
     pub hold_counts: Vec<u64>,
     /// The numbers of stops that can be drawn to wait for rare code throughout a run.

@@ -13,7 +13,8 @@ use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 use workloads::ScheduledCall;
 
-/// The numbers of operations and of faults that a reader can follow. Only a larger run is worth a stubborn effort.
+/// The numbers of operations and of faults that a reader can follow. Only a larger run is worth a stubborn
+/// effort.
 pub const READABLE: (usize, usize) = (10, 4);
 
 /// A version of a run with fewer operations, faults, nodes or clients, which may still show the anomaly.
@@ -41,8 +42,8 @@ pub struct Candidate {
 
 impl Display for Candidate {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (nodes, clients) =
-            (counted(self.nodes, "node", "nodes"), counted(self.clients, "client", "clients"));
+        let nodes = counted(self.nodes, "node", "nodes");
+        let clients = counted(self.clients, "client", "clients");
         write!(f, "{}, {nodes}, {clients}, {:.2} s", super::size_text(self.size()), self.time.as_secs_f64())?;
         let which = if self.strikes.len() > 1 { "last " } else { "" };
         self.strikes
@@ -134,7 +135,8 @@ impl Candidate {
         self
     }
 
-    /// Returns the runs in which the fault at this place and the next of its kind are one fault, at the time of either.
+    /// Returns the runs in which the fault at this place and the next of its kind are one fault, at the time
+    /// of either.
     pub fn merging_fault(&self, place: usize) -> Vec<Candidate> {
         let mut later = self.faults.iter().enumerate().skip(place + 1);
         let next = later.find_map(|(next, step)| Some((next, union(&self.faults[place], step)?)));
@@ -172,7 +174,8 @@ impl Candidate {
         self
     }
 
-    /// Keeps only the first `nodes` nodes. Operations on the others are sent to these; faults of the others are left out.
+    /// Keeps only the first `nodes` nodes. Operations on the others are sent to these; faults of the others
+    /// are left out.
     pub fn with_nodes(mut self, nodes: u16) -> Candidate {
         for call in self.operations.main.iter_mut().chain(&mut self.operations.finale) {
             call.node = NodeId((call.node.0 - 1) % nodes + 1);
@@ -226,7 +229,8 @@ impl Candidate {
         Candidate { time: self.time + added, ..self }
     }
 
-    /// Returns the times of the operations and faults that come while a fault is in force, and the end if one lasts until then.
+    /// Returns the times of the operations and faults that come while a fault is in force, and the end if one
+    /// lasts until then.
     pub fn times_under_faults(&self) -> Vec<Time> {
         let mut times = self.times();
         times.push(Time::ZERO + self.time);
@@ -243,7 +247,8 @@ impl Candidate {
         times
     }
 
-    /// Puts a further pause of `gap` before each of these ascending times, and holds threads for `gap` longer.
+    /// Puts a further pause of `gap` before each of these ascending times, and holds threads for `gap`
+    /// longer.
     pub fn with_pauses(mut self, before: &[Time], gap: Duration) -> Candidate {
         let calls = self.operations.main.iter_mut().map(|call| &mut call.time);
         for time in calls.chain(self.faults.iter_mut().map(|step| &mut step.at)) {
@@ -276,9 +281,11 @@ impl Candidate {
         self
     }
 
-    /// Shortens all longer pauses between operations and faults to `longest`, and ends the main phase after the last one.
+    /// Shortens all longer pauses between operations and faults to `longest`, and ends the main phase after
+    /// the last one.
     pub fn compact(mut self, longest: Duration) -> Candidate {
-        let (mut before, mut now) = (Time::ZERO, Time::ZERO);
+        let mut before = Time::ZERO;
+        let mut now = Time::ZERO;
         let mut moved = BTreeMap::new();
         for time in self.times() {
             now = now + time.since(before).min(longest);
@@ -300,7 +307,9 @@ impl Candidate {
         {
             time.0 -= by_ns;
         }
-        self.strikes.iter_mut().filter(|it| Time::ZERO + it.from >= from).for_each(|it| it.from -= by);
+        for it in self.strikes.iter_mut().filter(|it| Time::ZERO + it.from >= from) {
+            it.from -= by;
+        }
         self.time = Duration::from_millis(self.time.saturating_sub(by).as_millis() as u64 + 1);
         self
     }
@@ -312,7 +321,8 @@ fn repair_of(step: &Step) -> Kind {
     if kind == FaultKind::Crash { FaultKind::Kill.into() } else { kind }
 }
 
-/// Returns whether a step leaves nothing of an earlier one: it repairs its kind, starts its nodes, or replaces it on them.
+/// Returns whether a step leaves nothing of an earlier one: it repairs its kind, starts its nodes, or
+/// replaces it on them.
 fn ends(later: &Step, earlier: &Step) -> bool {
     use history::Fault::{Press, Resume, Sicken, Skew, Start};
     let Action::Exact(ending) = &later.action else { return false };
@@ -344,10 +354,10 @@ fn union(one: &Step, other: &Step) -> Option<history::Fault> {
     match (&mut both, other) {
         (Kill { nodes } | Crash { nodes, .. }, Kill { nodes: more } | Crash { nodes: more, .. })
         | (Pause { nodes }, Pause { nodes: more }) => {
-            *nodes = BTreeSet::from_iter(nodes.iter().chain(more).copied()).into_iter().collect();
+            *nodes = nodes.iter().chain(more).copied().collect::<BTreeSet<_>>().into_iter().collect();
         }
         (Cut { links, shape }, Cut { links: more, .. }) => {
-            *links = BTreeSet::from_iter(links.iter().chain(more).copied()).into_iter().collect();
+            *links = links.iter().chain(more).copied().collect::<BTreeSet<_>>().into_iter().collect();
             "links".clone_into(shape);
         }
         _ => return None,
@@ -386,7 +396,7 @@ fn within(mut fault: Fault, count: u16) -> Option<Fault> {
         }
         Fault::Basic(Members { .. } | Repair { .. }) | Fault::Repair(_) => return Some(fault),
     };
-    (remaining > 0).then_some(fault)
+    if remaining > 0 { Some(fault) } else { None }
 }
 
 #[cfg(test)]

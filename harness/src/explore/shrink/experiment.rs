@@ -1,4 +1,5 @@
-//! The first candidate for an anomaly of a system that is its own model: its one experiment, which the workload repeats many times.
+//! The first candidate for an anomaly of a system that is its own model: its one experiment, which the
+//! workload repeats many times.
 
 use super::candidate::Candidate;
 use crate::spec::{Operations, TestSpec, api, setup};
@@ -22,8 +23,8 @@ pub fn of(whole: &Candidate, spec: &TestSpec, anomaly: &Anomaly, history: &Histo
     }
 
     // The strikes that have hit it wait from the beginning.
-    let (begin, entries) =
-        (history.began(Phase::Main)?, anomaly.events.iter().map(|it| &history.entries()[*it]));
+    let begin = history.began(Phase::Main)?;
+    let entries = anomaly.events.iter().map(|it| &history.entries()[*it]);
     let is_of_pair = |event: &Event| matches!(event, Event::Invoke { call, .. } if Request::of(call).is_some_and(|it| it.role == Role::Subject));
     let sent = entries.clone().find(|it| is_of_pair(&it.event)).map(|it| it.time);
     let mut hits = crate::spec::faults::strikes::of_hits(history).map(|(time, ..)| time);
@@ -35,7 +36,8 @@ pub fn of(whole: &Candidate, spec: &TestSpec, anomaly: &Anomaly, history: &Histo
         (strike.from, strike.at.nth) = (std::time::Duration::ZERO, None);
     }
 
-    // The faults of a comparison at rest come when the first reads are over. A race keeps the delays that were in force.
+    // The faults of a comparison at rest come when the first reads are over. A race keeps the delays that
+    // were in force.
     let faults = Vec::from_iter(
         entries.filter(|it| matches!(it.event, Event::Inject(_))).map(|it| Time::ZERO + it.time.since(begin)),
     );

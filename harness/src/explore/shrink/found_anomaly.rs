@@ -58,10 +58,11 @@ impl WantedAnomaly {
 /// Where an anomaly was found in a run.
 #[derive(Debug, Clone)]
 pub struct FoundAnomaly {
-    /// Parts of the operations that may suffice, the smallest first: those of the anomaly; with them all that concern no
-    /// single object, such as reads of the nodes' records; and all on the same objects.
+    /// Parts of the operations that may suffice, the smallest first: those of the anomaly; with them all that
+    /// concern no single object, such as reads of the nodes' records; and all on the same objects.
     pub parts: [Operations; 3],
-    /// The time of its last event since the beginning of the main phase; `None` if that is in the final phase.
+    /// The time of its last event since the beginning of the main phase; `None` if that is in the final
+    /// phase.
     pub last: Option<Time>,
     /// All calls of the final phase of the run.
     pub final_calls: Vec<ScheduledCall>,
@@ -93,10 +94,12 @@ impl FoundAnomaly {
         FoundAnomaly { parts, last, final_calls: Operations::select(history, clients, is_final).finale }
     }
 
-    /// Returns ever longer periods of the `whole` run around the anomaly, each moved to the beginning. A period is tried with the
-    /// operations of the anomaly first, so that the faults which remain are the ones that have hit these operations.
+    /// Returns ever longer periods of the `whole` run around the anomaly, each moved to the beginning. A
+    /// period is tried with the operations of the anomaly first, so that the faults which remain are the ones
+    /// that have hit these operations.
     pub fn growing_windows(&self, whole: &Candidate) -> Vec<Candidate> {
-        let ([own, _, related], end) = (&self.parts, Time::ZERO + whole.time);
+        let [own, _, related] = &self.parts;
+        let end = Time::ZERO + whole.time;
         let last = self.last.or(own.main.last().map(|call| call.time)).unwrap_or(end).min(end);
         let first = own.main.first().map_or(last, |call| call.time);
 
@@ -122,10 +125,12 @@ fn is_among(op: &Op<'_>, events: &[usize]) -> bool {
     [Some(op.invoked), op.completed].into_iter().flatten().any(|event| events.binary_search(&event).is_ok())
 }
 
-/// Returns the operations of these events, each with the few before it, and the few before it on its own object. These may have
-/// prepared the bug: a server that syncs at intervals only loses a write that closely follows another.
+/// Returns the operations of these events, each with the few before it, and the few before it on its own
+/// object. These may have prepared the bug: a server that syncs at intervals only loses a write that closely
+/// follows another.
 fn with_predecessors(events: &[usize], history: &History, clients: u32) -> Operations {
-    let (ops, mut kept) = (Vec::from_iter(history.ops()), BTreeSet::new());
+    let ops = Vec::from_iter(history.ops());
+    let mut kept = BTreeSet::new();
     for (place, named) in ops.iter().enumerate().filter(|(_, op)| is_among(op, events)) {
         let earlier = || ops[..=place].iter().rev();
         let related = earlier().filter(|op| op.call.key() == named.call.key());
@@ -136,9 +141,10 @@ fn with_predecessors(events: &[usize], history: &History, clients: u32) -> Opera
     Operations::select(history, clients, |op| kept.contains(&op.invoked))
 }
 
-/// Returns parts of the `whole` run that may suffice for an anomaly with this name, the smallest first: the operations of the
-/// first such anomaly; those of all of them, since an effect such as a lost write may hit another operation the next time; and
-/// the larger parts of [`FoundAnomaly`]. Before the largest of those, the first anomaly is tried with the operations just before it.
+/// Returns parts of the `whole` run that may suffice for an anomaly with this name, the smallest first: the
+/// operations of the first such anomaly; those of all of them, since an effect such as a lost write may hit
+/// another operation the next time; and the larger parts of [`FoundAnomaly`]. Before the largest of those,
+/// the first anomaly is tried with the operations just before it.
 pub fn parts_of(whole: &Candidate, report: &Report, name: &str, history: &History) -> Vec<Candidate> {
     let same = || report.anomalies.iter().filter(|anomaly| anomaly.name == name);
     let Some(first) = same().next() else { return Vec::new() };

@@ -1,12 +1,13 @@
 //! Leaves out items of a list as long as a property holds (delta debugging).
 
-/// Returns a part of `items` for which `holds` is true and from which no single item can be left out. `holds` must be
-/// true for all of them; it is called with parts that get smaller.
+/// Returns a part of `items` for which `holds` is true and from which no single item can be left out. `holds`
+/// must be true for all of them; it is called with parts that get smaller.
 pub fn minimize<T: Clone>(items: &[T], mut holds: impl FnMut(&[T]) -> bool) -> Vec<T> {
     let mut kept = items.to_vec();
     let mut size = kept.len().div_ceil(2);
     while size > 0 && !kept.is_empty() {
-        let (mut at, mut changed) = (0, false);
+        let mut at = 0;
+        let mut changed = false;
         while at < kept.len() {
             let end = (at + size).min(kept.len());
             let rest = [&kept[..at], &kept[end..]].concat();

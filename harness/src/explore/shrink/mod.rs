@@ -1,8 +1,9 @@
 //! Finds the smallest run that still shows an anomaly.
 //!
-//! The run is written down as a list of operations and faults, a [`Candidate`]. The shrinker first tries the parts of the recorded run
-//! that may suffice, the smallest first. Then [`passes`] leave out more, as long as the same checker finds the same anomaly. [`Trials`]
-//! runs the candidates: with many seeds in the simulator, several times on real clusters, and once where a run is exact but slow.
+//! The run is written down as a list of operations and faults, a [`Candidate`]. The shrinker first tries the
+//! parts of the recorded run that may suffice, the smallest first. Then [`passes`] leave out more, as long as
+//! the same checker finds the same anomaly. [`Trials`] runs the candidates: with many seeds in the simulator,
+//! several times on real clusters, and once where a run is exact but slow.
 
 pub mod candidate;
 mod experiment;
@@ -46,8 +47,8 @@ pub const NEARBY_FAULTS: &str = "TRIBUNAL_NEARBY_FAULTS";
 const TRIES_OF_WHOLE: u32 = 100;
 
 impl RunResult {
-    /// Searches for the smallest run with the first anomaly of this one, for at most five minutes, or 15 in a virtual machine.
-    /// The result has a directory of its own.
+    /// Searches for the smallest run with the first anomaly of this one, for at most five minutes, or 15 in a
+    /// virtual machine. The result has a directory of its own.
     ///
     /// # Errors
     /// If this run has no anomaly, or it did not occur again.
@@ -75,7 +76,8 @@ impl RunResult {
 /// When a shrinker gives up.
 #[derive(Debug, Default)]
 pub struct Limits {
-    /// The number of runs, which gives the same result on any machine. A long simulated run counts as several.
+    /// The number of runs, which gives the same result on any machine. A long simulated run counts as
+    /// several.
     pub runs: Option<u32>,
     /// The time, as a last limit; `None` to choose it by the target.
     pub time: Option<Duration>,
@@ -124,8 +126,11 @@ impl Shrinker {
             .ok_or_else(|| format!("its verdict is {}, so there is no anomaly to keep", analysis.verdict))?;
         let wanted = WantedAnomaly::new(report, anomaly, limits.symptom.clone());
         let whole = Candidate::recorded(&test.spec, file, history);
-        let experiment =
-            (report.checker == OWN_MODEL).then(|| experiment::of(&whole, &test.spec, anomaly, history));
+        let experiment = if report.checker == OWN_MODEL {
+            Some(experiment::of(&whole, &test.spec, anomaly, history))
+        } else {
+            None
+        };
         let whole = experiment.flatten().unwrap_or(whole);
 
         let hits = faults::strikes::of_hits(history).map(|(_, strike, _)| strike);
@@ -134,7 +139,7 @@ impl Shrinker {
         let runs_programs = file.workload.starts_with(workloads::maelstrom::PREFIX);
 
         let has_plan = test.spec.on.properties().runs_without_files && !runs_programs && hits.is_empty();
-        let plan = has_plan.then(|| test.clone().planned().ok()).flatten();
+        let plan = if has_plan { test.clone().planned().ok() } else { None };
         let plan = plan.filter(|steps| steps.iter().any(|it| it.action.intent().is_some()));
         let found = FoundAnomaly::new(anomaly, history, whole.clients);
         let planned = plan.map(|faults| found.growing_windows(&Candidate { faults, ..whole.clone() }));
@@ -156,7 +161,8 @@ impl Shrinker {
 
     /// Lists the parts of the best run that may suffice. It has this history and these reports.
     fn parts(&self, history: &History, reports: &[Report]) -> Vec<Candidate> {
-        let (whole, wanted) = (&self.best, &self.trials.wanted);
+        let whole = &self.best;
+        let wanted = &self.trials.wanted;
         let report = reports.iter().find(|it| it.checker == wanted.checker);
         let Some((report, found)) = report.zip(wanted.find(reports, history, whole.clients)) else {
             return Vec::new();
@@ -182,7 +188,8 @@ impl Shrinker {
         store: PathBuf,
         limits: Limits,
     ) -> Result<Shrinker, HarnessError> {
-        let (history, spec) = (run.history()?, run.spec.clone());
+        let history = run.history()?;
+        let spec = run.spec.clone();
         let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, spec.time_budget)?;
 
         let (on, _) = spec.on.clone().resolve()?;
@@ -225,8 +232,8 @@ impl Shrinker {
                     if self.trials.is_over() || !(stage.is_needed)(&self.best) {
                         break;
                     }
-                    let (size, runs) =
-                        (size_text(self.best.size()), counted(self.trials.runs, "run", "runs"));
+                    let size = size_text(self.best.size());
+                    let runs = counted(self.trials.runs, "run", "runs");
                     let progress = format!("{size} after {runs}; shrinking {}", pass.name);
                     tracing::debug!("{progress}");
                     (self.trials.status)(&progress);
@@ -236,15 +243,15 @@ impl Shrinker {
         }
     }
 
-    /// Repeats the smallest run on a real cluster, where one run with the anomaly may have been luck. Returns how many of how many
-    /// runs showed it; `None` for targets that repeat exactly.
+    /// Repeats the smallest run on a real cluster, where one run with the anomaly may have been luck. Returns
+    /// how many of how many runs showed it; `None` for targets that repeat exactly.
     pub fn confirm(&mut self) -> Option<(usize, u32)> {
         if self.trials.target.replays_exactly || self.trials.is_interrupted() {
             return None;
         }
         self.trials.deadline += TIME_BUDGET;
         let shown = (0..REAL_TRIES).filter_map(|_| self.trials.run_with_files(self.best.clone())).count();
-        (!self.trials.is_over()).then_some((shown, REAL_TRIES))
+        if !self.trials.is_over() { Some((shown, REAL_TRIES)) } else { None }
     }
 
     /// Returns the message for a search in which the anomaly did not occur again.
@@ -262,9 +269,11 @@ impl Shrinker {
         )
     }
 
-    /// Repeats the anomaly with a part of the recorded run, or else with all of it. Each part is tried briefly before any is tried again.
+    /// Repeats the anomaly with a part of the recorded run, or else with all of it. Each part is tried
+    /// briefly before any is tried again.
     fn reproduce(&mut self) -> bool {
-        let (whole, parts) = (self.best.clone(), std::mem::take(&mut self.recorded_parts));
+        let whole = self.best.clone();
+        let parts = std::mem::take(&mut self.recorded_parts);
         let efforts = match self.trials.target.cost {
             Cost::Low => [Effort::Usual, Effort::Stubborn, Effort::Stubborn],
             _ => [Effort::Quick; 3],
@@ -307,7 +316,8 @@ impl Shrinker {
         true
     }
 
-    /// Returns the smallest run, whose results are not yet written. A simulated one is repeated for that, with all observations.
+    /// Returns the smallest run, whose results are not yet written. A simulated one is repeated for that,
+    /// with all observations.
     ///
     /// # Errors
     /// If it cannot be repeated.
@@ -317,11 +327,13 @@ impl Shrinker {
             return self.trials.test(&self.best).prepare()?.run(reporter, &AtomicBool::new(false));
         };
 
-        // A message may change with the size of a run, so only the user can tell whether the bug has changed too.
+        // A message may change with the size of a run, so only the user can tell whether the bug has changed
+        // too.
         let own = result.analysis.reports.iter().filter(|it| it.checker == self.trials.wanted.checker);
-        let left = Vec::from_iter(
-            own.flat_map(|it| &it.anomalies).flat_map(|it| signs::symptoms(&self.trials.wanted.checker, it)),
-        );
+        let left: Vec<_> = own
+            .flat_map(|it| &it.anomalies)
+            .flat_map(|it| signs::symptoms(&self.trials.wanted.checker, it))
+            .collect();
         if let Some(new) = left.first().filter(|_| !left.iter().any(|it| self.symptoms.contains(it))) {
             reporter.warning(&format!(
                 "the smallest run may show another bug; the recorded one did not have {new:?}"

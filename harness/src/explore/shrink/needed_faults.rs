@@ -40,7 +40,9 @@ fn is_wanted(test: &Test) -> bool {
 impl RecordedRun {
     /// Like [`RunResult::find_needed_faults`], and writes the page of the run again.
     pub(crate) fn find_needed_faults(&self, stop: Arc<AtomicBool>) -> Result<(), HarnessError> {
-        let (test, file, directory) = (Test::from(self.spec.clone()), &self.test, &self.run_directory);
+        let test = Test::from(self.spec.clone());
+        let file = &self.test;
+        let directory = &self.run_directory;
         if !is_wanted(&test) {
             return Ok(());
         }
@@ -56,8 +58,8 @@ impl RecordedRun {
 }
 
 impl RunResult {
-    /// Leaves out faults of a run that is cheap to repeat, and stores the ones that its first anomaly needs. Stores nothing if that
-    /// takes too long; the page then shows the nearby faults.
+    /// Leaves out faults of a run that is cheap to repeat, and stores the ones that its first anomaly needs.
+    /// Stores nothing if that takes too long; the page then shows the nearby faults.
     pub(crate) fn find_needed_faults(&self, stop: Arc<AtomicBool>, status: fn(&str)) {
         let RunResult { test, file, history, analysis, .. } = self;
         let failed = Failed { test: test.clone(), file, history, analysis };
@@ -82,7 +84,8 @@ impl Failed<'_> {
 
         shrinker.trials.status = status;
         status("looking for the faults that the anomaly needs");
-        let (whole, parts) = (shrinker.best.clone(), shrinker.recorded_parts.clone());
+        let whole = shrinker.best.clone();
+        let parts = shrinker.recorded_parts.clone();
         if !whole.strikes.is_empty() || !shrinker.reproduce() {
             return None;
         }
@@ -122,7 +125,8 @@ impl Failed<'_> {
         Some(NeededFaults { requested, anomaly, events, runs: shrinker.trials.runs, elsewhere: false })
     }
 
-    /// Returns when this run has requested the fault of a step, in a candidate that begins at the time `begin` of this run.
+    /// Returns when this run has requested the fault of a step, in a candidate that begins at the time
+    /// `begin` of this run.
     fn request_of(&self, step: &Step, begin: Time) -> Option<Time> {
         let latest = begin + step.at.since(Time::ZERO);
         let is_its = |event: &Event| matches!(event, Event::Inject(fault) if Action::Exact((**fault).clone().into()) == step.action);

@@ -1,7 +1,8 @@
 //! Tells whether a run with fewer faults has reached an anomaly in the same way as the recorded run.
 //!
-//! One bug often has several ways to one anomaly: a read is stale on an isolated old leader, and also on the successor of a killed
-//! one. Any of them will do for the smallest run, but the page of the recorded run must name the faults of its own way.
+//! One bug often has several ways to one anomaly: a read is stale on an isolated old leader, and also on the
+//! successor of a killed one. Any of them will do for the smallest run, but the page of the recorded run must
+//! name the faults of its own way.
 
 use super::candidate::Candidate;
 use checkers::Anomaly;
@@ -25,28 +26,34 @@ pub struct Occurrence {
 
 /// Returns the time of the last event of an anomaly in the main phase, since the beginning of that phase.
 pub fn time_of(anomaly: &Anomaly, history: &History) -> Option<Duration> {
-    let (begin, end) = (history.began(Phase::Main)?, history.began(Phase::Final).unwrap_or(Time::NEVER));
+    let begin = history.began(Phase::Main)?;
+    let end = history.began(Phase::Final).unwrap_or(Time::NEVER);
     let mut times = anomaly.events.iter().filter_map(|it| Some(history.entries().get(*it)?.time));
     Some(times.rfind(|time| *time < end)?.since(begin))
 }
 
 impl Occurrence {
-    /// Returns whether the run of a candidate, whose anomaly has this time and these nodes, repeats the occurrence. Nodes that its
-    /// faults treat alike can stand for each other.
+    /// Returns whether the run of a candidate, whose anomaly has this time and these nodes, repeats the
+    /// occurrence. Nodes that its faults treat alike can stand for each other.
     pub fn is_repeated(
         &self,
         candidate: &Candidate,
         time: Option<Duration>,
         nodes: impl FnOnce() -> Vec<NodeId>,
     ) -> bool {
-        let faults = Vec::from_iter(candidate.faults.iter().filter_map(|step| match &step.action {
-            Action::Exact(fault) if !fault.is_repair() => Some(fault),
-            _ => None,
-        }));
+        let faults: Vec<_> = candidate
+            .faults
+            .iter()
+            .filter_map(|step| match &step.action {
+                Action::Exact(fault) if !fault.is_repair() => Some(fault),
+                _ => None,
+            })
+            .collect();
         let exposures = |nodes: &[NodeId]| {
-            BTreeSet::from_iter(
-                nodes.iter().map(|node| Vec::from_iter(faults.iter().map(|it| exposure(it, *node)))),
-            )
+            nodes
+                .iter()
+                .map(|node| faults.iter().map(|it| exposure(it, *node)).collect::<Vec<_>>())
+                .collect::<BTreeSet<_>>()
         };
 
         let is_near =

@@ -53,8 +53,8 @@ const fn always(effort: Effort, passes: &'static [Pass]) -> Stage {
     Stage { effort, passes, is_needed: |_| true }
 }
 
-/// The stages for simulated protocols and Maelstrom nodes. Most parts can be left out at the first attempt, and many seeds are worth
-/// their time only when little is left.
+/// The stages for simulated protocols and Maelstrom nodes. Most parts can be left out at the first attempt,
+/// and many seeds are worth their time only when little is left.
 pub const CHEAP: &[Stage] = &[
     always(Effort::Usual, &[FREE_FINAL_READS, UNRELATED, BEGINNING, KINDS, SNAPSHOTS]),
     always(Effort::Quick, &[FAULTS, OPERATIONS, END]),
@@ -88,14 +88,16 @@ pub const COSTLY: &[Stage] = &[always(
 /// The stages for a system that is its own model. Each run tries its experiment many times.
 pub const OF_EXPERIMENT: &[Stage] = &[always(Effort::Quick, &[FAULTS, SETUP])];
 
-/// The stages that find the faults which an anomaly needs. They keep the nodes, and the distances between the faults.
+/// The stages that find the faults which an anomaly needs. They keep the nodes, and the distances between the
+/// faults.
 pub const ONLY_FAULTS: &[Stage] = &[
     always(Effort::Usual, &[BEGINNING, KINDS]),
     always(Effort::Quick, &[FAULTS]),
     always(Effort::Usual, &[FAULTS]),
 ];
 
-/// The stage that follows those. A fault may have stayed only because it chooses the right leader, which other seeds do too.
+/// The stage that follows those. A fault may have stayed only because it chooses the right leader, which
+/// other seeds do too.
 pub const LAST_FAULTS: &[Stage] = &[Stage {
     effort: Effort::Stubborn,
     passes: &[FAULTS],
@@ -119,15 +121,16 @@ impl Shrinker {
         candidate != self.best && self.accept(candidate, effort)
     }
 
-    /// Lets the workload make the final reads. The recorded ones would pin earlier operations: a read of the second page of a ledger
-    /// needs a full first page.
+    /// Lets the workload make the final reads. The recorded ones would pin earlier operations: a read of the
+    /// second page of a ledger needs a full first page.
     fn free_final_reads(&mut self, effort: Effort) {
         if self.best.operations.main.len() > READABLE.0 && !self.best.operations.finale.is_empty() {
             self.accept_change(effort, |it| it.operations.own_final = true);
         }
     }
 
-    /// Leaves out what follows the anomaly, and operations on other objects: most of them have nothing to do with it.
+    /// Leaves out what follows the anomaly, and operations on other objects: most of them have nothing to do
+    /// with it.
     fn leave_out_unrelated(&mut self, effort: Effort) {
         // Exact runs of servers have begun with these parts.
         let Some(found) = self.found.clone().filter(|_| !self.is_costly()) else { return };
@@ -156,10 +159,11 @@ impl Shrinker {
         }
     }
 
-    /// Leaves out all faults of a group at once, so that a shrinker which runs out of its budget has only needed groups.
+    /// Leaves out all faults of a group at once, so that a shrinker which runs out of its budget has only
+    /// needed groups.
     fn leave_out_kinds(&mut self, effort: Effort) {
         let group = |step: &Step| signs::group_of(step.action.kind().name()).to_owned();
-        for left_out in BTreeSet::from_iter(self.best.faults.iter().map(group)) {
+        for left_out in self.best.faults.iter().map(group).collect::<BTreeSet<_>>() {
             self.accept_change(effort, |it| it.faults.retain(|step| group(step) != left_out));
         }
     }
@@ -182,7 +186,8 @@ impl Shrinker {
         }
     }
 
-    /// Lets nodes take snapshots sooner. A bug in snapshots needs as many operations as lie between two of them.
+    /// Lets nodes take snapshots sooner. A bug in snapshots needs as many operations as lie between two of
+    /// them.
     fn hasten_snapshots(&mut self, effort: Effort) {
         let Some(current) = self.best.snapshot_every else { return };
         for every in [1, 2, 4, 10, 40].into_iter().filter(|every| *every < current) {
@@ -212,18 +217,21 @@ impl Shrinker {
     fn leave_out_setup(&mut self, effort: Effort) {
         let calls = self.best.operations.main.clone();
         let step = |call: &Call| Request::of(call).filter(|it| it.role == Role::Setup).map(|it| it.step.id);
-        let all = Vec::from_iter(calls.iter().filter_map(|it| step(&it.call)));
+        let all: Vec<_> = calls.iter().filter_map(|it| step(&it.call)).collect();
         minimize(&all, |rest| {
-            let kept = Vec::from_iter(
-                calls.iter().filter(|it| step(&it.call).is_none_or(|id| rest.contains(&id))).cloned(),
-            );
-            let texts = String::from_iter(kept.iter().filter_map(|it| Some(it.call.own_text()?.1)));
+            let kept: Vec<_> = calls
+                .iter()
+                .filter(|it| step(&it.call).is_none_or(|id| rest.contains(&id)))
+                .cloned()
+                .collect();
+            let texts: String = kept.iter().filter_map(|it| Some(it.call.own_text()?.1)).collect();
             let is_whole = all.iter().all(|id| rest.contains(id) || !texts.contains(&format!("${{{id}/")));
             is_whole && self.accept_change(effort, |it| it.operations.main = kept)
         });
     }
 
-    /// Turns each compare-and-set into a write, which needs no earlier one, and leaves out parts of transactions.
+    /// Turns each compare-and-set into a write, which needs no earlier one, and leaves out parts of
+    /// transactions.
     fn simplify_calls(&mut self, effort: Effort) {
         for place in 0..FEW {
             let Some(scheduled) = self.best.operations.main.get(place).cloned() else { return };
@@ -249,7 +257,8 @@ impl Shrinker {
         });
     }
 
-    /// Finds the smallest cluster. Nodes that join have the numbers after the first members, so these must all stay.
+    /// Finds the smallest cluster. Nodes that join have the numbers after the first members, so these must
+    /// all stay.
     fn leave_out_nodes(&mut self, effort: Effort) {
         if self.has_roles || self.best.needs(Need::Spares) {
             return;

@@ -1,8 +1,8 @@
 //! Shrinks a rare anomaly of a simulated protocol by way of the plan of its run.
 //!
-//! The recorded faults name nodes and times, and with another seed they mostly miss: another node leads then. The steps of the plan
-//! say what was meant, as in `kill:primaries@new-leader`, and so they hit with any seed. They are shrunk first. Then the faults of one
-//! such run are written down, and shrunk as usual.
+//! The recorded faults name nodes and times, and with another seed they mostly miss: another node leads then.
+//! The steps of the plan say what was meant, as in `kill:primaries@new-leader`, and so they hit with any
+//! seed. They are shrunk first. Then the faults of one such run are written down, and shrunk as usual.
 
 use super::candidate::{Candidate, READABLE};
 use super::trials::Effort;
@@ -56,7 +56,8 @@ impl Shrinker {
         is_shrunk
     }
 
-    /// Repeats the anomaly without counting the runs. Their number is bounded anyway, and a budget that ended here would leave no result.
+    /// Repeats the anomaly without counting the runs. Their number is bounded anyway, and a budget that ended
+    /// here would leave no result.
     fn reproduce_beside_budget(&mut self) -> bool {
         let budget = std::mem::replace(&mut self.trials.budget, u32::MAX);
         let has_occurred = self.reproduce();
@@ -81,8 +82,8 @@ impl Shrinker {
     }
 }
 
-/// Returns the faults of a history at their true times. Events of one instant are recorded a nanosecond apart, and delays depend on
-/// each nanosecond.
+/// Returns the faults of a history at their true times. Events of one instant are recorded a nanosecond
+/// apart, and delays depend on each nanosecond.
 fn exact_steps(history: &History) -> Vec<Step> {
     let begin = history.began(Phase::Main).unwrap_or(Time::ZERO);
     let has_event = |time: u64| history.entries().binary_search_by_key(&Time(time), |it| it.time).is_ok();

@@ -1,7 +1,7 @@
 //! Finds the strike that has caused an anomaly.
 //!
-//! A run without its later strikes is the same until the first of them, so a bisection finds the one that decides. Only then are its
-//! operations written down, which changes the order of threads.
+//! A run without its later strikes is the same until the first of them, so a bisection finds the one that
+//! decides. Only then are its operations written down, which changes the order of threads.
 
 use super::Shrinker;
 use super::candidate::Candidate;
@@ -15,9 +15,11 @@ use std::time::Duration;
 const MARGINS: [Duration; 2] = [Duration::from_millis(700), Duration::from_secs(3)];
 
 impl Shrinker {
-    /// Repeats a test with ever fewer of the strikes that have hit, in their order. The last run with the anomaly becomes the best.
+    /// Repeats a test with ever fewer of the strikes that have hit, in their order. The last run with the
+    /// anomaly becomes the best.
     pub(super) fn bisect_strikes(&mut self, test: &Test, hits: &[String]) {
-        let (mut low, mut high) = (0, hits.len() + 1);
+        let mut low = 0;
+        let mut high = hits.len() + 1;
         // A suite ends its run when it fails, so the cause is among the last strikes.
         let mut stride = if self.is_rule && self.best.operations.main.is_empty() { 2 } else { high };
 
@@ -50,18 +52,20 @@ pub fn around_last(whole: &Candidate, history: &History, end: Option<Time>) -> V
         return vec![whole.clone()];
     };
 
-    let (alone, delay) =
-        (Candidate { strikes: vec![last.clone()], ..whole.clone() }, last.at.after.max(last.at.held));
+    let alone = Candidate { strikes: vec![last.clone()], ..whole.clone() };
+    let delay = last.at.after.max(last.at.held);
     let without_faults = Candidate { faults: Vec::new(), ..alone.clone() };
     let window = |margin: Duration| {
         let mut part = without_faults.clone();
-        let (from, to) = (hit.saturating_sub(margin), hit + delay.unwrap_or_default() + margin);
+        let from = hit.saturating_sub(margin);
+        let to = hit + delay.unwrap_or_default() + margin;
         part.operations.main.retain(|call| (Time::ZERO + from..Time::ZERO + to).contains(&call.time));
         (part.strikes[0].from, part.time) = (last.from.max(from), to);
         part.move_earlier(Time::ZERO, from)
     };
 
-    // Without the rest of the run, the count of visits means another thread, and the first is the one that others overtake.
+    // Without the rest of the run, the count of visits means another thread, and the first is the one that
+    // others overtake.
     let at_first_visit = |mut part: Candidate| {
         part.strikes[0].at.nth = None;
         part

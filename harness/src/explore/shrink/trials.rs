@@ -23,8 +23,9 @@ pub const REAL_TRIES: u32 = 3;
 /// A run of Maelstrom nodes takes about so many times as long as a run of a built-in protocol.
 const COST_OF_PROGRAMS: u32 = 15;
 
-/// How hard a candidate is tried before it counts as free of the anomaly. Every change affects the times of some messages, so one
-/// run without the anomaly says little. The value is the number of seeds for the smallest simulated runs; larger runs get fewer.
+/// How hard a candidate is tried before it counts as free of the anomaly. Every change affects the times of
+/// some messages, so one run without the anomaly says little. The value is the number of seeds for the
+/// smallest simulated runs; larger runs get fewer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effort {
     Quick = 8,
@@ -141,8 +142,12 @@ impl Trials {
         if self.is_over() {
             return None;
         }
-        let (test, wanted, stop, deadline) = (self.test(candidate), &self.wanted, &*self.stop, self.deadline);
-        let (recorded, is_traced) = (&self.occurrence, !self.runs_programs);
+        let test = self.test(candidate);
+        let wanted = &self.wanted;
+        let stop = &*self.stop;
+        let deadline = self.deadline;
+        let recorded = &self.occurrence;
+        let is_traced = !self.runs_programs;
         let attempt = |(number, seed): (usize, &u64)| {
             let test = test.clone().seed(*seed);
             let run = (Instant::now() < deadline).then(|| test.simulate(stop))?;

@@ -1,5 +1,6 @@
-//! Short parts of a run around the violation of a rule of the user. Each run of an application takes seconds, and Tribunal does not
-//! know which of its operations belong together. But what happened at the same time probably does.
+//! Short parts of a run around the violation of a rule of the user. Each run of an application takes seconds,
+//! and Tribunal does not know which of its operations belong together. But what happened at the same time
+//! probably does.
 
 use super::candidate::Candidate;
 use crate::spec::operations::Operations;
@@ -10,7 +11,8 @@ use std::time::Duration;
 
 /// The number of anomalies that are tried.
 const ANOMALIES: usize = 2;
-/// The largest number of operations that are kept before the first named one. They can decide which server a balancer chooses.
+/// The largest number of operations that are kept before the first named one. They can decide which server a
+/// balancer chooses.
 const NEIGHBOURS: usize = 2;
 /// How long the main phase goes on around the first and the last event.
 const MARGIN: Duration = Duration::from_millis(300);
@@ -31,15 +33,17 @@ pub fn around(whole: &Candidate, report: &Report, history: &History) -> Vec<Cand
     parts
 }
 
-/// Returns what happened from `margin` before an anomaly to as long after it, moved to the beginning: the faults, and the named
-/// operations with some of those before them, or else all.
+/// Returns what happened from `margin` before an anomaly to as long after it, moved to the beginning: the
+/// faults, and the named operations with some of those before them, or else all.
 fn window(
     whole: &Candidate,
     history: &History,
     part: (&Anomaly, Option<usize>, Duration),
 ) -> Option<Candidate> {
-    let ((anomaly, neighbours, margin), time) = (part, |event: usize| history.entries()[event].time);
-    let (begin, end) = (history.began(Phase::Main)?, history.began(Phase::Heal).unwrap_or(Time::NEVER));
+    let (anomaly, neighbours, margin) = part;
+    let time = |event: usize| history.entries()[event].time;
+    let begin = history.began(Phase::Main)?;
+    let end = history.began(Phase::Heal).unwrap_or(Time::NEVER);
     let is_named = |op: &Op<'_>| anomaly.events.contains(&op.invoked);
     let first = history.ops().find(is_named).map_or(*anomaly.events.first()?, |op| op.invoked);
     let from = Time(time(first).0.saturating_sub(margin.as_nanos() as u64)).max(begin);
@@ -51,10 +55,9 @@ fn window(
         None => is_named(op) || (from..to).contains(&time(op.invoked)),
     };
     let mut operations = Operations::select(history, whole.clients, is_kept);
-    operations
-        .main
-        .iter_mut()
-        .for_each(|call| call.time = Time(call.time.0.saturating_sub(from.0 - begin.0)));
+    for call in operations.main.iter_mut() {
+        call.time = Time(call.time.0.saturating_sub(from.0 - begin.0));
+    }
     let spans = fault_spans(history).into_iter().filter(|span| {
         !span.is_skipped()
             && time(span.requested_at) < to
@@ -70,11 +73,12 @@ fn window(
         }
         _ => None,
     };
-    let (faults, time) = (
-        events.into_iter().filter_map(step).collect(),
-        Duration::from_millis(to.since(from).as_millis() as u64),
-    );
-    (!time.is_zero()).then(|| Candidate { operations, faults, time, ..whole.clone() })
+    let faults = events.into_iter().filter_map(step).collect();
+    let time = Duration::from_millis(to.since(from).as_millis() as u64);
+    if time.is_zero() {
+        return None;
+    }
+    Some(Candidate { operations, faults, time, ..whole.clone() })
 }
 
 #[cfg(test)]
@@ -84,7 +88,8 @@ mod tests {
 
     #[test]
     fn the_first_part_has_the_named_operations_and_the_faults_in_force_from_the_beginning() {
-        let (mut history, process) = (History::new(), ProcessId(0));
+        let mut history = History::new();
+        let process = ProcessId(0);
         let fault = |fault: Fault| {
             let result = Box::new(Injection::Installed(Evidence(String::new())));
             vec![Event::Inject(Box::new(fault.clone())), Event::Injected { fault: Box::new(fault), result }]
@@ -96,7 +101,8 @@ mod tests {
                 Event::Complete { process, outcome: Outcome::Ok(Reply::Done) },
             ]
         };
-        let (kill, pause) = (Fault::Kill { nodes: vec![NodeId(1)] }, Fault::Pause { nodes: vec![NodeId(2)] });
+        let kill = Fault::Kill { nodes: vec![NodeId(1)] };
+        let pause = Fault::Pause { nodes: vec![NodeId(2)] };
         let seconds = [
             vec![Event::Phase(Phase::Main)],
             fault(kill.clone()),
@@ -106,12 +112,12 @@ mod tests {
         for (events, second) in
             seconds.into_iter().chain([buy(1), buy(2), buy(3), fault(pause.repair())]).zip(0..)
         {
-            events
-                .into_iter()
-                .zip(0..)
-                .for_each(|(event, at)| history.push(Time::from_millis(1000 * second + at), event).unwrap());
+            for (event, at) in events.into_iter().zip(0..) {
+                history.push(Time::from_millis(1000 * second + at), event).unwrap();
+            }
         }
-        let (operations, time) = (Operations::of(&history, 1), Duration::from_secs(8));
+        let operations = Operations::of(&history, 1);
+        let time = Duration::from_secs(8);
         let whole = Candidate { seed: 1, nodes: 2, clients: 1, time, operations, ..Candidate::default() };
         let anomaly = Anomaly {
             name: String::new(),

@@ -1,4 +1,5 @@
-//! One fault at each step: runs a command without faults to learn its requests, and then once for each request and way of failing.
+//! One fault at each step: runs a command without faults to learn its requests, and then once for each
+//! request and way of failing.
 //!
 //! Each run has a cluster of its own, so no fault leaves anything behind for the next, and each has a command
 //! that repeats it.
@@ -59,13 +60,15 @@ pub enum Finding {
 }
 
 impl Steps<'_> {
-    /// Runs the command without faults, and returns its requests between nodes: those to try, and those that are left out.
+    /// Runs the command without faults, and returns its requests between nodes: those to try, and those that
+    /// are left out.
     ///
     /// # Errors
     /// If it does not pass, or causes no such request.
     pub fn learn(&self) -> Result<(Vec<Step>, Vec<LeftOut>), HarnessError> {
         let ended = self.runner.run(&self.runner.fault(&[]), self.stop)?;
-        let ((steps, left_out), Ended { finding, run, .. }) = (self.after(&ended, 0), ended);
+        let (steps, left_out) = self.after(&ended, 0);
+        let Ended { finding, run, .. } = ended;
         let failed = |why: String| {
             let advice = format!("Its output is in {}.", run.join(runs::OUTPUT_FILE).display());
             HarnessError::new("list the requests of the command", why).advise(advice)
@@ -88,18 +91,20 @@ impl Steps<'_> {
 
     /// Returns the steps among the listed requests after the one with this number.
     fn after(&self, ended: &Ended, number: u32) -> (Vec<Step>, Vec<LeftOut>) {
-        let later = Vec::from_iter(
-            ended.listed.iter().filter(|it| it["number"].as_u64() > Some(number.into())).cloned(),
-        );
+        let later: Vec<_> =
+            ended.listed.iter().filter(|it| it["number"].as_u64() > Some(number.into())).cloned().collect();
         let (mut steps, mut left_out) = requests::steps(&later, &self.roles);
         left_out.extend(LeftOut::unlisted(ended.listed.len() + ended.hits.len(), ended.count));
 
         // Exact runs need no words to select a request.
-        steps.iter_mut().filter(|_| self.runner.is_exact()).for_each(|step| step.nth = step.number as usize);
+        for step in steps.iter_mut().filter(|_| self.runner.is_exact()) {
+            step.nth = step.number as usize;
+        }
         (steps, left_out)
     }
 
-    /// Runs the command with these requests failing, each in its way, such as `request:lose`. The row is about the last one.
+    /// Runs the command with these requests failing, each in its way, such as `request:lose`. The row is
+    /// about the last one.
     ///
     /// # Errors
     /// If the cluster cannot be started, or the search is stopped.
@@ -109,10 +114,10 @@ impl Steps<'_> {
         step: &Step,
         way: &str,
     ) -> Result<Row, HarnessError> {
-        let fault = self.runner.fault(&Vec::from_iter(earlier.into_iter().chain([(step, way)])));
+        let fault = self.runner.fault(&earlier.into_iter().chain([(step, way)]).collect::<Vec<_>>());
         let ended = self.runner.run(&fault, self.stop)?;
-        let (later, Ended { finding, run, mut hits, spared, listed, .. }) =
-            (self.after(&ended, step.number), ended);
+        let later = self.after(&ended, step.number);
+        let Ended { finding, run, mut hits, spared, listed, .. } = ended;
         hits.retain(|hit| !self.runner.is_exact() || step.is_hit_by(hit));
 
         let is_unanswered =
@@ -173,7 +178,8 @@ pub fn claims(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Claims 
     claims
 }
 
-/// Returns what a run shows about a step. It holds only if the fault has certainly had its effect on that request.
+/// Returns what a run shows about a step. It holds only if the fault has certainly had its effect on that
+/// request.
 fn finding_of_step(step: &Step, of_run: Finding, hits: &[Value], spared: &[Value]) -> Finding {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let spared = spared.iter().find(|fact| fact["number"] == step.nth);

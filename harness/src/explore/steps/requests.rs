@@ -1,7 +1,8 @@
 //! From the requests of one run to faults that hit the same requests in another.
 //!
-//! Ids differ from run to run, a balancer may choose another node, and other requests come in between. So a step is the Nth request
-//! of its kind between two roles, and parts of paths that look like ids are left open.
+//! Ids differ from run to run, a balancer may choose another node, and other requests come in between. So a
+//! step is the Nth request of its kind between two roles, and parts of paths that look like ids are left
+//! open.
 
 use cluster::Roles;
 use history::NodeId;
@@ -28,7 +29,8 @@ pub struct Step {
     pub nth: usize,
     /// Its place among all requests of the run.
     pub number: u32,
-    /// Whether it only reads, or the end of its connection undoes it, so that a lost reply is the same as a lost request.
+    /// Whether it only reads, or the end of its connection undoes it, so that a lost reply is the same as a
+    /// lost request.
     pub leaves_nothing: bool,
     kind: Request,
 }
@@ -77,20 +79,28 @@ impl LeftOut {
     pub(super) fn unlisted(listed: usize, all: usize) -> Option<LeftOut> {
         let why = format!("only the first {listed} requests are listed, with those of the command itself");
         let name = "all later requests".to_owned();
-        (all > listed).then(|| LeftOut { name, count: all - listed, why, is_repetition: false })
+        if all > listed {
+            Some(LeftOut { name, count: all - listed, why, is_repetition: false })
+        } else {
+            None
+        }
     }
 }
 
-/// Returns the steps among the facts of `request:list`, and what is left out. Requests of clients are neither.
+/// Returns the steps among the facts of `request:list`, and what is left out. Requests of clients are
+/// neither.
 pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
-    let listed = Vec::from_iter(facts.iter().filter_map(|fact| Listed::deserialize(fact).ok()));
+    let listed: Vec<_> = facts.iter().filter_map(|fact| Listed::deserialize(fact).ok()).collect();
     let role = |node: NodeId| roles.of(node).map_or_else(|| node.to_string(), str::to_owned);
-    let services = Vec::from_iter(listed.iter().map(|it| (role(it.caller), role(it.server), it.port)));
+    let services: Vec<_> = listed.iter().map(|it| (role(it.caller), role(it.server), it.port)).collect();
 
-    let (mut steps, mut left_out) = (Vec::new(), Vec::<LeftOut>::new());
-    let (mut of_content, mut of_kind) = (BTreeMap::<_, usize>::new(), BTreeMap::<_, usize>::new());
+    let mut steps = Vec::new();
+    let mut left_out = Vec::<LeftOut>::new();
+    let mut of_content = BTreeMap::<_, usize>::new();
+    let mut of_kind = BTreeMap::<_, usize>::new();
     for (place, content) in contents(&listed).into_iter().enumerate() {
-        let (service @ (caller, server, port), request) = (&services[place], &listed[place].request);
+        let service @ (caller, server, port) = &services[place];
+        let request = &listed[place].request;
         let kind = kind(request);
         let fits = |other: &usize| services[*other] == *service && selects(&kind, &listed[*other].request);
         let nth = (0..=place).filter(fits).count();
@@ -100,9 +110,11 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
         let is_repetition = tried.as_ref().is_some_and(|tried| **tried > 0);
         if *tried_of_kind < MAX_OF_KIND && tried.as_ref().is_none_or(|tried| **tried < MAX_REPETITIONS) {
             *tried_of_kind += 1;
-            tried.into_iter().for_each(|tried| *tried += 1);
-            let (number, leaves_nothing) =
-                (listed[place].number, is_read(request) || is_in_transaction(&listed[..=place]));
+            for tried in tried {
+                *tried += 1;
+            }
+            let number = listed[place].number;
+            let leaves_nothing = is_read(request) || is_in_transaction(&listed[..=place]);
             let place = if nth > 1 { format!(" ({nth})") } else { String::new() };
             let selection = format!("links={caller}/{server}:port={port}{}:nth={nth}", filter(&kind));
 
@@ -148,7 +160,8 @@ fn contents(listed: &[Listed]) -> Vec<Option<Vec<u32>>> {
     listed.iter().map(content).collect()
 }
 
-/// Returns whether a request certainly changes nothing. A SELECT may call a function, and a GET of HTTP may do anything.
+/// Returns whether a request certainly changes nothing. A SELECT may call a function, and a GET of HTTP may
+/// do anything.
 fn is_read(request: &Request) -> bool {
     const OF_REDIS: &str = "EXISTS GET HEXISTS HGET HGETALL HMGET LLEN LRANGE MGET SCARD SISMEMBER SMEMBERS TTL ZCARD ZRANGE ZSCORE";
     request.protocol == Protocol::Redis && OF_REDIS.split(' ').any(|verb| verb == request.verb)
@@ -201,19 +214,23 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// Returns the steps of requests from an app, each with its protocol, its words and the number of its content.
+    /// Returns the steps of requests from an app, each with its protocol, its words and the number of its
+    /// content.
     fn steps_of<'r>(
         requests: impl IntoIterator<Item = (&'r str, &'r str, Option<u32>)>,
     ) -> (Vec<Step>, Vec<LeftOut>) {
         let fact = |(place, (protocol, words, same_as)): (usize, (&str, &str, Option<u32>))| {
             let (verb, subject) = words.split_once(' ').unwrap_or((words, ""));
             let request = json!({"protocol": protocol, "verb": verb, "subject": subject});
-            let caller =
-                (subject != "/of-clients").then_some(if protocol == "http" { 1 + place % 2 } else { 1 });
+            let caller = if subject != "/of-clients" {
+                Some(if protocol == "http" { 1 + place % 2 } else { 1 })
+            } else {
+                None
+            };
             json!({"caller": caller, "server": 3, "port": 80, "request": request, "same_as": same_as})
         };
         let roles = Roles::new([("app", 2), ("db", 1)].map(|(role, count)| (role.to_owned(), count)));
-        steps(&Vec::from_iter(requests.into_iter().enumerate().map(fact)), &roles)
+        steps(&requests.into_iter().enumerate().map(fact).collect::<Vec<_>>(), &roles)
     }
 
     fn counts(left_out: &[LeftOut]) -> Vec<(&str, usize, bool)> {
@@ -228,8 +245,8 @@ mod tests {
             ("http", "PUT /v1/orders/b8", Some(3)),
             ("other", "", None),
         ]);
-        let selections =
-            Vec::from_iter(steps.iter().map(|step| &step.selection["links=app/db:port=80".len()..]));
+        let selections: Vec<_> =
+            steps.iter().map(|step| &step.selection["links=app/db:port=80".len()..]).collect();
         let expected =
             [":method=PUT:path=/v1/orders/*/pay:nth=1", ":method=PUT:path=/v1/orders/*:nth=2", ":nth=3"];
         assert_eq!((selections, left_out), (expected.to_vec(), Vec::new()));
@@ -254,7 +271,7 @@ mod tests {
         let charge = [("sql", "INSERT charges", Some(3)), ("sql", "COMMIT", Some(2))];
         let (steps, left_out) = steps_of([audit.repeat(5), charge.to_vec()].concat());
 
-        let last = Vec::from_iter(steps[6..].iter().map(|step| &*step.name));
+        let last: Vec<_> = steps[6..].iter().map(|step| &*step.name).collect();
         assert_eq!(last, ["app → db: INSERT charges (6)", "app → db: COMMIT (6)"]);
         assert_eq!(counts(&left_out), [("app → db: INSERT audit", 2, true), ("app → db: COMMIT", 2, true)]);
     }

@@ -59,7 +59,7 @@ impl Runner {
         };
         match failures {
             [] => if self.is_exact() { NONE } else { "request:list" }.to_owned(),
-            _ => Vec::from_iter(failures.iter().map(text)).join(","),
+            _ => failures.iter().map(text).collect::<Vec<_>>().join(","),
         }
     }
 
@@ -77,9 +77,8 @@ impl Runner {
     }
 
     pub(super) fn run(&self, fault: &str, stop: &AtomicBool) -> Result<Ended, HarnessError> {
-        let (program, failed) = (program::find()?, |why: String| {
-            HarnessError::new(format!("run the command under {fault}"), why)
-        });
+        let program = program::find()?;
+        let failed = |why: String| HarnessError::new(format!("run the command under {fault}"), why);
         let mut words = self.words(&program.to_string_lossy(), fault);
         words.insert(1, "--json".to_owned());
 
@@ -131,13 +130,12 @@ fn finding(result: &Value, has_passed: Option<bool>) -> Finding {
     let with = |verdict: &'static str| reports.clone().filter(move |report| report["verdict"] == verdict);
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
 
-    let failure = (has_passed == Some(false)).then(|| OF_COMMAND.to_owned());
-    let broken = Vec::from_iter(
-        with("invalid")
-            .map(|report| text(&report["checker"]))
-            .chain(failure)
-            .map(|it| it.replace(OF_COMMAND, "the command fails")),
-    );
+    let failure = if has_passed == Some(false) { Some(OF_COMMAND.to_owned()) } else { None };
+    let broken: Vec<_> = with("invalid")
+        .map(|report| text(&report["checker"]))
+        .chain(failure)
+        .map(|it| it.replace(OF_COMMAND, "the command fails"))
+        .collect();
     let doubt = with("unknown")
         .next()
         .map(|report| format!("{}: {}", text(&report["checker"]), text(&report["summary"])));

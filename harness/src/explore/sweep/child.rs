@@ -17,11 +17,13 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use std::{io, thread};
 
-/// The status with which the program ends if it refuses its arguments. Another attempt would end the same way.
+/// The status with which the program ends if it refuses its arguments. Another attempt would end the same
+/// way.
 pub const REFUSED: u8 = 254;
 
-/// Ends a run cleanly, however often it is sent. A terminal sends Ctrl-C to all processes, so another SIGINT or SIGTERM from
-/// this program could be the second one. The signal that reports the end of a parent may arrive twice, too.
+/// Ends a run cleanly, however often it is sent. A terminal sends Ctrl-C to all processes, so another SIGINT
+/// or SIGTERM from this program could be the second one. The signal that reports the end of a parent may
+/// arrive twice, too.
 const STOP_SIGNAL: i32 = vm::STOP_SIGNAL;
 /// How often is checked whether a process must be stopped.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -49,7 +51,8 @@ pub struct Ended {
 /// Runs a test in another process, and ends it early when `stop` becomes true.
 pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError> {
     let mut command = Command::new(program::find()?);
-    let (store, spec) = (&spec.store, TestSpec { store: crate::spec::STORE.into(), ..spec.clone() });
+    let store = &spec.store;
+    let spec = TestSpec { store: crate::spec::STORE.into(), ..spec.clone() };
     command.arg(program::EXECUTE).arg(store).arg(spec.to_json_with_passwords()?);
     // Groups of anomalies become annotations, not runs.
     command.env_remove("GITHUB_ACTIONS");
@@ -70,8 +73,8 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
     Ok(ended)
 }
 
-/// Runs another process of this program, and returns its output. When `stop` becomes true, the run in that process ends
-/// cleanly, too, also if this process is killed.
+/// Runs another process of this program, and returns its output. When `stop` becomes true, the run in that
+/// process ends cleanly, too, also if this process is killed.
 ///
 /// # Errors
 /// If the process cannot be started, or its output cannot be read.

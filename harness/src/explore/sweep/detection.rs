@@ -23,8 +23,8 @@ struct Search {
     anomaly: String,
 }
 
-/// Returns a table of the bugs that were enabled in a sweep, with the number of seeds until each was found; empty if there
-/// was none.
+/// Returns a table of the bugs that were enabled in a sweep, with the number of seeds until each was found;
+/// empty if there was none.
 pub fn table(results: &[TestLine]) -> String {
     let searches = searches(results);
     if searches.is_empty() {
@@ -57,7 +57,8 @@ pub fn table(results: &[TestLine]) -> String {
     page
 }
 
-/// Returns the searches by the place of the bug in the catalogue, its name, and the other options of the test.
+/// Returns the searches by the place of the bug in the catalogue, its name, and the other options of the
+/// test.
 fn searches(results: &[TestLine]) -> BTreeMap<(usize, String, String), Search> {
     let mut lines: Vec<(u64, &TestLine)> =
         results.iter().filter_map(|line| Some((line.subject.seed?, line))).collect();
@@ -71,9 +72,11 @@ fn searches(results: &[TestLine]) -> BTreeMap<(usize, String, String), Search> {
     searches
 }
 
-/// Returns how the table calls a test: by the user's own words for it, without the bug and the defaults of sweeps.
+/// Returns how the table calls a test: by the user's own words for it, without the bug and the defaults of
+/// sweeps.
 fn label(test: &[String]) -> String {
-    let (mut words, mut others) = (bug_and_others(combination(test)).1.into_iter().skip(1), Vec::new());
+    let mut words = bug_and_others(combination(test)).1.into_iter().skip(1);
+    let mut others = Vec::new();
     while let Some(word) = words.next() {
         if word == "--on" {
             words.next();
@@ -100,7 +103,8 @@ impl Search {
         }
     }
 
-    /// Returns the number of finds and of runs as text, such as `3 of 20`, and the number of errors if there were any.
+    /// Returns the number of finds and of runs as text, such as `3 of 20`, and the number of errors if there
+    /// were any.
     fn found(&self) -> String {
         let errors = if self.errors == 0 {
             String::new()
@@ -146,8 +150,8 @@ mod tests {
         results.reverse();
         results.extend((1..=7).map(|seed| line("vote-not-persisted", seed, "unknown")));
         let table = table(&results);
-        let rows =
-            Vec::from_iter(table.lines().skip(4).map(|it| Vec::from_iter(it.split_whitespace()).join(" ")));
+        let rows: Vec<_> =
+            table.lines().skip(4).map(|it| it.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
         assert_eq!(
             rows,
             [
@@ -174,8 +178,8 @@ mod tests {
         let found = (1..).zip(verdicts).map(|(seed, verdict)| line("double-vote", seed, verdict));
         let failed = (1..=3).map(|seed| line("vote-not-persisted", seed, "error"));
         let table = table(&found.chain(failed).collect::<Vec<_>>());
-        let rows =
-            Vec::from_iter(table.lines().skip(4).map(|it| Vec::from_iter(it.split_whitespace()).join(" ")));
+        let rows: Vec<_> =
+            table.lines().skip(4).map(|it| it.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
         assert_eq!(
             rows,
             [

@@ -45,8 +45,8 @@ fn create_at(store: &Path, started: &str, plan: &SweepPlan) -> Result<PathBuf, H
     Ok(directory)
 }
 
-/// Reads the plan of a sweep to continue it. Unless the sweep was created in this directory, the user must `consent` to the programs
-/// that it names.
+/// Reads the plan of a sweep to continue it. Unless the sweep was created in this directory, the user must
+/// `consent` to the programs that it names.
 ///
 /// # Errors
 /// If it cannot be read, or is not trusted.

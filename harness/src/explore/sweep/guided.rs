@@ -31,9 +31,11 @@ impl Guidance {
         self.guide.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Leaves out the next tests up to one of the combination that has had the least time, among this number of them.
+    /// Leaves out the next tests up to one of the combination that has had the least time, among this number
+    /// of them.
     pub(super) fn balance(&self, state: &mut Shared, combinations: usize, max_anomalies: u32) {
-        let (guide, next) = (self.guide(), state.left.iter().take(combinations).enumerate());
+        let guide = self.guide();
+        let next = state.left.iter().take(combinations).enumerate();
         let wanted = next.filter(|(_, (_, test))| state.is_wanted(&passwords::hide(test), max_anomalies));
         let times =
             wanted.map(|(at, (_, test))| (at, guide.seconds_of(&search::scope(results::combination(test)))));
@@ -48,7 +50,8 @@ impl Guidance {
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) -> Result<TestLine, HarnessError> {
-        let (begun, scope) = (Instant::now(), search::scope(results::combination(test)));
+        let begun = Instant::now();
+        let scope = search::scope(results::combination(test));
         let mut spec = TestSpec { strikes: vec![NONE.to_owned()], ..spec };
         spec.suite.baseline = self.guide().baseline(&scope);
         let system = setup::system(&spec).ok();
@@ -63,9 +66,12 @@ impl Guidance {
         let mut ended = one_test::complete(&spec, one_test::preview(&spec, stop), is_known, stop, listener)?;
 
         // A strike that has not hit has changed nothing, so the command does without it.
-        let (explored, mut strikes) = (ended.explored.take(), aim.strikes.clone());
+        let explored = ended.explored.take();
+        let mut strikes = aim.strikes.clone();
         strikes.retain(|strike| explored.as_ref().is_none_or(|it| it.hits.contains(strike)));
-        strikes.extend(strikes.is_empty().then(|| NONE.to_owned()));
+        if strikes.is_empty() {
+            strikes.push(NONE.to_owned());
+        }
         let has_killed_first_start = explored.as_ref().is_some_and(|it| it.survey.first_start.is_some());
 
         let weight = system.and_then(|system| scenario::of(&system)?.weight);
@@ -102,8 +108,8 @@ fn promise_of(
     let promised = spec.clone().with_files_read().and_then(|spec| Test::from(spec).seed(seed).promised());
     let (faults, roles, drawn) =
         promised.inspect_err(|why| listener.warning(&format!("a run gets no strikes: {why}"))).ok()?;
-    let (milliseconds, has_servers) =
-        (drawn.time_limit.as_millis() as u64, !drawn.on.properties().is_simulated);
+    let milliseconds = drawn.time_limit.as_millis() as u64;
+    let has_servers = !drawn.on.properties().is_simulated;
 
     let mut promise = Promise::new(faults, roles, drawn.nodes?, milliseconds, has_servers);
     promise.stock_roles = stock_roles;
@@ -122,7 +128,8 @@ impl Sweep {
     }
 }
 
-/// Returns whether a search has outlasted its budget by a minute and five usual runs, if so many have ended in so many threads.
+/// Returns whether a search has outlasted its budget by a minute and five usual runs, if so many have ended
+/// in so many threads.
 pub(super) fn is_overdue(elapsed: Duration, budget: Duration, (done, threads): (usize, usize)) -> bool {
     let usual = elapsed.as_secs_f64() * threads as f64 / done as f64;
     elapsed.saturating_sub(budget).as_secs_f64() > 60.0 + 5.0 * usual

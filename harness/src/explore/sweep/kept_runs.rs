@@ -1,4 +1,5 @@
-//! The runs that sweeps have kept: those of tests that were not valid or had an excused failure, and the smallest one with each anomaly.
+//! The runs that sweeps have kept: those of tests that were not valid or had an excused failure, and the
+//! smallest one with each anomaly.
 
 use super::directory::{read_plan, refuse_foreign_links};
 use crate::store::runs::{self, ListedRun};

@@ -21,8 +21,8 @@ pub struct Merged {
 }
 
 impl Merged {
-    /// Reads the sweeps in these directories, of which there is at least one. Of several verdicts of a test, the worst one counts; an
-    /// error counts only if there is no verdict.
+    /// Reads the sweeps in these directories, of which there is at least one. Of several verdicts of a test,
+    /// the worst one counts; an error counts only if there is no verdict.
     ///
     /// # Errors
     /// If one cannot be read, or they are not parts of the same sweep.
@@ -74,7 +74,8 @@ fn whole_plan(sweeps: &[PathBuf]) -> Result<SweepPlan, HarnessError> {
     };
     if let Some((_, other)) = plans.iter().zip(sweeps).find(|(plan, _)| identity(plan) != identity(&plans[0]))
     {
-        let (first, other) = (sweeps[0].display(), other.display());
+        let first = sweeps[0].display();
+        let other = other.display();
         let why = format!("{first} and {other} are parts of different sweeps");
         return Err(HarnessError::new("merge these results", why));
     }
@@ -83,16 +84,20 @@ fn whole_plan(sweeps: &[PathBuf]) -> Result<SweepPlan, HarnessError> {
 }
 
 fn count_missing_parts(searches: &[PathBuf]) -> Result<usize, HarnessError> {
-    let (mut found, mut parts) = (BTreeSet::new(), 0);
+    let mut found = BTreeSet::new();
+    let mut parts = 0;
     for search in searches {
         let (part, of) = directory::read_plan(search)?.shard;
-        found.extend((!results::read(search)?.is_empty()).then_some(part));
+        if !results::read(search)?.is_empty() {
+            found.insert(part);
+        }
         parts = parts.max(of as usize);
     }
     Ok(parts.saturating_sub(found.len()))
 }
 
-/// Counts the `wanted` tests without a result, except for those that were left out because of `max_anomalies`.
+/// Counts the `wanted` tests without a result, except for those that were left out because of
+/// `max_anomalies`.
 fn count_missing(
     wanted: &BTreeSet<Vec<String>>,
     results: &BTreeMap<Vec<String>, TestLine>,
@@ -121,7 +126,7 @@ mod tests {
     #[test]
     fn a_known_anomaly_does_not_explain_why_a_test_is_missing() {
         let lines = [1, 2].map(|seed| TestLine::showing(seed, "a", "kill"));
-        let wanted = BTreeSet::from_iter(lines.iter().map(|it| it.test.clone()));
+        let wanted: BTreeSet<_> = lines.iter().map(|it| it.test.clone()).collect();
         let results = BTreeMap::from([(lines[0].test.clone(), lines[0].clone())]);
         let known = Known(vec![Triage::default().findings(&lines)[0].entry(None)]);
         assert_eq!([Known::default(), known].map(|it| count_missing(&wanted, &results, 1, &it)), [0, 1]);
@@ -133,7 +138,8 @@ mod tests {
         let sweep_with = |verdict: &str| {
             let directory = directory::create(store.path(), &plan(0, 1)).unwrap();
             let test = plan(0, 1).tests().unwrap().swap_remove(0);
-            let (verdict, what) = (verdict.to_owned(), String::new());
+            let verdict = verdict.to_owned();
+            let what = String::new();
             let line = TestLine::of(test, &verdict, &what);
             ResultsFile::open(&directory).unwrap().add(&line).unwrap();
             directory

@@ -1,7 +1,7 @@
 //! Runs many tests and groups their anomalies.
 //!
-//! The result of a test is a line in `results.jsonl`; a sweep that was killed continues with the tests that have none, or only an
-//! error.
+//! The result of a test is a line in `results.jsonl`; a sweep that was killed continues with the tests that
+//! have none, or only an error.
 
 pub(super) mod child;
 pub mod detection;
@@ -152,7 +152,8 @@ impl Sweep {
     /// # Errors
     /// If the seeds are invalid, the results cannot be read, or another process runs the sweep.
     pub fn open(directory: PathBuf, plan: &SweepPlan, syntax: &dyn Syntax) -> Result<Sweep, HarnessError> {
-        let (tests, specs) = (plan.tests()?, plan.specs(syntax));
+        let tests = plan.tests()?;
+        let specs = plan.specs(syntax);
         let file = ResultsFile::open(&directory)?;
 
         let verdicts = results::read(&directory)?.into_iter().filter(|line| !line.is_error());
@@ -198,7 +199,8 @@ impl Sweep {
         self.specs.values().flatten().filter_map(|spec| spec.on.backend().place()).collect()
     }
 
-    /// Runs the tests that are left on this machine, until none is left, a limit is reached, or `stop` is true.
+    /// Runs the tests that are left on this machine, until none is left, a limit is reached, or `stop` is
+    /// true.
     ///
     /// # Errors
     /// If the harness failed before any test had a result. Later errors are part of the outcome.
@@ -221,10 +223,9 @@ impl Sweep {
             anomalies: BTreeMap::new(),
             failure: None,
         };
-        results::read(&self.directory)?
-            .iter()
-            .filter(|line| !self.known.excuses(line))
-            .for_each(|line| shared.count(line));
+        for line in results::read(&self.directory)?.iter().filter(|line| !self.known.excuses(line)) {
+            shared.count(line);
+        }
         Ok(shared)
     }
 
@@ -241,11 +242,12 @@ impl Sweep {
 
         let begun = Instant::now();
         let shared = Mutex::new(self.shared()?);
-        let (halt, budget) = (AtomicBool::new(false), limits.time_budget.filter(|_| self.guidance.is_some()));
+        let halt = AtomicBool::new(false);
+        let budget = limits.time_budget.filter(|_| self.guidance.is_some());
         let work =
             || self.work(limits, &shared, begun, if budget.is_some() { &halt } else { stop }, listener);
         thread::scope(|scope| {
-            let workers = Vec::from_iter((0..threads.min(self.left.len())).map(|_| scope.spawn(work)));
+            let workers: Vec<_> = (0..threads.min(self.left.len())).map(|_| scope.spawn(work)).collect();
 
             // A search owes no particular test, so one that crawls must not keep it far beyond its budget.
             while budget.is_some() && !workers.iter().all(|worker| worker.is_finished()) {
@@ -306,7 +308,9 @@ impl Sweep {
                 || state.failure.is_some()
                 || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
                 || limits.fail_fast && state.invalid > 0;
-            self.guidance.iter().for_each(|it| it.balance(&mut state, self.specs.len(), self.max_anomalies));
+            for it in self.guidance.iter() {
+                it.balance(&mut state, self.specs.len(), self.max_anomalies);
+            }
             let next = if is_over { None } else { state.next(self.max_anomalies) };
             let Some((number, test)) = next else { return };
             drop(state);
@@ -319,8 +323,8 @@ impl Sweep {
         }
     }
 
-    /// Records the result of a test, or leaves the test for later if there is none. `is_stopped` says whether a signal has
-    /// ended the sweep.
+    /// Records the result of a test, or leaves the test for later if there is none. `is_stopped` says whether
+    /// a signal has ended the sweep.
     fn finish(
         &self,
         state: &mut Shared,
@@ -329,7 +333,8 @@ impl Sweep {
         is_stopped: bool,
     ) {
         match result {
-            // Ctrl-C also ends the tests in progress. They run again later, but real processes may not repeat an anomaly.
+            // Ctrl-C also ends the tests in progress. They run again later, but real processes may not repeat
+            // an anomaly.
             Ok(line) if is_stopped && line.verdict != Conclusion::Invalid => state.left.push_back(test),
             Ok(line) => {
                 state.done += 1;
@@ -348,7 +353,8 @@ impl Sweep {
         }
     }
 
-    /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store of its own.
+    /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store
+    /// of its own.
     fn spec(&self, number: usize, test: &[String]) -> Result<TestSpec, HarnessError> {
         let combination = results::combination(test);
         let hidden = || {
@@ -376,7 +382,8 @@ impl Sweep {
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) -> Result<TestLine, HarnessError> {
-        let (spec, begun) = (self.spec(number, test)?, Instant::now());
+        let spec = self.spec(number, test)?;
+        let begun = Instant::now();
         if let Some(guidance) = &self.guidance {
             return guidance.test(test, spec, stop, listener);
         }
@@ -440,7 +447,8 @@ mod tests {
         let directory = directory::create(store.path(), &plan(0, 1)).unwrap();
         let add = |number: usize, verdict: &str| {
             let test = plan(0, 1).tests().unwrap().swap_remove(number);
-            let (verdict, what) = (verdict.to_owned(), String::new());
+            let verdict = verdict.to_owned();
+            let what = String::new();
             let line = TestLine::of(test, &verdict, &what);
             ResultsFile::open(&directory).unwrap().add(&line).unwrap();
         };
@@ -485,7 +493,8 @@ mod tests {
         assert_eq!((line.verdict, line.what.as_str()), (Conclusion::Invalid, "linearizable: stale read"));
         assert!(line.run.as_ref().unwrap().join("history.jsonl").is_file());
 
-        let (left, anomalies) = (VecDeque::new(), BTreeMap::new());
+        let left = VecDeque::new();
+        let anomalies = BTreeMap::new();
         let mut state = Shared { left, done: 0, invalid: 0, errors: 0, anomalies, failure: None };
         for verdict in [Conclusion::Valid, Conclusion::Unknown, Conclusion::Error, Conclusion::Invalid] {
             let line = TestLine { verdict, ..line.clone() };

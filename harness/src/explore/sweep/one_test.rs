@@ -1,7 +1,8 @@
 //! Executes one test of a sweep.
 //!
-//! A simulated test runs in this process and without files first, which takes a fraction of the time. Other tests, and those
-//! that are not valid, get a process of their own, so that one that crashes or is killed does not affect others.
+//! A simulated test runs in this process and without files first, which takes a fraction of the time. Other
+//! tests, and those that are not valid, get a process of their own, so that one that crashes or is killed
+//! does not affect others.
 
 use super::child::{self, Ended};
 use crate::check::signs::Signs;
@@ -20,8 +21,9 @@ pub fn preview(spec: &TestSpec, stop: &AtomicBool) -> Option<(Test, Simulated)> 
     Executor::new(stop).preview(&test).map(|run| (test, run))
 }
 
-/// Returns how a test ends, and runs it in another process unless its [`preview`] suffices. Its store is its own, and is deleted
-/// if the verdict is valid and no failure was excused. A simulated run leaves no files if `is_known` accepts its anomaly.
+/// Returns how a test ends, and runs it in another process unless its [`preview`] suffices. Its store is its
+/// own, and is deleted if the verdict is valid and no failure was excused. A simulated run leaves no files if
+/// `is_known` accepts its anomaly.
 ///
 /// # Errors
 /// If its options are refused, or no process can be started.

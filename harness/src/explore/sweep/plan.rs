@@ -1,4 +1,5 @@
-//! The tests of a sweep: all combinations of seeds, systems, workloads and bugs, and the part of them for one machine.
+//! The tests of a sweep: all combinations of seeds, systems, workloads and bugs, and the part of them for one
+//! machine.
 
 use super::shard;
 use crate::spec::syntax::Syntax;
@@ -33,13 +34,15 @@ pub struct PlanOptions {
     pub bugs: Vec<String>,
     /// Further options of `tribunal test` for each test.
     pub test_options: Vec<String>,
-    /// Whether tests that name no faults or operations get the default ones, instead of those that their seed draws.
+    /// Whether tests that name no faults or operations get the default ones, instead of those that their seed
+    /// draws.
     pub no_swarm: bool,
     /// The part to run, such as `2/5` or `auto`.
     pub shard: Option<String>,
     /// As [`SweepPlan::max_anomalies`].
     pub max_anomalies: Option<u32>,
-    /// For a search, its time and the last seed in its corpus. These choose the seeds if they are [`AUTO_SEEDS`].
+    /// For a search, its time and the last seed in its corpus. These choose the seeds if they are
+    /// [`AUTO_SEEDS`].
     pub search: Option<(Duration, u64)>,
 }
 
@@ -62,7 +65,8 @@ pub struct SweepPlan {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Suite {
-    /// The seeds with which each combination is tested: a range such as `1001-2000`, or a number such as `200` for `1-200`.
+    /// The seeds with which each combination is tested: a range such as `1001-2000`, or a number such as
+    /// `200` for `1-200`.
     #[serde(default = "default_seeds")]
     pub seeds: String,
     /// The combinations of systems, workloads and bugs.
@@ -110,7 +114,8 @@ impl SweepPlan {
     /// Creates the plan of a new sweep.
     ///
     /// # Errors
-    /// If the suite cannot be read, a value is invalid, there is no such system, or `tribunal test` refuses an option.
+    /// If the suite cannot be read, a value is invalid, there is no such system, or `tribunal test` refuses
+    /// an option.
     pub fn of(args: &PlanOptions, syntax: &dyn Syntax) -> Result<SweepPlan, HarnessError> {
         let suite = match &args.suite {
             Some(path) => Suite::read(path, syntax)?,
@@ -128,7 +133,9 @@ impl SweepPlan {
         for system in plan.suite.tests.iter().flat_map(|it| &it.systems) {
             compose::find(system, &Target::Auto)?;
         }
-        plan.suite.tests.iter().try_for_each(|combination| combination.check_options(syntax))?;
+        for combination in plan.suite.tests.iter() {
+            combination.check_options(syntax)?;
+        }
         for spec in plan.specs(syntax).values().flatten().filter(|it| announced.insert(it.system.clone())) {
             compose::announce(spec)?;
         }
@@ -142,11 +149,12 @@ impl SweepPlan {
         last_seed: u64,
         syntax: &dyn Syntax,
     ) -> Result<(), HarnessError> {
-        /// No machine runs more tests in a second, of protocols and of servers. A longer list would only fill its memory.
+        /// No machine runs more tests in a second, of protocols and of servers. A longer list would only fill
+        /// its memory.
         const RATES: [u64; 2] = [500, 20];
         const MOST_TESTS: u64 = 1_000_000;
 
-        let specs = Vec::from_iter(self.specs(syntax).into_values().flatten());
+        let specs: Vec<_> = self.specs(syntax).into_values().flatten().collect();
         if let Some(spec) = specs.iter().find(|spec| spec.on.name() != "sim") {
             let error = HarnessError::new(
                 format!("search on the target {}", spec.on.name()),
@@ -235,7 +243,9 @@ impl Suite {
 
         let mut suite: Suite =
             toml::from_str(&text.replace("\r\n", "\n")).map_err(|error| failed(error.to_string()))?;
-        suite.tests.iter_mut().for_each(|combination| combination.normalize(syntax));
+        for combination in suite.tests.iter_mut() {
+            combination.normalize(syntax);
+        }
         Ok(suite)
     }
 }
@@ -253,7 +263,8 @@ pub fn spec(words: &[String], syntax: &dyn Syntax) -> Result<TestSpec, HarnessEr
     syntax.outline(words).map_err(refused)
 }
 
-/// Returns these options of tests with those of `--crash-points`. The given ones take precedence, and their faults are added.
+/// Returns these options of tests with those of `--crash-points`. The given ones take precedence, and their
+/// faults are added.
 pub fn with_crash_points(given: &[String]) -> Vec<String> {
     let faults = Access::ALL.map(|access| format!("crash@{}", CallTrigger { access, nth: None })).join(",")
         + ",sparse";
@@ -264,9 +275,11 @@ pub fn with_crash_points(given: &[String]) -> Vec<String> {
     added.flat_map(|(flag, value)| [flag.to_owned(), value.to_owned()]).chain(given.iter().cloned()).collect()
 }
 
-/// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations to run.
+/// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations
+/// to run.
 fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
-    let (given, no_swarm) = (&args.test_options, args.no_swarm);
+    let given = &args.test_options;
+    let no_swarm = args.no_swarm;
     let has = |flag: &str| has_flag(given, flag);
     if no_swarm && has(SWARM) {
         return Err(HarnessError::new(
@@ -283,8 +296,8 @@ fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
     Ok(target.chain((!is_chosen).then_some(SWARM)).map(str::to_owned).chain(given.iter().cloned()).collect())
 }
 
-/// Returns the combinations that the options request. Without systems, each bug is tested in the first protocol that
-/// can have it.
+/// Returns the combinations that the options request. Without systems, each bug is tested in the first
+/// protocol that can have it.
 fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combination>, HarnessError> {
     let of_system = |system: &str, bugs: Vec<String>| Combination {
         systems: vec![system.to_owned()],
@@ -338,12 +351,13 @@ fn has_flag(options: &[String], flag: &str) -> bool {
 
 /// Returns the value of `--on` among the options of a test.
 fn target(options: &[String]) -> Option<&str> {
-    let words = Vec::from_iter(options.iter().take_while(|it| *it != "--").flat_map(|it| it.splitn(2, '=')));
+    let words: Vec<_> =
+        options.iter().take_while(|it| *it != "--").flat_map(|it| it.splitn(2, '=')).collect();
     words.windows(2).rfind(|pair| pair[0] == "--on").map(|pair| pair[1])
 }
 
-/// Gives each scenario of the systems a combination of its own, unless the options say what to test. A scenario's faults may be too
-/// harsh for other nodes or settings than its own.
+/// Gives each scenario of the systems a combination of its own, unless the options say what to test. A
+/// scenario's faults may be too harsh for other nodes or settings than its own.
 fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
     let has = |flag: &&str| all.options.iter().any(|option| option.split('=').next() == Some(flag));
     let choices = [
@@ -378,7 +392,9 @@ fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
             ..all.clone()
         };
         combinations.extend(scenarios.iter().map(of_scenario));
-        all.systems.extend(scenarios.is_empty().then_some(system));
+        if scenarios.is_empty() {
+            all.systems.push(system);
+        }
     }
 
     combinations.extend(Some(all).filter(|others| !others.systems.is_empty()));
@@ -389,7 +405,9 @@ impl Combination {
     /// Brings names and numbers into the form that they have after the command line was read.
     fn normalize(&mut self, syntax: &dyn Syntax) {
         self.systems = syntax.normalize(&self.systems);
-        self.bugs.iter_mut().for_each(|bug| *bug = history::typed::name(bug));
+        for bug in self.bugs.iter_mut() {
+            *bug = history::typed::name(bug);
+        }
         self.options = syntax.normalize(&self.options);
     }
 

@@ -48,7 +48,8 @@ impl<'r> Report<'r> {
         self.findings.iter().filter(|it| it.conclusion() == Conclusion::Invalid)
     }
 
-    /// Returns the state of a known finding in words. They name what it has excused beyond its own symptoms, which may be another bug.
+    /// Returns the state of a known finding in words. They name what it has excused beyond its own symptoms,
+    /// which may be another bug.
     fn words(&self, entry: &known::Entry, state: &State) -> (&'static str, String) {
         let invalid = self.results.iter().filter(|line| line.verdict == Conclusion::Invalid);
         let excused = invalid.flat_map(|line| line.symptoms().filter(move |it| entry.explains(line, it)));
@@ -67,7 +68,8 @@ impl<'r> Report<'r> {
         invalid.filter(move |line| line.symptoms().any(|it| entry.explains(line, it)))
     }
 
-    /// Names the failures that `--expect recovery` has excused. The rarest come first, because any outage causes the frequent ones.
+    /// Names the failures that `--expect recovery` has excused. The rarest come first, because any outage
+    /// causes the frequent ones.
     fn excused_failures(&self) -> Vec<String> {
         let mut runs = BTreeMap::<&str, Vec<&TestLine>>::new();
         for line in self.results {
@@ -177,7 +179,8 @@ impl<'r> Report<'r> {
         self.new_findings().map(|it| self.entry(it) + "\n").collect()
     }
 
-    /// Returns the body of the page. `link` returns the address of a run's page, and `places` says what a search has reached.
+    /// Returns the body of the page. `link` returns the address of a run's page, and `places` says what a
+    /// search has reached.
     pub fn html(&self, link: &dyn Fn(&Path) -> Option<String>, places: &str) -> String {
         markup::filled(include_str!("report.html"), context! { places, ..self.values(link) })
     }
@@ -191,8 +194,9 @@ impl<'r> Report<'r> {
     }
 
     fn values(&self, link: &dyn Fn(&Path) -> Option<String>) -> Value {
-        let (mut rules, mut assertions, mut totals) =
-            (BTreeMap::<_, [usize; 3]>::new(), BTreeMap::<_, [usize; 3]>::new(), BTreeMap::<_, usize>::new());
+        let mut rules = BTreeMap::<_, [usize; 3]>::new();
+        let mut assertions = BTreeMap::<_, [usize; 3]>::new();
+        let mut totals = BTreeMap::<_, usize>::new();
         for TestLine { subject, signs, assertions: held, .. } in self.results {
             *totals.entry((&subject.system, &subject.bug)).or_default() += 1;
             for (rule, verdict) in &signs.rules {
@@ -224,7 +228,7 @@ impl<'r> Report<'r> {
         };
         let first_run = |entry| self.runs_of(entry).find_map(|line| link(line.run.as_deref()?));
         let (new, undecided) = self.findings.split_at(self.new_findings().count());
-        let first = |all: &[Finding<'_>]| Vec::from_iter(all.iter().take(MAX_FINDINGS).map(shown));
+        let first = |all: &[Finding<'_>]| all.iter().take(MAX_FINDINGS).map(shown).collect::<Vec<_>>();
         context! {
         counts => self.counts(), new => first(new), undecided => first(undecided), file => known::FILE,
         more => new.len().saturating_sub(MAX_FINDINGS) + undecided.len().saturating_sub(MAX_FINDINGS),
@@ -257,7 +261,8 @@ fn remark(finding: &Finding<'_>) -> String {
             format!("{wide}# run = \"NAME.tribunal\"  # a copy of {:?}\n", it.run.join(portable::FILE))
         }
         None => {
-            let mut common = BTreeSet::from_iter(finding.runs[0].signs.faults.iter().map(|it| group_of(it)));
+            let mut common: BTreeSet<_> =
+                finding.runs[0].signs.faults.iter().map(|it| group_of(it)).collect();
             common.retain(|it| !it.starts_with(HOLD_AT) && finding.runs.iter().all(|run| run.signs.had(it)));
             format!(
                 "# It was not shrunk, so this excuses its symptoms under any faults. It may need some of {:?}.\n",

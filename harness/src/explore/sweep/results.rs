@@ -87,8 +87,9 @@ impl Subject {
 impl TestLine {
     #[cfg(test)]
     pub fn of(test: Vec<String>, verdict: &str, what: &str) -> TestLine {
-        let (subject, verdict, what) =
-            (Subject::of_arguments(&test), serde_json::from_value(verdict.into()).unwrap(), what.to_owned());
+        let subject = Subject::of_arguments(&test);
+        let verdict = serde_json::from_value(verdict.into()).unwrap();
+        let what = what.to_owned();
         TestLine {
             test,
             subject,
@@ -118,12 +119,15 @@ impl TestLine {
         line
     }
 
-    /// Returns at least one reason why it is not valid, that of its first anomaly first. Older versions recorded only that.
+    /// Returns at least one reason why it is not valid, that of its first anomaly first. Older versions
+    /// recorded only that.
     pub fn symptoms(&self) -> impl Iterator<Item = &str> {
-        let mut all =
-            Vec::from_iter(self.signs.symptoms.keys().filter(|_| self.verdict == Conclusion::Invalid));
+        let mut all: Vec<_> =
+            self.signs.symptoms.keys().filter(|_| self.verdict == Conclusion::Invalid).collect();
         all.sort_by_key(|it| !it.starts_with(&self.what));
-        all.extend(all.is_empty().then_some(&self.what));
+        if all.is_empty() {
+            all.push(&self.what);
+        }
         all.into_iter().map(String::as_str)
     }
 
@@ -133,8 +137,8 @@ impl TestLine {
     }
 }
 
-/// The file `results.jsonl` in the directory of a sweep, opened to append the result of each test. It is locked, so that only
-/// one process continues a sweep.
+/// The file `results.jsonl` in the directory of a sweep, opened to append the result of each test. It is
+/// locked, so that only one process continues a sweep.
 pub struct ResultsFile {
     file: File,
     /// The results that the file has not taken, for example because the disk is full.
@@ -198,8 +202,9 @@ impl Drop for ResultsFile {
     }
 }
 
-/// Reads the results in the directory `sweep`; there are none before its first test has ended. Incomplete lines, which killed
-/// sweeps leave, are skipped: their tests run again. So do tests that ended with an error, whose later result replaces it.
+/// Reads the results in the directory `sweep`; there are none before its first test has ended. Incomplete
+/// lines, which killed sweeps leave, are skipped: their tests run again. So do tests that ended with an
+/// error, whose later result replaces it.
 ///
 /// # Errors
 /// If the file cannot be read, or a line is damaged.
@@ -216,7 +221,8 @@ pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
             Err(error) if error.is_eof() => {}
             Err(error) => {
                 // The error also has a position, in which each line is the first one.
-                let (text, column) = (error.to_string(), error.column());
+                let text = error.to_string();
+                let column = error.column();
                 let why = text.split(" at line ").next().unwrap_or_default();
                 let advice = "Restore the file, or delete this line to run its test again with --resume.";
                 let why = format!("line {number}, column {column}: {why}");
@@ -234,8 +240,8 @@ pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
     Ok(results)
 }
 
-/// Returns the path of a run in the directory `sweep`, which may have been moved since it was recorded, for example from the
-/// machine of a CI job. If the run is not there, this is the recorded path.
+/// Returns the path of a run in the directory `sweep`, which may have been moved since it was recorded, for
+/// example from the machine of a CI job. If the run is not there, this is the recorded path.
 pub(super) fn found_in(sweep: &Path, run: PathBuf, depth: usize) -> PathBuf {
     // Such as runs/17/raft-register/20260314T092653.589.
     let below = run.iter().skip(run.iter().count().saturating_sub(depth));
@@ -276,7 +282,8 @@ pub fn seed(test: &[String]) -> Option<u64> {
 
 /// Returns the bug that is enabled in a test, and its other arguments.
 pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
-    let (mut bug, mut others) = (None, Vec::new());
+    let mut bug = None;
+    let mut others = Vec::new();
     let mut words = test.iter();
     while let Some(word) = words.next() {
         let (option, name) = word.split_once('=').map_or((word.as_str(), None), |(a, b)| (a, Some(b)));
@@ -290,8 +297,8 @@ pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
     (bug, others)
 }
 
-/// Returns the conclusion of the worst test among these results; at best unknown if one of their [`claims`] lacks its evidence.
-/// One that has only known findings counts as valid.
+/// Returns the conclusion of the worst test among these results; at best unknown if one of their [`claims`]
+/// lacks its evidence. One that has only known findings counts as valid.
 pub fn conclusion(results: &[TestLine], known: &Known) -> Conclusion {
     let best = Conclusion::from(claims(results, known).verdict());
     results.iter().filter(|line| !known.excuses(line)).map(|line| line.verdict).fold(best, Conclusion::max)
@@ -317,13 +324,14 @@ pub fn claims(results: &[TestLine], known: &Known) -> Claims {
     claims
 }
 
-/// Returns the systems and messages of the assertions that have held in no test. The sweep has not reached what they describe.
+/// Returns the systems and messages of the assertions that have held in no test. The sweep has not reached
+/// what they describe.
 fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
     let mut held = BTreeMap::<(&str, &str), bool>::new();
     for line in results {
-        line.assertions
-            .iter()
-            .for_each(|(message, has)| *held.entry((&line.subject.system, message)).or_default() |= has);
+        for (message, has) in line.assertions.iter() {
+            *held.entry((&line.subject.system, message)).or_default() |= has;
+        }
     }
     held.into_iter().filter(|(_, has_held)| !has_held).map(|(assertion, _)| assertion).collect()
 }
@@ -431,7 +439,7 @@ mod tests {
             line
         });
         let page = summary(&results);
-        let named = Vec::from_iter(page.lines().filter_map(|it| Some(it.split_once(" excuses ")?.1)));
+        let named: Vec<_> = page.lines().filter_map(|it| Some(it.split_once(" excuses ")?.1)).collect();
         assert_eq!(named[..2], ["rare in 1 run", "a in 2 runs"]);
         assert_eq!(named[5..], ["1 more failure; see `excused` in results.jsonl"]);
         assert_eq!(conclusion(&results), Conclusion::Valid);

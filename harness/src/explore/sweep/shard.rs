@@ -1,7 +1,7 @@
 //! Finds the part of a sweep that this machine runs.
 
-/// Reads `2/5`, `auto` or `auto/5`. Returns the part, counted from 0, and the number of parts. `variable` reads the
-/// environment.
+/// Reads `2/5`, `auto` or `auto/5`. Returns the part, counted from 0, and the number of parts. `variable`
+/// reads the environment.
 pub fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<(u64, u64), String> {
     let number = |name: &str| variable(name)?.trim().parse::<u64>().ok();
     let (part, parts) = text.split_once('/').unwrap_or((text, ""));
@@ -32,16 +32,19 @@ pub fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<(u
     }
 }
 
-/// Returns the part of a task of a Slurm array, and the number of parts unless that is given; `None` outside of an array. `number`
-/// reads a variable.
+/// Returns the part of a task of a Slurm array, and the number of parts unless that is given; `None` outside
+/// of an array. `number` reads a variable.
 fn slurm_shard(
     number: &impl Fn(&str) -> Option<u64>,
     parts: Option<u64>,
 ) -> Option<Result<(u64, u64), String>> {
     let task = |name: &str| number(&format!("SLURM_ARRAY_TASK_{name}"));
-    let (id, first, step) = (task("ID")?, task("MIN").unwrap_or(0), task("STEP").unwrap_or(1).max(1));
+    let id = task("ID")?;
+    let first = task("MIN").unwrap_or(0);
+    let step = task("STEP").unwrap_or(1).max(1);
     let count = parts.or_else(|| task("COUNT"))?;
-    let (offset, span) = (id.checked_sub(first)?, task("MAX").map(|last| last.saturating_sub(first)));
+    let offset = id.checked_sub(first)?;
+    let span = task("MAX").map(|last| last.saturating_sub(first));
     // Also refused in those tasks that would find a part, since others would never be run.
     if offset % step != 0 || parts.is_none() && span.is_some_and(|span| span / step >= count) {
         return Some(Err(

@@ -9,8 +9,8 @@ use std::path::Path;
 const MAX_BODIES: usize = 20_000;
 const MAX_CHARACTERS: usize = 400;
 
-/// Returns the bodies of the `shown` messages that are nearest to the one with the number `near`, and how many precede them on
-/// the page. `nodes` are the names of the nodes.
+/// Returns the bodies of the `shown` messages that are nearest to the one with the number `near`, and how
+/// many precede them on the page. `nodes` are the names of the nodes.
 pub fn read(run: &Path, nodes: &[String], shown: &Range<usize>, near: usize) -> (usize, Vec<String>) {
     let first =
         near.saturating_sub(MAX_BODIES / 2).min(shown.end.saturating_sub(MAX_BODIES)).max(shown.start);
@@ -20,7 +20,7 @@ pub fn read(run: &Path, nodes: &[String], shown: &Range<usize>, near: usize) -> 
         let record: Record<'_> = serde_json::from_slice(&line).ok()?;
         let is_between_nodes =
             [record.src, record.dest].iter().all(|name| nodes.iter().any(|node| node == name));
-        is_between_nodes.then(|| record.body.get().chars().take(MAX_CHARACTERS).collect())
+        if is_between_nodes { Some(record.body.get().chars().take(MAX_CHARACTERS).collect()) } else { None }
     };
     (first - shown.start, lines.filter_map(body).skip(first).take(MAX_BODIES.min(shown.len())).collect())
 }

@@ -12,13 +12,16 @@ const TOP: f64 = 12.0;
 
 /// Returns what the page shows of it: a sentence, a picture, and the period of the jump in seconds.
 pub fn shown(cause: &Cause) -> Option<Value> {
-    let (first, last) = (cause.moments.first()?.time, cause.moments.last()?.time);
+    let first = cause.moments.first()?.time;
+    let last = cause.moments.last()?.time;
     let x = |moment: Moment| {
         LEFT + WIDTH * moment.time.since(first).as_secs_f64() / last.since(first).as_secs_f64().max(1e-3)
     };
     let y = |chance: f64| TOP + HEIGHT * (1.0 - chance);
 
-    let (width, height, right) = (LEFT + WIDTH + TOP, y(0.0) + 24.0, LEFT + WIDTH);
+    let width = LEFT + WIDTH + TOP;
+    let height = y(0.0) + 24.0;
+    let right = LEFT + WIDTH;
     let mut svg = format!(
         r#"<svg viewBox="0 0 {width} {height}" width="{width}" role="img" font-size="12" fill="currentColor">"#
     );
@@ -47,7 +50,9 @@ pub fn shown(cause: &Cause) -> Option<Value> {
         points.join(" ")
     );
     for moment in cause.moments.iter().copied() {
-        let (x, y, Moment { time, branches, failed }) = (x(moment), y(moment.chance()), moment);
+        let x = x(moment);
+        let y = y(moment.chance());
+        let Moment { time, branches, failed } = moment;
         let _ = write!(
             svg,
             r#"<circle cx="{x:.1}" cy="{y:.1}" r="3.5" fill="var(--invalid)"><title>{time}: {failed} of {branches}</title></circle>"#

@@ -25,7 +25,8 @@ pub struct Window {
     pub begin: Time,
     /// The time at which the shown part ends, in nanoseconds since the start of the run.
     pub end: Time,
-    /// The length of a tick in nanoseconds. Ticks are the unit of all times and durations in the packed columns.
+    /// The length of a tick in nanoseconds. Ticks are the unit of all times and durations in the packed
+    /// columns.
     pub tick: u64,
     /// Whether the history has no times. Then `begin` and `end` are numbers of events instead.
     pub is_timeless: bool,
@@ -33,11 +34,12 @@ pub struct Window {
     pub note: Option<String>,
 }
 
-/// The operations of a history and the messages between nodes, packed as columns of numbers for the report page.
+/// The operations of a history and the messages between nodes, packed as columns of numbers for the report
+/// page.
 #[derive(Debug, Default)]
 pub struct Columns {
-    /// Per operation: ticks since the previous one began, duration, process, first event, last event, object, node and
-    /// status.
+    /// Per operation: ticks since the previous one began, duration, process, first event, last event, object,
+    /// node and status.
     operations: [Vec<u32>; 7],
     /// Per message: ticks since the previous one was sent, duration, and sender, receiver and kind.
     messages: [Vec<u32>; 3],
@@ -54,8 +56,8 @@ pub struct Columns {
 }
 
 impl Window {
-    /// Selects the whole history. If it has more than 2,000,000 operations, selects that many around the first anomaly in
-    /// `reports`.
+    /// Selects the whole history. If it has more than 2,000,000 operations, selects that many around the
+    /// first anomaly in `reports`.
     pub fn of(history: &History, reports: &[Report]) -> Window {
         let count = history.ops().len();
         let first =
@@ -72,10 +74,13 @@ impl Window {
         let begin = begin_of(operations.start).filter(|_| !whole).unwrap_or(Time::ZERO);
         let last = history.entries().last().map_or(Time::ZERO, |entry| entry.time);
         let end = begin_of(operations.end).unwrap_or(last).max(begin);
-        let note = (!whole).then(|| {
-            let (from, to) = (operations.start + 1, operations.end);
-            format!("The timeline shows the operations {from} to {to} of {count}.")
-        });
+        let note = if !whole {
+            let from = operations.start + 1;
+            let to = operations.end;
+            Some(format!("The timeline shows the operations {from} to {to} of {count}."))
+        } else {
+            None
+        };
         // The longest time must fit into a column; 71 minutes are the limit for microseconds.
         let length = end.0 - begin.0;
         let tick = if length < u64::from(NONE) { 1 } else { (length / u64::from(NONE - 1) + 1).max(1_000) };
@@ -87,7 +92,8 @@ impl Window {
 
 /// Returns the number of operations that were invoked before this event.
 fn places_before(history: &History, event: usize) -> usize {
-    let (mut low, mut high) = (0, history.ops().len());
+    let mut low = 0;
+    let mut high = history.ops().len();
     while low < high {
         let middle = (low + high) / 2;
         match history.nth_op(middle) {
@@ -99,7 +105,8 @@ fn places_before(history: &History, event: usize) -> usize {
 }
 
 impl Columns {
-    /// Packs the operations in `window`, and at most 300,000 of the messages: those nearest to the first anomaly in `reports`.
+    /// Packs the operations in `window`, and at most 300,000 of the messages: those nearest to the first
+    /// anomaly in `reports`.
     pub fn new(history: &History, window: &Window, reports: &[Report], messages: &[Message]) -> Columns {
         let mut named: Vec<usize> = reports
             .iter()
@@ -146,12 +153,15 @@ impl Columns {
             op.call.key().map_or(NONE, |key| u32::try_from(key.0).unwrap_or(NONE)),
             u32::from(op.node.0) << 2 | status,
         ];
-        self.operations.iter_mut().zip(row).for_each(|(column, value)| column.push(value));
+        for (column, value) in self.operations.iter_mut().zip(row) {
+            column.push(value);
+        }
         if op.node != NodeId(0) {
             self.nodes.insert(op.node);
         }
         let node = if op.node == NodeId(0) { String::new() } else { op.node.to_string() };
-        let (call, result) = (one_line(&op.call.to_string()), one_line(&op.outcome.to_string()));
+        let call = one_line(&op.call.to_string());
+        let result = one_line(&op.outcome.to_string());
         let _ = writeln!(self.text, "{}\t{node}\t{call}\t{result}", one_line(&op.process.to_string()));
         begin
     }
@@ -171,7 +181,9 @@ impl Columns {
             let took = arrives.map_or(NONE, |time| (time.0 / window.tick).saturating_sub(at) as u32);
             let route = u32::from(from.0) | u32::from(to.0) << 8 | (number as u32) << 16;
             let row = [at.saturating_sub(before) as u32, took, route];
-            self.messages.iter_mut().zip(row).for_each(|(column, value)| column.push(value));
+            for (column, value) in self.messages.iter_mut().zip(row) {
+                column.push(value);
+            }
             before = at.max(before);
             self.nodes.extend([from, to]);
         }
@@ -203,7 +215,8 @@ impl Columns {
         places.filter_map(|place| history.nth_op(window.operations.start + place as usize)).collect()
     }
 
-    /// Writes the columns to `to` as the script of the page reads them, and then a line of text for each operation.
+    /// Writes the columns to `to` as the script of the page reads them, and then a line of text for each
+    /// operation.
     ///
     /// # Errors
     /// Those of `to`.
@@ -234,7 +247,8 @@ mod tests {
 
     #[test]
     fn times_of_a_run_of_many_hours_fit_into_the_columns() {
-        let (mut history, late) = (History::new(), Time::from_secs(100_000));
+        let mut history = History::new();
+        let late = Time::from_secs(100_000);
         let call = Call::Read { key: Key(0) };
         history.push(late, Event::Invoke { process: ProcessId(0), node: NodeId(1), call }).unwrap();
         let kind: MessageKind = "append".parse().unwrap();

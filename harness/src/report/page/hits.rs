@@ -21,7 +21,8 @@ struct Hit {
     request: Option<Request>,
 }
 
-/// Returns a row for each request between two nodes that a fault has hit, with the time of its repair and the number of hits.
+/// Returns a row for each request between two nodes that a fault has hit, with the time of its repair and the
+/// number of hits.
 pub fn rows(run: &Path, history: &History) -> Vec<Value> {
     let mut counts = BTreeMap::<_, usize>::new();
     for hit in evidence::read_repairs(run, "hit").iter().filter_map(|fact| Hit::deserialize(fact).ok()) {

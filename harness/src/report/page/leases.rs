@@ -28,7 +28,8 @@ struct Lease {
     granted: Time,
     /// The time of the release, if it did not fail.
     released: Option<Time>,
-    /// The end of the lease, counted from the request and from the response: the lock service granted it in between.
+    /// The end of the lease, counted from the request and from the response: the lock service granted it in
+    /// between.
     ends: [Time; 2],
 }
 
@@ -52,9 +53,9 @@ impl Lease {
     }
 }
 
-/// Draws the leases of the lock that an anomaly concerns, and returns the text of an SVG element. They begin with the last
-/// lease of each client that sent one of the anomaly's operations, `ops`. The text is empty if the anomaly does not concern a
-/// lock.
+/// Draws the leases of the lock that an anomaly concerns, and returns the text of an SVG element. They begin
+/// with the last lease of each client that sent one of the anomaly's operations, `ops`. The text is empty if
+/// the anomaly does not concern a lock.
 pub fn draw(anomaly: &Anomaly, ops: &[Op<'_>], history: &History) -> String {
     let time = |event: &usize| Some(history.entries().get(*event)?.time);
     let times = || anomaly.events.iter().filter_map(time);
@@ -85,7 +86,8 @@ pub fn draw(anomaly: &Anomaly, ops: &[Op<'_>], history: &History) -> String {
     let x = |time: Time| LEFT + time.min(end).since(begin).as_secs_f64() * scale;
 
     let below = TOP + ROW * leases.len() + LINE;
-    let (width, height) = (LEFT + LENGTH + 60.0, below + LINE * leases.len());
+    let width = LEFT + LENGTH + 60.0;
+    let height = below + LINE * leases.len();
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" \
          font-family=\"sans-serif\" \
@@ -99,7 +101,8 @@ pub fn draw(anomaly: &Anomaly, ops: &[Op<'_>], history: &History) -> String {
     for (row, lease) in leases.iter().enumerate() {
         let named = anomaly.events.binary_search(&lease.event).is_ok();
         let (fill, stroke) = if named { ("#ffd9d9", "#c00") } else { ("#e4eefc", "#69c") };
-        let (y, text) = (TOP + ROW * row, escaped(&lease.text()));
+        let y = TOP + ROW * row;
+        let text = escaped(&lease.text());
         let bar = |from: Time, to: Time, opacity: f64| {
             format!(
                 "<rect x=\"{:.1}\" y=\"{y}\" width=\"{:.1}\" height=\"{}\" fill=\"{fill}\" stroke=\"{stroke}\" \
@@ -136,7 +139,8 @@ fn leases(history: &History, key: Key) -> Vec<Lease> {
         let Op { process, call, outcome, invoked, completed, .. } = op;
         match (call, outcome, completed) {
             (Call::Acquire { lease_ms, .. }, Outcome::Ok(reply), Some(completed)) => {
-                let (requested, granted) = (time(invoked), time(completed));
+                let requested = time(invoked);
+                let granted = time(completed);
                 let end = |from: Time| {
                     lease_ms
                         .map_or(Time::NEVER, |ms| Time(from.0.saturating_add(ms.saturating_mul(1_000_000))))
@@ -156,7 +160,9 @@ fn leases(history: &History, key: Key) -> Vec<Lease> {
             (Call::Release { .. }, Outcome::Ok(_) | Outcome::Unknown(_), _) => {
                 let held =
                     leases.iter_mut().rfind(|lease| lease.process == process && lease.released.is_none());
-                held.into_iter().for_each(|lease| lease.released = Some(time(invoked)));
+                for lease in held {
+                    lease.released = Some(time(invoked));
+                }
             }
             _ => {}
         }

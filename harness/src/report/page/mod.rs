@@ -1,8 +1,8 @@
 //! `report.html`: one file that explains a history in a browser, without network access.
 //!
-//! It consists of `page.html`, `page.css`, `page.js` and the data, a gzip stream in base64: the length of the following
-//! JSON as a `u32`, the JSON padded to four bytes, the columns of operations and messages (`columns.rs`), and a line of
-//! text for each operation. All numbers are little-endian.
+//! It consists of `page.html`, `page.css`, `page.js` and the data, a gzip stream in base64: the length of the
+//! following JSON as a `u32`, the JSON padded to four bytes, the columns of operations and messages
+//! (`columns.rs`), and a line of text for each operation. All numbers are little-endian.
 
 mod bodies;
 mod cause;
@@ -54,7 +54,8 @@ pub struct ReportPage {
     pub reproduce: Option<String>,
     /// The number of clients; `None` if it is not known.
     pub clients: Option<u32>,
-    /// Whether clients sent unanswered operations to other nodes, too. The history names only the first node of each.
+    /// Whether clients sent unanswered operations to other nodes, too. The history names only the first node
+    /// of each.
     pub retry: bool,
     /// What to call the nodes in `observations.leaders`, such as `leader` or `coordinator`.
     pub leader_name: &'static str,
@@ -98,7 +99,7 @@ impl ReportPage {
 
     fn meta(&self, analysis: &Analysis, history: &History, window: &Window, columns: &Columns) -> Value {
         let at = |time: Time| seconds(time);
-        let retried = self.retry.then(|| RETRY_NOTE.to_owned());
+        let retried = if self.retry { Some(RETRY_NOTE.to_owned()) } else { None };
         let notes: Vec<&String> = window.note.iter().chain(&analysis.torn).chain(&retried).collect();
         let found: usize = analysis.reports.iter().map(|report| report.anomalies.len()).sum();
         let entries = history.entries();
@@ -111,7 +112,8 @@ impl ReportPage {
             _ => None,
         });
         let reports = analysis.reports.iter().map(|report| {
-            let (checker, verdict) = (&report.checker, report.verdict);
+            let checker = &report.checker;
+let verdict = report.verdict;
             json!({"checker": checker, "verdict": verdict, "summary": report.summary, "measures": report.measures})
         });
         let leaders = self.observations.leaders.iter().map(|(time, nodes)| json!([at(*time), nodes]));
@@ -152,7 +154,8 @@ impl ReportPage {
         })
     }
 
-    /// Returns every node about which the page shows something. With few clients, some nodes have no operations.
+    /// Returns every node about which the page shows something. With few clients, some nodes have no
+    /// operations.
     fn nodes(&self, analysis: &Analysis, history: &History, columns: &Columns) -> BTreeSet<NodeId> {
         let exited = history.entries().iter().filter_map(|entry| match &entry.event {
             Event::Died { node, .. } => Some(node),
@@ -166,7 +169,8 @@ impl ReportPage {
         columns.nodes.iter().chain(observed).copied().chain(self.nodes_with_roles()).collect()
     }
 
-    /// Returns all nodes if they have several roles. Then any of them may be behind the one to which an operation was sent.
+    /// Returns all nodes if they have several roles. Then any of them may be behind the one to which an
+    /// operation was sent.
     fn nodes_with_roles(&self) -> Vec<NodeId> {
         let roles: BTreeSet<&str> = self.names.iter().map(|name| cluster::Roles::in_name(name)).collect();
         if roles.len() > 1 { NodeId::all(self.names.len() as u16) } else { Vec::new() }
@@ -281,8 +285,8 @@ fn anomalies(
     all.enumerate().map(one).collect()
 }
 
-/// Returns a row for each operation of the anomaly, with its result, and for each other event: number, time, client and node,
-/// what was requested, and the result.
+/// Returns a row for each operation of the anomaly, with its result, and for each other event: number, time,
+/// client and node, what was requested, and the result.
 fn rows(
     analysis: &Analysis,
     history: &History,
@@ -295,7 +299,8 @@ fn rows(
         .map(|op| {
             let first = if retry { " first" } else { "" };
             let node = if op.node == NodeId(0) { String::new() } else { format!(" → {}{first}", op.node) };
-            let (call, result) = (shortened(&op.call.to_string()), shortened(&op.outcome.to_string()));
+            let call = shortened(&op.call.to_string());
+            let result = shortened(&op.outcome.to_string());
             let at = history.entries()[op.invoked].time.to_string();
             let number = EventNumber(op.invoked).number();
             (op.invoked, json!([number, at, format!("{}{node}", op.process), call, result]))

@@ -18,7 +18,8 @@ pub struct Involved {
     pub from: Time,
     /// The time of its last event.
     pub to: Time,
-    /// The nodes of its operations and exits, and the leaders of that time, to which other nodes may have passed operations.
+    /// The nodes of its operations and exits, and the leaders of that time, to which other nodes may have
+    /// passed operations.
     pub nodes: BTreeSet<NodeId>,
 }
 
@@ -50,7 +51,8 @@ impl Involved {
         Some(involved)
     }
 
-    /// Returns the state of each node. `leader` is the system's word for its leader, and `log` returns the last lines of a node.
+    /// Returns the state of each node. `leader` is the system's word for its leader, and `log` returns the
+    /// last lines of a node.
     pub fn states(
         &self,
         seen: &Observations,
@@ -78,7 +80,8 @@ impl Involved {
         if seen.leaders.iter().all(|(_, nodes)| nodes.is_empty()) {
             return Vec::new();
         }
-        let (mut periods, mut since) = (Vec::new(), None);
+        let mut periods = Vec::new();
+        let mut since = None;
         for (time, nodes) in self.leaders(seen) {
             if nodes.contains(&node) {
                 since = since.or(Some(*time));
@@ -112,7 +115,7 @@ impl Involved {
 
     /// Adds to `what` when it began and ended, as far as that was during the anomaly.
     fn during(&self, what: &str, from: Time, until: Option<Time>) -> String {
-        let from = (from > self.from).then(|| format!(" from {from}"));
+        let from = if from > self.from { Some(format!(" from {from}")) } else { None };
         let until = until.filter(|until| *until <= self.to).map(|until| format!(" until {until}"));
         format!("{what}{}{}", from.unwrap_or_default(), until.unwrap_or_default())
     }

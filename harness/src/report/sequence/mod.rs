@@ -1,7 +1,7 @@
 //! The sequence diagram of an anomaly: only the messages, records and faults that concern it.
 //!
-//! [`subject`] decides what the anomaly is about, [`selection`] finds that in the trace of the nodes, [`rows`] adds clients and faults
-//! and joins equal rows, and [`svg`] draws them.
+//! [`subject`] decides what the anomaly is about, [`selection`] finds that in the trace of the nodes,
+//! [`rows`] adds clients and faults and joins equal rows, and [`svg`] draws them.
 
 mod rows;
 mod selection;
@@ -79,9 +79,11 @@ impl Sequence {
         Some(Sequence { events: anomaly.events.clone(), rows, omitted })
     }
 
-    /// Returns each two kinds of steps that follow each other on a node, without their numbers. Runs with one bug share many of them.
+    /// Returns each two kinds of steps that follow each other on a node, without their numbers. Runs with one
+    /// bug share many of them.
     pub fn steps(&self) -> BTreeSet<String> {
-        let (mut last, mut pairs) = (BTreeMap::new(), BTreeSet::new());
+        let mut last = BTreeMap::new();
+        let mut pairs = BTreeSet::new();
         for row in &self.rows {
             let kind = match row.text.split(' ').next().unwrap_or_default() {
                 _ if row.nodes.iter().any(|it| it == CLIENTS) => "request".to_owned(),
@@ -113,7 +115,7 @@ impl Sequence {
     /// Reads the diagram of a run, if it has one for this anomaly.
     pub fn read(run: &Path, anomaly: &Anomaly) -> Option<Sequence> {
         let stored: Sequence = serde_json::from_slice(&files::optional(files::read(run, FILE))?).ok()?;
-        (stored.events == anomaly.events).then_some(stored)
+        if stored.events == anomaly.events { Some(stored) } else { None }
     }
 }
 
@@ -147,6 +149,9 @@ impl Display for Sequence {
         for row in &self.rows {
             writeln!(f, "{:>9}  {:width$}  {}", row.time.to_string(), actors(row), row.label())?;
         }
-        self.omitted.iter().try_for_each(|what| writeln!(f, "Not shown: {what}."))
+        for what in self.omitted.iter() {
+            writeln!(f, "Not shown: {what}.")?;
+        }
+        Ok(())
     }
 }

@@ -1,4 +1,5 @@
-//! Turns the selected entries of a trace into the rows of a diagram, with the clients, faults and leaders between them.
+//! Turns the selected entries of a trace into the rows of a diagram, with the clients, faults and leaders
+//! between them.
 
 use super::subject::{Served, Subject};
 use super::{CLIENTS, Row, RowKind, cut};
@@ -18,7 +19,7 @@ const LATE: Duration = Duration::from_millis(50);
 /// Returns the rows, and what they leave out.
 pub fn of(subject: &Subject<'_>, selected: &[Traced], sources: Sources<'_>) -> (Vec<Row>, Vec<String>) {
     // A node sends what waited for a sync at the time of the sync, and the sort is stable.
-    let mut rows = Vec::from_iter(subject.ops.iter().map(request));
+    let mut rows: Vec<_> = subject.ops.iter().map(request).collect();
     rows.extend(selected.iter().filter_map(|it| of_entry(it, subject)));
     rows.extend(subject.ops.iter().filter_map(response));
     if let Some(property) = subject.violation {
@@ -53,15 +54,17 @@ fn remove_idle_ballots(rows: &mut Vec<Row>) -> bool {
     let ballot =
         |row: &Row| row.text.split([' ', ',', ':']).find(|word| word.contains(".n")).map(str::to_owned);
     let proposals = rows.iter().filter(|row| row.text.to_lowercase().starts_with("accept"));
-    let (used, before) = (BTreeSet::from_iter(proposals.filter_map(ballot)), rows.len());
+    let used: BTreeSet<_> = proposals.filter_map(ballot).collect();
+    let before = rows.len();
     rows.retain(|row| used.is_empty() || ballot(row).is_none_or(|it| used.contains(&it)));
     rows.len() < before
 }
 
-/// Returns the nodes that a long diagram can do without: all but those of the anomaly, and the most active others up to three nodes.
+/// Returns the nodes that a long diagram can do without: all but those of the anomaly, and the most active
+/// others up to three nodes.
 fn bystanders(rows: &[Row], subject: &Subject<'_>) -> Vec<String> {
-    let all = BTreeSet::from_iter(rows.iter().flat_map(Row::columns).filter(|it| *it != CLIENTS));
-    let mut others = Vec::from_iter(all.into_iter().filter(|it| !subject.nodes.contains(*it)).cloned());
+    let all: BTreeSet<_> = rows.iter().flat_map(Row::columns).filter(|it| *it != CLIENTS).collect();
+    let mut others: Vec<_> = all.into_iter().filter(|it| !subject.nodes.contains(*it)).cloned().collect();
     others.sort_by_key(|node| rows.iter().filter(|row| row.nodes.contains(node)).count());
     others.truncate(others.len().saturating_sub(3_usize.saturating_sub(subject.nodes.len()).max(1)));
     others.sort();
@@ -115,17 +118,19 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
     let (Some(first), Some(last)) = (rows.first().map(|it| it.time), rows.last().map(|it| it.time)) else {
         return rows;
     };
-    let columns = BTreeSet::from_iter(rows.iter().flat_map(Row::columns).chain(&subject.nodes).cloned());
-    let times = Vec::from_iter(rows.iter().map(|row| row.time));
+    let columns: BTreeSet<_> = rows.iter().flat_map(Row::columns).chain(&subject.nodes).cloned().collect();
+    let times: Vec<_> = rows.iter().map(|row| row.time).collect();
     let gap = |time: Time| times.partition_point(|it| *it <= time);
     let needed = sources.needed_faults(subject.anomaly).map(|it| it.requested).unwrap_or_default();
 
     // Between two rows, only the first stop of each node can have changed what the diagram shows.
-    let (mut added, mut stops) = (Vec::new(), BTreeSet::new());
+    let mut added = Vec::new();
+    let mut stops = BTreeSet::new();
     for fault in sources.analysis.faults.iter().filter(|it| it.result != "skipped" && it.at <= subject.end) {
-        let (until, is_needed) = (fault.until.unwrap_or(Time::NEVER), needed.contains(&fault.at));
-        let mut nodes =
-            Vec::from_iter(fault.victims.iter().map(NodeId::to_string).filter(|it| columns.contains(it)));
+        let until = fault.until.unwrap_or(Time::NEVER);
+        let is_needed = needed.contains(&fault.at);
+        let mut nodes: Vec<_> =
+            fault.victims.iter().map(NodeId::to_string).filter(|it| columns.contains(it)).collect();
         if until < first || fault.at > last && !is_needed {
             continue;
         }
@@ -175,8 +180,8 @@ fn words_of_stop(fault: &FaultAttempt) -> Option<[&'static str; 2]> {
     }
 }
 
-/// Joins each row with an equal one above it: a broadcast, equal replies, the same record on several nodes. A row never moves past
-/// another of its node, or past what its receiver has done without it.
+/// Joins each row with an equal one above it: a broadcast, equal replies, the same record on several nodes. A
+/// row never moves past another of its node, or past what its receiver has done without it.
 fn joined(rows: Vec<Row>) -> Vec<Row> {
     let mut kept: Vec<Row> = Vec::new();
     for row in rows {

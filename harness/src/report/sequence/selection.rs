@@ -21,11 +21,12 @@ const LAST_LOSSES: usize = 4;
 /// The largest number of characters of a label.
 const LONGEST: usize = 90;
 
-/// Returns the entries in their order, with shortened texts. Of the retries of a message, only the first that was lost and the first
-/// that arrived are kept.
+/// Returns the entries in their order, with shortened texts. Of the retries of a message, only the first that
+/// was lost and the first that arrived are kept.
 pub fn select(subject: &Subject<'_>, trace: &[Traced]) -> Vec<Traced> {
     let trace = &trace[..trace.partition_point(|it| it.time <= subject.end)];
-    let (mut places, mut seen) = (BTreeSet::new(), BTreeSet::new());
+    let mut places = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     for (place, entry) in trace.iter().enumerate() {
         let concerns = |it: &&Topic| it.concerns(entry) && (!it.is_round || is_of_election(entry));
         let Some(topic) = subject.topics.iter().find(concerns) else { continue };
@@ -125,7 +126,8 @@ fn reply(trace: &[Traced], place: usize, topic: &Topic) -> Option<usize> {
     let answers = Vec::from_iter(from(synced.flatten().unwrap_or(*arrival)).filter(|(_, it)| is_answer(it)));
     let first = answers.first()?.1.time;
 
-    // One sync releases the replies to a whole batch. The right one has the number of the entry, or else is the last of that batch.
+    // One sync releases the replies to a whole batch. The right one has the number of the entry, or else is
+    // the last of that batch.
     let entry =
         split_list(&request.text).and_then(|(_, items, _)| items.into_iter().find(|it| topic.is_in(it)));
     let number =
@@ -142,13 +144,15 @@ fn reply(trace: &[Traced], place: usize, topic: &Topic) -> Option<usize> {
 
     let names_topic =
         |word: &str| word.strip_prefix(['t', 'k']).is_some_and(|it| it.starts_with(char::is_numeric));
-    (!answer.text.split(' ').any(names_topic)).then_some(*place)
+    if !answer.text.split(' ').any(names_topic) { Some(*place) } else { None }
 }
 
 /// Splits a text at its first list in brackets: what precedes it, its items, and the rest.
 fn split_list(text: &str) -> Option<(&str, Vec<&str>, &str)> {
     let (head, list) = text.split_once('[')?;
-    let (mut items, mut begin, mut depth) = (Vec::new(), 0, 0);
+    let mut items = Vec::new();
+    let mut begin = 0;
+    let mut depth = 0;
     for (at, letter) in list.char_indices() {
         match letter {
             '[' | '(' | '{' => depth += 1,
@@ -177,7 +181,8 @@ fn shortened(text: &str, topics: &[Topic]) -> String {
             rest = head.trim_end();
             break;
         }
-        let (has_own, count) = (items.iter().any(|it| is_own(it)), items.len());
+        let has_own = items.iter().any(|it| is_own(it));
+        let count = items.len();
         for (place, item) in items.iter_mut().enumerate() {
             if if has_own { !is_own(item) } else { count > 3 && (1..count - 1).contains(&place) } {
                 *item = "…";

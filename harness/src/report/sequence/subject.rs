@@ -1,7 +1,8 @@
 //! What an anomaly is about, as the words by which messages and records name it.
 //!
-//! A trace has only text, so that any protocol and any Maelstrom node can be drawn. A write is known by its unique value. A violated
-//! invariant has only its explanation, which names terms, ballots, indexes and slots as messages do.
+//! A trace has only text, so that any protocol and any Maelstrom node can be drawn. A write is known by its
+//! unique value. A violated invariant has only its explanation, which names terms, ballots, indexes and slots
+//! as messages do.
 
 use crate::report::course::Sources;
 use checkers::Anomaly;
@@ -62,7 +63,8 @@ impl Topic {
 pub fn has_word(text: &str, word: &str) -> bool {
     let is_open = !word.ends_with(char::is_alphanumeric);
     text.match_indices(word).any(|(at, _)| {
-        let (before, after) = (&text[..at], &text[at + word.len()..]);
+        let before = &text[..at];
+        let after = &text[at + word.len()..];
         // Each later entry of a log names the one that it follows.
         !before.ends_with(|it: char| it.is_alphanumeric() || ".@".contains(it))
             && !before.ends_with("after ")
@@ -78,7 +80,7 @@ impl<'h> Subject<'h> {
         let mut ops = sources.ops_of(&anomaly.events);
         ops.retain(|op| !matches!(op.call, Call::Ledger { .. }));
         let ops = ops.split_off(ops.len().saturating_sub(MAX_OPERATIONS));
-        let ops = Vec::from_iter(ops.into_iter().map(|op| served(op, sources, trace)));
+        let ops: Vec<_> = ops.into_iter().map(|op| served(op, sources, trace)).collect();
 
         let mut topics = violation.map(|it| of_explanation(&it.story, last.time)).unwrap_or_default();
         for served in &ops {
@@ -87,7 +89,7 @@ impl<'h> Subject<'h> {
             topics.extend(names_of(served, last.time, trace).into_iter().find(is_found).unwrap_or_default());
         }
 
-        let mut nodes = BTreeSet::from_iter(trace.iter().map(|it| &it.node));
+        let mut nodes: BTreeSet<_> = trace.iter().map(|it| &it.node).collect();
         nodes.retain(|node| ops.len() < 2 && has_word(&anomaly.story, node));
         let nodes = nodes.into_iter().chain(ops.iter().map(|it| &it.node)).cloned().collect();
         Some(Subject {
@@ -133,7 +135,8 @@ fn names_of(Served { op, period, .. }: &Served<'_>, end: Time, trace: &[Traced])
     let mut names = Vec::from_iter(writes.map(|(_, value)| topic(format!("t{value}"))));
     names.push(topic(op.call.to_string()));
     if let Some(key) = op.call.key() {
-        // A protocol with an instance for each key names it right after the kind of a message. In a log it means other calls.
+        // A protocol with an instance for each key names it right after the kind of a message. In a log it
+        // means other calls.
         let name = key.to_string();
         let is_instance = |it: &Traced| {
             !it.text.contains('[')
@@ -186,7 +189,7 @@ fn of_explanation(story: &str, end: Time) -> Vec<Topic> {
     let (keys, others): (Vec<Topic>, Vec<Topic>) = topics.partition(|it| it.words[0].starts_with('k'));
     let Some(key) = keys.first() else { return others };
     let of_key = |ballot: Topic| Topic { words: [&key.words[..], &ballot.words].concat(), ..key.clone() };
-    let ballots = Vec::from_iter(others.into_iter().filter(|it| it.is_round).map(of_key));
+    let ballots: Vec<_> = others.into_iter().filter(|it| it.is_round).map(of_key).collect();
     if ballots.is_empty() { keys } else { ballots }
 }
 

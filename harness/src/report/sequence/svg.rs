@@ -1,12 +1,14 @@
 //! Draws a sequence diagram. Its colours are in the style sheet of the page.
 //!
-//! The lifelines are on the left and the labels in a column of their own, so that no label crosses a line, however long it is.
+//! The lifelines are on the left and the labels in a column of their own, so that no label crosses a line,
+//! however long it is.
 
 use super::{CLIENTS, Row, RowKind, Sequence};
 use crate::report::markup::escaped;
 use std::collections::BTreeSet;
 
-/// The sizes in pixels: the height of a row, the space for times, the distance of lifelines, and the space for labels.
+/// The sizes in pixels: the height of a row, the space for times, the distance of lifelines, and the space
+/// for labels.
 const ROW: usize = 18;
 const TIMES: usize = 105;
 const COLUMN: usize = 68;
@@ -14,11 +16,12 @@ const LABELS: usize = 800;
 
 impl Sequence {
     pub fn svg(&self) -> String {
-        let mut columns = Vec::from_iter(BTreeSet::from_iter(self.rows.iter().flat_map(Row::columns)));
+        let mut columns = Vec::from_iter(self.rows.iter().flat_map(Row::columns).collect::<BTreeSet<_>>());
         columns.sort_by_key(|name| (*name != CLIENTS, name.len()));
         let x = |name: &String| TIMES + COLUMN * columns.iter().position(|it| *it == name).unwrap_or(0);
         let left = TIMES + COLUMN * columns.len() - COLUMN / 2;
-        let (width, height) = (left + LABELS, ROW * (self.rows.len() + 1) + 4);
+        let width = left + LABELS;
+        let height = ROW * (self.rows.len() + 1) + 4;
 
         let mut parts = Vec::new();
         for name in &columns {
@@ -26,7 +29,8 @@ impl Sequence {
         }
         let mut down = BTreeSet::new();
         for (number, row) in self.rows.iter().enumerate() {
-            let (top, kind) = (ROW * (number + 1), format!("{:?}", row.kind).to_lowercase());
+            let top = ROW * (number + 1);
+            let kind = format!("{:?}", row.kind).to_lowercase();
             parts.push(format!(r#"<g class="{kind}" transform="translate(0 {top})"><rect class="band" width="{width}" height="{ROW}"/>"#));
             match row.kind {
                 RowKind::Down => down.extend(&row.nodes),

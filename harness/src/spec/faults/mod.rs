@@ -1,7 +1,7 @@
 //! From the options of a test to its plan of faults.
 //!
-//! The options are parsed once, to [`RequestedFaults`], which say what the cluster needs. When the cluster has reported what it
-//! supports, a [`FaultPlanner`] draws the [`PlannedFaults`].
+//! The options are parsed once, to [`RequestedFaults`], which say what the cluster needs. When the cluster
+//! has reported what it supports, a [`FaultPlanner`] draws the [`PlannedFaults`].
 
 mod planned;
 pub(crate) mod promise;
@@ -43,8 +43,8 @@ pub fn registry(system: &SystemSpec) -> Registry {
     Registry::new(application.own.faults(), application.own.triggers(), application.roles.clone())
 }
 
-/// Returns whether `primaries` can select the leaders of a system. Otherwise it selects one node: the system reports no leader, or each
-/// of its nodes coordinates some operations.
+/// Returns whether `primaries` can select the leaders of a system. Otherwise it selects one node: the system
+/// reports no leader, or each of its nodes coordinates some operations.
 pub fn has_elected_leaders(system: &SystemSpec) -> bool {
     system.reports_leader()
         && !matches!(system, SystemSpec::Protocol(info) if protocols::internal::is_leaderless(info.name))
@@ -69,15 +69,19 @@ pub fn check_leader<'r>(
     ))
 }
 
-/// How long before its fault a repeated step begins to wait for its crash point: as long as the call may have lasted, and the main
-/// loop may have taken to notice it.
+/// How long before its fault a repeated step begins to wait for its crash point: as long as the call may have
+/// lasted, and the main loop may have taken to notice it.
 const BEFORE_CRASH_POINT: Duration = Duration::from_millis(4);
 
-/// Returns the faults and repairs of the main phase of a history, as steps of a plan that repeats them. Those of
-/// [`strikes::recorded`] are left out.
+/// Returns the faults and repairs of the main phase of a history, as steps of a plan that repeats them. Those
+/// of [`strikes::recorded`] are left out.
 pub fn recorded_steps(history: &History) -> Vec<Step> {
-    let (mut main, mut begin, mut faults) = (false, Time::ZERO, Vec::new());
-    let (mut call, mut is_struck, has_strikes) = (None, false, !strikes::recorded(history).is_empty());
+    let mut main = false;
+    let mut begin = Time::ZERO;
+    let mut faults = Vec::new();
+    let mut call = None;
+    let mut is_struck = false;
+    let has_strikes = !strikes::recorded(history).is_empty();
     let mut unrepaired = BTreeSet::new();
     for entry in history.entries() {
         match &entry.event {
@@ -96,7 +100,9 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
                 if has_strikes && is_of_strike {
                     continue;
                 }
-                unrepaired.extend((!fault.is_repair()).then(|| fault.kind()));
+                if !fault.is_repair() {
+                    unrepaired.insert(fault.kind());
+                }
 
                 // No time is exact enough to strike between two system calls again.
                 let when = call.take().map(|call| Trigger::Call(CallTrigger { nth: Some(1), ..call }));

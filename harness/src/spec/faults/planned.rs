@@ -31,11 +31,13 @@ pub struct PlannedFaults {
     pub kinds: Vec<Kind>,
     /// The plan of the run: which fault is injected when.
     pub plan: Plan,
-    /// The average duration of a fault, and the average time from the beginning of one fault to that of the next.
+    /// The average duration of a fault, and the average time from the beginning of one fault to that of the
+    /// next.
     pub interval: Duration,
     /// The requested faults that the target does not support, with the reason.
     pub missing: BTreeMap<Kind, String>,
-    /// The faults that would have been chosen for the user, but not with this system, target or number of nodes; with the reason.
+    /// The faults that would have been chosen for the user, but not with this system, target or number of
+    /// nodes; with the reason.
     pub left_out: BTreeMap<Kind, String>,
     /// Whether only the seed chose the kinds, so that none of them has to take effect.
     pub optional: bool,
@@ -57,14 +59,17 @@ pub struct FaultPlanner<'p> {
 }
 
 impl PlannedFaults {
-    /// Moves a fault of a drawn plan to a random one of the `requests` of each pass of a suite. A pass begins after each `interval`,
-    /// and may take only milliseconds of virtual time, so faults by the clock would miss it.
+    /// Moves a fault of a drawn plan to a random one of the `requests` of each pass of a suite. A pass begins
+    /// after each `interval`, and may take only milliseconds of virtual time, so faults by the clock would
+    /// miss it.
     pub fn meet_requests(&mut self, requests: &[u64], interval: Duration, mut rng: Rng) {
-        let (steps, mut begin) = (&mut self.plan.0, history::Time::ZERO);
+        let steps = &mut self.plan.0;
+        let mut begin = history::Time::ZERO;
         while let Some(place) = steps.iter().position(|it| it.at >= begin && !it.action.is_repair()) {
             let Some(request) = rng.pick(requests).filter(|_| !interval.is_zero()) else { return };
-            let (kind, drawn, moved) =
-                (steps[place].action.kind(), steps[place].at, begin + Duration::from_millis(*request));
+            let kind = steps[place].action.kind();
+            let drawn = steps[place].at;
+            let moved = begin + Duration::from_millis(*request);
 
             // An earlier fault of the kind must end first, and this one lasts as long as it was to.
             let is_repair =
@@ -85,7 +90,8 @@ impl PlannedFaults {
         }
     }
 
-    /// Returns when the faults that follow requests are over. With a long suite, that is after the time limit.
+    /// Returns when the faults that follow requests are over. With a long suite, that is after the time
+    /// limit.
     pub fn end_of_moved(&self) -> Duration {
         let last = self.plan.0.last().filter(|_| self.follows_requests);
         last.map_or(Duration::ZERO, |it| it.at.since(history::Time::ZERO))
@@ -139,7 +145,9 @@ impl FaultPlanner<'_> {
         let missing = self.missing(&kinds)?;
         kinds.retain(|kind| !missing.contains_key(kind));
         schedule.retain(|request| kinds.contains(&request.intent.kind));
-        given.iter_mut().for_each(|plan| plan.0.retain(|step| kinds.contains(&step.action.kind())));
+        for plan in given.iter_mut() {
+            plan.0.retain(|step| kinds.contains(&step.action.kind()));
+        }
 
         if self.system.reports_leader() && !super::has_elected_leaders(self.system) {
             given = given.map(Plan::without_leaders);
@@ -190,7 +198,9 @@ impl FaultPlanner<'_> {
     /// If its text is invalid, or this cluster cannot have it.
     pub fn intent(self, text: &str, rng: &mut Rng) -> Result<Intent, String> {
         let choices = registry(self.system).parse(text).map_err(|error| with_hint(&error))?;
-        choices.iter().try_for_each(|request| self.check_request(request))?;
+        for request in choices.iter() {
+            self.check_request(request)?;
+        }
         check_leader(self.system, &choices).map_err(|error| error.why)?;
 
         let is_plain = |it: &&Request| it.when.is_none() && !it.has_own_timing();
@@ -202,7 +212,8 @@ impl FaultPlanner<'_> {
         Ok(request.draw_once(rng))
     }
 
-    /// Returns the faults of this run with their timing: those that were requested, or the part of them that a swarm draws.
+    /// Returns the faults of this run with their timing: those that were requested, or the part of them that
+    /// a swarm draws.
     fn schedule(self, requested: &RequestedFaults, rng: &Rng) -> Result<Schedule, HarnessError> {
         let FaultPlanner { spec, system, nodes, support } = self;
         let interval = self.interval(rng);
@@ -211,12 +222,14 @@ impl FaultPlanner<'_> {
             faults
         };
 
-        let of_requests = self.has_only_requests(requested).then(|| {
-            (
+        let of_requests = if self.has_only_requests(requested) {
+            Some((
                 ONLY_OF_REQUESTS.to_owned(),
                 spec.nemesis_interval.filter(|_| spec.strikes.is_empty()).unwrap_or(Duration::from_secs(1)),
-            )
-        });
+            ))
+        } else {
+            None
+        };
         if let Some((list, interval)) =
             of_requests.or_else(|| Some((Theme::of(spec, system)?.list(system), interval)))
         {
@@ -254,7 +267,8 @@ impl FaultPlanner<'_> {
         // Swarms draw duels and tours for a known number of nodes, and both need leaders.
         let schedule = Schedule { nodes: if system.reports_leader() { nodes } else { 0 }, ..schedule };
 
-        // A scenario may list the faults that a bug needs together, and a swarm would seldom keep all of them.
+        // A scenario may list the faults that a bug needs together, and a swarm would seldom keep all of
+        // them.
         let takes_all =
             self.has_faults_of_scenario() && spec.strikes.is_empty() && rng.split("whole scenario").coin(0.6);
         let mut schedule = match spec.swarm && !takes_all {
@@ -360,7 +374,8 @@ _ => {}
         Ok(())
     }
 
-    /// Returns those of these kinds that the cluster does not support, with the reason, if the user permits that.
+    /// Returns those of these kinds that the cluster does not support, with the reason, if the user permits
+    /// that.
     fn missing(self, kinds: &BTreeSet<Kind>) -> Result<BTreeMap<Kind, String>, HarnessError> {
         let unsupported = |kind: &Kind| Some((kind.clone(), self.support.check(kind).err()?));
         let missing: BTreeMap<Kind, String> = kinds.iter().filter_map(unsupported).collect();
@@ -383,9 +398,11 @@ _ => {}
         left_out(wanted, self.system, self.nodes, self.support)
     }
 
-    /// Returns whether one fault can stop a whole application, and its definition does not say which faults it tolerates.
+    /// Returns whether one fault can stop a whole application, and its definition does not say which faults
+    /// it tolerates.
     fn lacks_replicas(self) -> bool {
-        let (system, nodes) = (self.system, self.nodes);
+        let system = self.system;
+        let nodes = self.nodes;
         let SystemSpec::Defined(definition) = system else { return false };
         let has_single_node =
             nodes == 1 || system.application().roles.iter().any(|(_, nodes)| nodes.len() == 1);
@@ -393,13 +410,15 @@ _ => {}
     }
 }
 
-/// Returns whether a suite or a service gives the system its work. Some kinds of faults may then find nothing to hit.
+/// Returns whether a suite or a service gives the system its work. Some kinds of faults may then find nothing
+/// to hit.
 pub fn has_outside_load(spec: &TestSpec, system: &SystemSpec) -> bool {
     let application = system.application();
     !spec.command.is_empty() || application.compose.is_some() && !application.has_client
 }
 
-/// Returns the schedule from which a main phase is extended. Each fault that has not taken effect then comes by itself.
+/// Returns the schedule from which a main phase is extended. Each fault that has not taken effect then comes
+/// by itself.
 fn for_extension(mut schedule: Schedule) -> Schedule {
     schedule.faults.append(&mut schedule.last);
     // In a plan, `paced` keeps faults from overlapping.

@@ -28,9 +28,10 @@ pub fn beyond_promise(
         None => documented,
     };
 
-    let spans = Vec::from_iter(fault_spans(history).into_iter().filter(|it| !it.is_skipped()));
+    let spans: Vec<_> = fault_spans(history).into_iter().filter(|it| !it.is_skipped()).collect();
     let is_promised = |span: &FaultSpan<'_>| {
-        let (kind, victims) = (Kind::of(span.fault), stopped_with(span, &spans));
+        let kind = Kind::of(span.fault);
+        let victims = stopped_with(span, &spans);
         let mut intents = documented.iter().map(|it| &it.intent).filter(|it| it.kind == kind);
         kind.name() == HOLD
             || LASTING.iter().all(|it| kind != *it)

@@ -31,7 +31,8 @@ pub(super) fn faults_of_scenario<'s>(spec: &TestSpec, system: &'s SystemSpec) ->
 }
 
 impl RequestedFaults {
-    /// Parses the faults of a test with this number of nodes. `rng` chooses what the steps of a plan leave open.
+    /// Parses the faults of a test with this number of nodes. `rng` chooses what the steps of a plan leave
+    /// open.
     ///
     /// # Errors
     /// If they are invalid.
@@ -110,10 +111,11 @@ impl RequestedFaults {
         }
     }
 
-    /// Returns the kinds that are named, by the user or else by the guarantees of the system. `all` names none.
+    /// Returns the kinds that are named, by the user or else by the guarantees of the system. `all` names
+    /// none.
     pub fn named_kinds(&self, system: &SystemSpec) -> Vec<Kind> {
         let kinds = |selection: &Selection| {
-            Vec::from_iter(selection.or_all(&[]).iter().map(|it| it.intent.kind.clone()))
+            selection.or_all(&[]).iter().map(|it| it.intent.kind.clone()).collect::<Vec<_>>()
         };
         let documented = || {
             super::registry(system).parse_selection(&system.survives()).map_or(Vec::new(), |it| kinds(&it))
@@ -124,7 +126,7 @@ impl RequestedFaults {
 
         match self {
             RequestedFaults::Default => {
-                Vec::from_iter(documented().into_iter().filter(super::tolerated::is_default))
+                documented().into_iter().filter(super::tolerated::is_default).collect::<Vec<_>>()
             }
             RequestedFaults::Tolerated => documented(),
             RequestedFaults::Listed(file) => [listed(&file.list.faults), listed(&file.list.last)].concat(),
@@ -166,7 +168,8 @@ impl RequestedFaults {
         }
     }
 
-    /// Returns whether clocks may be changed. A cluster that takes its faults by hand begins with an empty plan, and may get any.
+    /// Returns whether clocks may be changed. A cluster that takes its faults by hand begins with an empty
+    /// plan, and may get any.
     pub fn may_change_clocks(&self, spec: &TestSpec) -> bool {
         let is_by_hand = matches!(&spec.faults, Faults::Plan(Input::Value(plan)) if plan.0.is_empty());
         is_by_hand || self.needs(Need::Clocks)

@@ -12,8 +12,9 @@ use systems::internal::SystemSpec;
 /// The value of `--strike` for a run that is as one with strikes, until the first of those.
 pub const NONE: &str = "none";
 
-/// Returns whether a search leaves this seed to the swarm. It does so with a third of them, in case its guidance is wrong. The
-/// others have fewer faults of their own, because strikes need servers that run and have work.
+/// Returns whether a search leaves this seed to the swarm. It does so with a third of them, in case its
+/// guidance is wrong. The others have fewer faults of their own, because strikes need servers that run and
+/// have work.
 pub fn is_blind(seed: u64) -> bool {
     // Multiples of the golden ratio spread them evenly, also over shards and over workloads that take turns.
     seed.wrapping_sub(1).wrapping_mul(0x9e37_79b9_7f4a_7c15) < u64::MAX / 3

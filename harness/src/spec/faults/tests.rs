@@ -18,7 +18,8 @@ fn planned_for(system: &str, args: &[&str], seed: u64) -> Result<PlannedFaults, 
     faults.insert(FaultKind::Crash, Err("no power switch".to_owned()));
     let support = FaultSupport::from(Abilities { faults, ..Abilities::default() });
 
-    let (system, rng) = (systems::internal::find(system)?, Rng::new(seed));
+    let system = systems::internal::find(system)?;
+    let rng = Rng::new(seed);
     let requested = RequestedFaults::parse(&args, &system, 5, &rng)?;
     FaultPlanner { spec: &args, system: &system, nodes: 5, support: &support }.plan(&requested, &rng)
 }
@@ -117,7 +118,7 @@ fn only_the_kinds_of_faults_have_needs_and_no_other_words() {
 #[test]
 fn only_messages_that_faults_aim_at_are_named() {
     let named =
-        |faults| Vec::from_iter(requested(faults).named_messages().iter().map(MessageKind::to_string));
+        |faults| requested(faults).named_messages().iter().map(MessageKind::to_string).collect::<Vec<_>>();
 
     let typed = "partition:flap=200ms,packets:loss=gossip,kill@received:vote,packets:hold=sync@end";
     assert_eq!(named(list(typed)), ["vote", "gossip", "sync"]);
@@ -126,13 +127,14 @@ fn only_messages_that_faults_aim_at_are_named() {
 
 #[test]
 fn a_nemesis_file_with_the_list_of_the_command_line_has_the_same_plan() {
-    let (directory, faults) =
-        (tempfile::tempdir().unwrap(), "kill:loop:times=2..4,clock,pause:all@end,rounds,paced");
+    let directory = tempfile::tempdir().unwrap();
+    let faults = "kill:loop:times=2..4,clock,pause:all@end,rounds,paced";
     let path = directory.path().join("nemesis.toml");
     std::fs::write(&path, format!("faults = {faults:?}")).unwrap();
 
     let spec = TestSpec { faults: Faults::read_file(&path).unwrap(), ..TestSpec::new("raft") };
-    let (system, rng) = (systems::internal::find("raft").unwrap(), Rng::new(1));
+    let system = systems::internal::find("raft").unwrap();
+    let rng = Rng::new(1);
     let support = FaultSupport::from(Abilities {
         faults: FaultKind::ALL.map(|kind| (kind, Ok(()))).into(),
         ..Abilities::default()
@@ -169,12 +171,14 @@ fn a_swarm_without_partitions_has_no_tour_and_can_be_repeated() {
     let drawn = |seed| {
         planned_for("raft", &["--swarm", "--nemesis", "partition,kill,pause,tour"], seed).unwrap().nemesis
     };
-    let lists = Vec::from_iter((0..20).map(drawn));
+    let lists: Vec<_> = (0..20).map(drawn).collect();
     assert!(
         lists.iter().any(|list| !list.contains("partition"))
             && lists.iter().any(|list| list.contains("tour"))
     );
-    lists.iter().for_each(|list| drop(planned_with(&["--nemesis", list]).unwrap()));
+    for list in lists.iter() {
+        drop(planned_with(&["--nemesis", list]).unwrap());
+    }
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! The faults that are chosen for the user: those that a system documents to tolerate, as far as its cluster can have them.
+//! The faults that are chosen for the user: those that a system documents to tolerate, as far as its cluster
+//! can have them.
 
 use super::registry;
 use super::requested::with_hint;
@@ -22,11 +23,13 @@ pub(super) fn is_default(kind: &Kind) -> bool {
     kind.basic().is_some_and(|kind| DEFAULT_FAULTS.contains(&kind))
 }
 
-/// What every application meets besides: a request is lost, or it has taken effect and its reply is lost or late.
+/// What every application meets besides: a request is lost, or it has taken effect and its reply is lost or
+/// late.
 const OF_APPLICATIONS: &str = "request:lose-reply:writes=true:share=20%:lasting=2s,request:lose:writes=true:share=20%:lasting=2s,\
     request:delay-reply:share=4%:lasting=10s,connection:reset:all";
 
-/// The faults of an application in half of the runs of a swarm. While none of its nodes is down, it does much more work in a run.
+/// The faults of an application in half of the runs of a swarm. While none of its nodes is down, it does much
+/// more work in a run.
 pub(super) const ONLY_OF_REQUESTS: &str =
     "request:lose:writes=true:share=15%:lasting=4s,request:lose-reply:writes=true:share=15%:lasting=4s";
 
@@ -40,8 +43,8 @@ pub(super) fn is_application(system: &SystemSpec) -> bool {
     matches!(system, SystemSpec::Defined(definition) if has_roles && !definition.has_guarantees())
 }
 
-/// Lowers the rate for an application, unless the user has chosen the rate or the faults. Each of its operations passes several
-/// services, and under overload timeouts would hide the faults.
+/// Lowers the rate for an application, unless the user has chosen the rate or the faults. Each of its
+/// operations passes several services, and under overload timeouts would hide the faults.
 pub fn with_rate_of_applications(spec: TestSpec, system: &SystemSpec) -> TestSpec {
     const RATE: f64 = 20.0;
     let is_open = spec.rate == DEFAULT_RATE
@@ -53,7 +56,8 @@ pub fn with_rate_of_applications(spec: TestSpec, system: &SystemSpec) -> TestSpe
     if is_open && has_operations && is_application(system) { TestSpec { rate: RATE, ..spec } } else { spec }
 }
 
-/// Returns a crash loop for each role of an application that has one node. Its callers then lose it again while they reconnect.
+/// Returns a crash loop for each role of an application that has one node. Its callers then lose it again
+/// while they reconnect.
 pub(super) fn crash_loops(system: &SystemSpec) -> Vec<Request> {
     let roles =
         system.application().roles.iter().filter(|(_, nodes)| is_application(system) && nodes.len() == 1);
@@ -83,11 +87,12 @@ pub(super) fn documented_faults(
 
     let in_all = FAULT_TYPES.iter().filter(|description| description.is_in_all).map(Request::any);
     let all: Vec<Request> = in_all.filter(|request| support.check(&request.intent.kind).is_ok()).collect();
-    let further = is_application(system).then(|| registry(system).parse_selection(OF_APPLICATIONS));
+    let further =
+        if is_application(system) { Some(registry(system).parse_selection(OF_APPLICATIONS)) } else { None };
     let further = further.transpose().map_err(failed)?.map(|further| further.or_all(&[]).to_vec());
     let supported =
         further.into_iter().flatten().filter(|request| support.check(&request.intent.kind).is_ok());
-    let documented = Vec::from_iter(selection.or_all(&all).iter().cloned().chain(supported));
+    let documented: Vec<_> = selection.or_all(&all).iter().cloned().chain(supported).collect();
     let replacements = replacements(&documented, system, support);
     around_timeouts(system, documented.into_iter().chain(replacements))
 }
@@ -97,7 +102,8 @@ pub(super) fn replaces_pods(kind: &Kind) -> bool {
     *kind == Kind::built_in("pod")
 }
 
-/// Returns a fault of pods for each kill of a system that does not name such faults itself. To Kubernetes they are routine.
+/// Returns a fault of pods for each kill of a system that does not name such faults itself. To Kubernetes
+/// they are routine.
 fn replacements(documented: &[Request], system: &SystemSpec, support: &FaultSupport) -> Vec<Request> {
     let pod = Kind::built_in("pod");
     if support.check(&pod).is_err() || documented.iter().any(|fault| replaces_pods(&fault.intent.kind)) {
@@ -114,7 +120,8 @@ fn replacements(documented: &[Request], system: &SystemSpec, support: &FaultSupp
     kills.map(|kill| Intent { of: kill.intent.of.clone(), ..Intent::new(describe(&pod)) }.into()).collect()
 }
 
-/// Makes partitions, pauses and late replies last from a little less to a little more than the timeouts of a system, if it names any.
+/// Makes partitions, pauses and late replies last from a little less to a little more than the timeouts of a
+/// system, if it names any.
 fn around_timeouts(
     system: &SystemSpec,
     faults: impl Iterator<Item = Request>,
@@ -130,9 +137,10 @@ fn around_timeouts(
         .map_err(|why| HarnessError::new(format!("use `timeouts` in [cluster] of {}", system.name()), why))?;
 
     let timed = |fault: Request| {
-        let (intent, lasting) = (&fault.intent, |low, high| {
+        let intent = &fault.intent;
+        let lasting = |low, high| {
             Some(DurationRange { low: Duration::from_millis(low), high: Duration::from_millis(high) })
-        });
+        };
         let delay = intent.description.parameter("delay").filter(|_| intent.variant_name() == "delay-reply");
         let is_outage = [FaultKind::Partition, FaultKind::Pause].iter().any(|kind| intent.kind == *kind)
             && fault.lasting.is_none();
@@ -156,8 +164,8 @@ fn around_timeouts(
     Ok(faults.flat_map(timed).collect())
 }
 
-/// Returns the faults that a system documents to tolerate and the cluster supports. Damage to data is never among them, because even a
-/// correct system may not survive it.
+/// Returns the faults that a system documents to tolerate and the cluster supports. Damage to data is never
+/// among them, because even a correct system may not survive it.
 ///
 /// # Errors
 /// If the system's definition names an unknown fault.
@@ -174,7 +182,8 @@ pub(super) fn obstacle(
     nodes: u16,
     support: &FaultSupport,
 ) -> Option<String> {
-    let (intent, needs) = (&fault.intent, fault.intent.description.needs);
+    let intent = &fault.intent;
+    let needs = fault.intent.description.needs;
     if needs.contains(&Need::Peers) && nodes == 1 {
         return Some("a single node has no links".to_owned());
     }

@@ -63,7 +63,8 @@ impl LogSizes {
         self.0.iter().rfind(|(recorded, _)| *recorded <= time).map_or(0, |(_, size)| *size)
     }
 
-    /// Returns when the byte at this offset was first seen. What came after the last size has the time of that.
+    /// Returns when the byte at this offset was first seen. What came after the last size has the time of
+    /// that.
     pub fn time_of(&self, offset: u64) -> Option<Time> {
         let first = self.0.partition_point(|(_, size)| *size <= offset);
         self.0.get(first).or(self.0.last()).map(|(time, _)| *time)

@@ -99,10 +99,8 @@ fn soak_containers_of_a_compose_file_get_operations_faults_by_hand_and_their_res
     );
     assert!(ended.err.contains("as its restart policy says"), "{}", ended.transcript());
 
-    let (written, rest) = (
-        fs::read_to_string(project.path("tribunal.toml")).unwrap(),
-        super::VOTES.split_once("[client]").unwrap().1,
-    );
+    let written = fs::read_to_string(project.path("tribunal.toml")).unwrap();
+    let rest = super::VOTES.split_once("[client]").unwrap().1;
     let rest = rest.split("[[check]]\nname = \"no panic\"").next().unwrap();
     project.write("tribunal.toml", &format!("{written}[client]\nrole = 'web'\nport = 7000{rest}"));
     project.expect(0, "doctor tribunal.toml");
@@ -131,8 +129,11 @@ time.sleep(600)
 #[test]
 #[ignore = "real: needs Docker with Compose"]
 fn containers_of_compose_files_get_their_overrides_and_stop_signal_but_not_the_data_of_the_user() {
-    let (image, project) = (PythonImage::make(), Project::votes(""));
-    ["ledger", "seen"].iter().for_each(|name| fs::create_dir(project.path(name)).unwrap());
+    let image = PythonImage::make();
+    let project = Project::votes("");
+    for name in ["ledger", "seen"].iter() {
+        fs::create_dir(project.path(name)).unwrap();
+    }
     project.write("ledger/accounts", "the only copy");
     project.write("seen/ledger.py", LEDGER);
     let file = "services:
@@ -174,7 +175,8 @@ volumes:
 #[test]
 #[ignore = "real: needs Docker with Compose"]
 fn containers_that_fail_at_the_start_leave_their_output() {
-    let (image, project) = (PythonImage::make(), Project::votes(""));
+    let image = PythonImage::make();
+    let project = Project::votes("");
     let file = "services:
   migrate: { image: IMAGE, command: [python3, -c, 'exit(f\"column {6 * 7} exists\")'] }
   app: { image: IMAGE, command: [python3], depends_on: { migrate: { condition: service_completed_successfully } } }";

@@ -32,7 +32,8 @@ restore = ["touch", "{{ data }}/restored"]
 voting = { log = "^voted" }
 "#;
 
-/// Returns the votes with these faults, and only with the check for duplicates: a store that is restarted forgets its votes.
+/// Returns the votes with these faults, and only with the check for duplicates: a store that is restarted
+/// forgets its votes.
 fn project() -> Project {
     Project::votes(&(VOTES.splitn(3, "[[check]]").take(2).collect::<Vec<_>>().join("[[check]]") + OWN))
 }
@@ -49,8 +50,8 @@ fn faults(project: &Project) -> Vec<String> {
 #[test]
 #[ignore = "real: needs Python"]
 fn a_fault_of_the_definition_is_injected_observed_and_repaired_or_the_verdict_is_unknown() {
-    let (project, test) =
-        (project(), |faults: &str| format!("test app.toml {}", QUIET.replace("--nemesis none", faults)));
+    let project = project();
+    let test = |faults: &str| format!("test app.toml {}", QUIET.replace("--nemesis none", faults));
     let ended = project.expect(0, &test("--nemesis mark,pause@voting"));
     assert!(ended.out.contains("VALID under pause, mark") && !ended.out.contains("damage"), "{}", ended.out);
     let faults = faults(&project);

@@ -81,8 +81,8 @@ fn a_suite_must_get_answers_from_the_nodes_under_faults() {
 #[test]
 #[ignore = "real: needs Python"]
 fn a_suite_gets_its_words_as_they_were_typed_and_must_have_tests() {
-    let (project, test) =
-        (Project::votes(STORE), "test app.toml --on local --nemesis none --time-limit 100ms --");
+    let project = Project::votes(STORE);
+    let test = "test app.toml --on local --nemesis none --time-limit 100ms --";
     project.write("suite.sh", r#"echo "$@" > words"#);
     project.expect(0, &format!("{test} sh suite.sh {}", "{{.Name}} ${#list} {%"));
     assert_eq!(fs::read_to_string(project.path("words")).unwrap(), "{{.Name}} ${#list} {%\n");

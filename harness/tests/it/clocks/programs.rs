@@ -1,4 +1,5 @@
-//! Clock faults under programs of a user: a node has one time of day, for its waits and for the programs that it starts.
+//! Clock faults under programs of a user: a node has one time of day, for its waits and for the programs that
+//! it starts.
 
 use crate::applications::Project;
 use crate::test_program::ProgramResult;
@@ -34,7 +35,8 @@ wait_for(lambda: abs(error()) > 1000)
 exec(open("work.py").read())
 "#;
 
-/// Notes for each way to wait whether it has ended at its deadline or later, and whether the clock was still wrong then.
+/// Notes for each way to wait whether it has ended at its deadline or later, and whether the clock was still
+/// wrong then.
 const WAITS: &str = r#"
 semaphore, condition, mutex = (ctypes.create_string_buffer(64) for _ in range(3))
 libc.sem_init(semaphore, 0, 0)

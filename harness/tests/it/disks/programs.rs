@@ -66,7 +66,8 @@ fn project(keys: &str, work: &str, steps: &str) -> Project {
     project
 }
 
-/// Runs a command, and returns the history. The verdict says nothing, because the client does not use the node.
+/// Runs a command, and returns the history. The verdict says nothing, because the client does not use the
+/// node.
 fn history_of(project: &Project, line: &str) -> String {
     let ended = ProgramResult::of(project.command(line).output().expect("the program starts"));
     fs::read_to_string(project.path("store/latest/history.jsonl"))

@@ -1,6 +1,7 @@
 //! A run that ended early accuses nothing that a complete run would not.
 //!
-//! Each event is written before it has any effect. So whatever ends a run, its history is the beginning of a complete one.
+//! Each event is written before it has any effect. So whatever ends a run, its history is the beginning of a
+//! complete one.
 
 use crate::simulated::each_seed;
 use crate::stale_read;
@@ -71,12 +72,14 @@ fn no_workload_accuses_a_protocol_under_faults() {
     // Protocols of consensus all give the histories of a linearizable store.
     let is_tried = |name| tiers::is_soak() || ["gossip", "two-phase", "three-phase", "abd"].contains(&name);
     let protocols = PROTOCOLS.iter().filter(|protocol| is_tried(protocol.name));
-    let runs = Vec::from_iter(protocols.flat_map(|it| checkable_workloads(it).map(move |entry| (it, entry))));
+    let runs: Vec<_> =
+        protocols.flat_map(|it| checkable_workloads(it).map(move |entry| (it, entry))).collect();
     assert!(runs.len() >= 6, "only {} pairs of protocol and workload", runs.len());
 
     each_seed(0..runs.len() as u64, |seed| {
         let (protocol, entry) = runs[seed as usize];
-        let (workload, time) = (entry.name, Duration::from_secs(3));
+        let workload = entry.name;
+        let time = Duration::from_secs(3);
         let trial = Trial { workload, time, rate: 40.0, ..Trial::of(protocol.name, seed) };
         let history = trial.run().map_err(|error| error.to_string())?.history;
         let found = accusation(&history, entry, entry.strongest_level(protocol.guarantees));
@@ -90,7 +93,9 @@ fn run_on_lagging_replicas(workload: &mut Workload, lag: Duration) -> History {
     let mut replicas: [Replica; 2] = Default::default();
     let mut serve = |now: Time, id: CallId, call: &Call| -> Outcome {
         let own = id.process.0 as usize % 2;
-        replicas[1 - own].1.extend((!call.is_read()).then(|| (now + lag, id, call.clone())));
+        if !call.is_read() {
+            replicas[1 - own].1.insert((now + lag, id, call.clone()));
+        }
 
         let (store, changes) = &mut replicas[own];
         let due = changes.partition_point(|(due, ..)| *due <= now);

@@ -21,10 +21,8 @@ impl Cluster {
     }
 
     pub fn of_machines(count: u8) -> Cluster {
-        let (directory, scripts) = (
-            TempDir::new_in("/var/tmp").expect("there is a temporary directory"),
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts"),
-        );
+        let directory = TempDir::new_in("/var/tmp").expect("there is a temporary directory");
+        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts");
         let made = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/kubernetes/images.sh"))
             .arg(&scripts)
             .current_dir(&directory)

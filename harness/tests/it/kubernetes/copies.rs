@@ -6,7 +6,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
 
-/// Takes manifests in JSON, answers from the files named after kinds, and records what is created. It lists no pods, which ends a run.
+/// Takes manifests in JSON, answers from the files named after kinds, and records what is created. It lists
+/// no pods, which ends a run.
 const KUBECTL: &str = r#"#!/bin/sh
 cd "$(dirname "$0")"
 while case $1 in --*) ;; *) false;; esac; do shift; done
@@ -24,7 +25,8 @@ esac
 struct Project(TempDir);
 
 impl Project {
-    /// `pod` and `claims` are part of its StatefulSet, and the cluster has a free volume and a class of low priority.
+    /// `pod` and `claims` are part of its StatefulSet, and the cluster has a free volume and a class of low
+    /// priority.
     fn new(mut pod: Value, claims: &Value) -> Project {
         let project = Project(TempDir::new().expect("there is a temporary directory"));
         let script = project.0.path().join("kubectl");
@@ -54,10 +56,10 @@ impl Project {
 
     /// Tests the directory with further options. Returns the objects that were created, too.
     fn test(&self, options: &str) -> (ProgramResult, Vec<Value>) {
-        let (home, words) =
-            (self.0.path(), format!("test k8s --on kubernetes {options} --nemesis pod:delete -- true"));
+        let home = self.0.path();
+        let words = format!("test k8s --on kubernetes {options} --nemesis pod:delete -- true");
         fs::write(home.join("created"), "").expect("it can be written");
-        let mut command = tribunal(&Vec::from_iter(words.split_whitespace()), &home.join("store"));
+        let mut command = tribunal(&words.split_whitespace().collect::<Vec<_>>(), &home.join("store"));
         command
             .current_dir(home)
             .env("PATH", format!("{}:/usr/bin:/bin", home.display()))
@@ -121,7 +123,7 @@ fn nothing_is_created_until_each_way_out_is_allowed() {
 fn a_dry_run_says_what_would_be_created_changed_and_left_out() {
     let project = Project::new(json!({"priority": 5}), &json!([]));
     let (ended, created) = project.test("--dry-run");
-    let sections = Vec::from_iter(ended.out.split("\n\n"));
+    let sections: Vec<_> = ended.out.split("\n\n").collect();
     assert!(
         ended.code == Some(0) && created.is_empty() && !project.0.path().join("store").exists(),
         "{}",

@@ -12,7 +12,8 @@ use std::thread::{self, sleep};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Runs in a pod of web.yaml. It succeeds if the server at each address answers quickly, and with the true time.
+/// Runs in a pod of web.yaml. It succeeds if the server at each address answers quickly, and with the true
+/// time.
 const PROBE: &str = "
 import email.utils, http.client, sys, time
 for address in sys.argv[1:]:
@@ -32,12 +33,11 @@ const LASTING: [&str; 6] = [
 ];
 
 impl Cluster {
-    /// Starts a cluster of two machines, whose project has the examples, and `mended.yaml`, the twin of `web.yaml`.
+    /// Starts a cluster of two machines, whose project has the examples, and `mended.yaml`, the twin of
+    /// `web.yaml`.
     fn with_examples() -> Cluster {
-        let (cluster, examples) = (
-            Cluster::of_machines(2),
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("../targets/systems/examples/pods"),
-        );
+        let cluster = Cluster::of_machines(2);
+        let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../targets/systems/examples/pods");
         for name in ["etcd.yaml", "redis.yaml", "web.yaml", "suite.py"] {
             fs::copy(examples.join(name), cluster.path("project").join(name)).expect("the example exists");
         }
@@ -223,7 +223,8 @@ fn soak_a_killed_controller_leaves_no_fault_and_never_touches_another_namespace(
         }
     }
 
-    let (before, faults) = (bystander(), LASTING.join(","));
+    let before = bystander();
+    let faults = LASTING.join(",");
     let kill_ten = |namespace: Option<&str>| {
         let mut rng = Rng::new(1).split(namespace.unwrap_or("own"));
         for seed in 0..10 {
@@ -257,7 +258,8 @@ fn soak_helpers_end_their_faults_when_the_controllers_machine_is_lost_and_clean_
     cluster.expect(&format!("fault pause:all --run {}", cluster.path("shop/latest").display()), 0, &[]);
 
     // A stopped process sends nothing and closes nothing, like one on a machine without network.
-    let (controller, others) = (Process::of(up.id()).unwrap(), children(up.id()));
+    let controller = Process::of(up.id()).unwrap();
+    let others = children(up.id());
     controller.signal(Signal::SIGSTOP as i32).unwrap();
     wait_at_most(60, "the helpers have exited", || {
         sleep(Duration::from_secs(1));
@@ -270,7 +272,9 @@ fn soak_helpers_end_their_faults_when_the_controllers_machine_is_lost_and_clean_
         .kubectl("exec --namespace=shop deployment/web -- python3 -c print(open('/proc/1/status').read())");
     assert!(state.contains("State:") && !state.contains("(stopped)"), "{state}");
 
-    others.iter().chain([&controller]).for_each(|process| drop(process.signal(Signal::SIGKILL as i32)));
+    for process in others.iter().chain([&controller]) {
+        drop(process.signal(Signal::SIGKILL as i32));
+    }
     up.wait().unwrap();
     assert!(!cluster.is_sound("shop"));
     // As on another machine, which has no record of the run.
@@ -284,7 +288,9 @@ fn soak_helpers_end_their_faults_when_the_controllers_machine_is_lost_and_clean_
         !cluster.expect("clean --kube-context admin", 0, &[]).out.contains("removed the namespace"),
         "its run goes on"
     );
-    children(up.id()).iter().for_each(|process| drop(process.signal(Signal::SIGKILL as i32)));
+    for process in children(up.id()).iter() {
+        drop(process.signal(Signal::SIGKILL as i32));
+    }
     up.kill().and_then(|()| up.wait()).unwrap();
     cluster.expect("clean", 0, &["removed the namespace tribunal-"]);
     cluster.await_no_namespace_of_a_run();
@@ -381,7 +387,7 @@ fn pods_of_the_user_are_never_tested_without_an_option_that_names_their_namespac
         ("test raft --on local --nemesis pod", "it needs --on kubernetes"),
         ("test raft --on kubernetes", "kubectl: it is not in PATH"),
     ] {
-        let mut command = tribunal(&Vec::from_iter(words.split(' ')), &project.path().join("store"));
+        let mut command = tribunal(&words.split(' ').collect::<Vec<_>>(), &project.path().join("store"));
         let ended =
             ProgramResult::of(command.current_dir(&project).env("PATH", project.path()).output().unwrap());
         assert!(ended.code == Some(254) && ended.err.contains(remedy), "{words}: {}", ended.transcript());

@@ -1,4 +1,5 @@
-//! Copies of manifests beside another tenant, on a real cluster. The folder `tenants` has the objects of both.
+//! Copies of manifests beside another tenant, on a real cluster. The folder `tenants` has the objects of
+//! both.
 
 use super::cluster::Cluster;
 use crate::test_program::wait_at_most;
@@ -12,7 +13,8 @@ use std::time::Duration;
 const ONE_FAULT: &str = "--on kubernetes --nemesis pod:delete:one --nemesis-interval 2s --time-limit 5s";
 
 impl Cluster {
-    /// Starts a cluster whose only machine the tenant fills, except for what the helpers of some runs request.
+    /// Starts a cluster whose only machine the tenant fills, except for what the helpers of some runs
+    /// request.
     fn with_tenant() -> Cluster {
         let cluster = Cluster::start();
         let processors: u32 = cluster
@@ -59,7 +61,8 @@ impl Cluster {
             + &self.kubectl("get --output=json priorityclasses,storageclasses")
     }
 
-    /// Writes what the tenant has deployed as `exported.json`, but with pods that need neither its directory nor the whole machine.
+    /// Writes what the tenant has deployed as `exported.json`, but with pods that need neither its directory
+    /// nor the whole machine.
     fn export(&self) {
         let all = self.kubectl("get --namespace=tenant --output=json deployment/shop service/shop configmap/shop secret/shop tcproute/shop");
         let mut all: Value = serde_json::from_str(&all).expect("it is JSON");

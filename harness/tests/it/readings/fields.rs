@@ -77,8 +77,12 @@ fn versions_show_a_stale_read_of_a_value_that_was_written_again() {
             ),
         ]
     };
-    files(3).iter().for_each(|file| expect(file, "", 0, &["versions: 4 operations"]));
-    files(1).iter().for_each(|file| expect(file, "", 1, &["stale read", "as version 3"]));
+    for file in files(3).iter() {
+        expect(file, "", 0, &["versions: 4 operations"]);
+    }
+    for file in files(1).iter() {
+        expect(file, "", 1, &["stale read", "as version 3"]);
+    }
 
     let [stale, _, table] = files(1);
     expect(&stale, "--map ignore=rev", 0, &[]);

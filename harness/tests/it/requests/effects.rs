@@ -1,4 +1,5 @@
-//! A fault of requests is `installed` only if its promised effect has happened, and no other result goes unnoticed.
+//! A fault of requests is `installed` only if its promised effect has happened, and no other result goes
+//! unnoticed.
 
 use super::Bank;
 use std::collections::BTreeMap;
@@ -172,7 +173,8 @@ fn the_simulator_loses_a_response_inside_tls_and_not_a_ticket() {
 #[test]
 #[ignore = "real: needs root, Python and curl"]
 fn a_fault_by_hand_that_hits_nothing_makes_heal_or_else_up_exit_with_2() {
-    let (bank, fault) = (Bank::new(), "$0 fault request:lose:path=");
+    let bank = Bank::new();
+    let fault = "$0 fault request:lose:path=";
     let hit =
         format!("{fault}/limit; curl -s http://$TRIBUNAL_HOST_LEDGER:7000/limit; $0 fault heal || exit 9");
 

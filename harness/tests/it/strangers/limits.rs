@@ -17,7 +17,8 @@ fn an_endless_pipe_is_given_up_and_has_no_file_meanwhile() {
     command.env("TMPDIR", temporary.path()).stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("the program starts");
 
-    let (mut pipe, piece) = (child.stdin.take().expect("it is piped"), READ.repeat(10_000));
+    let mut pipe = child.stdin.take().expect("it is piped");
+    let piece = READ.repeat(10_000);
     let written = (0..1_000).take_while(|_| {
         assert_eq!(fs::read_dir(temporary.path()).expect("it exists").count(), 0);
         pipe.write_all(piece.as_bytes()).is_ok()
@@ -62,7 +63,7 @@ fn a_check_in_a_small_control_group_ends_with_a_verdict_or_a_message() {
         let fields = format!(":process 0, :f :write, :value \"{at:4000}\"");
         format!("{{:type :invoke, {fields}}} {{:type :ok, :process 0, :f :write}}\n")
     };
-    fs::write(project.path().join("large.edn"), String::from_iter((0..12_000).map(write)))
+    fs::write(project.path().join("large.edn"), (0..12_000).map(write).collect::<String>())
         .expect("there is room");
 
     // The shell goes on when it is in the group.
@@ -70,7 +71,8 @@ fn a_check_in_a_small_control_group_ends_with_a_verdict_or_a_message() {
     shell.args(["-c", "read go; exec \"$0\" check small.edn large.edn", env!("CARGO_BIN_EXE_tribunal")]);
     shell.current_dir(project.path()).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = shell.spawn().expect("there is a shell");
-    let (name, limit) = (format!("tribunal-test-check-{}", child.id()), Limit::Memory { spare: 48 << 20 });
+    let name = format!("tribunal-test-check-{}", child.id());
+    let limit = Limit::Memory { spare: 48 << 20 };
     let mut group = AppliedLimit::in_new_group(&name, &[child.id()], limit).expect("there are cgroups");
     drop(child.stdin.take());
 

@@ -1,5 +1,5 @@
-//! The real output of test runners. Each suite has a test that always fails, and so is set aside. After the restart of the server,
-//! something beside that test fails or is skipped, as the file `after-restart` says.
+//! The real output of test runners. Each suite has a test that always fails, and so is set aside. After the
+//! restart of the server, something beside that test fails or is skipped, as the file `after-restart` says.
 
 use crate::applications::Project;
 

@@ -1,7 +1,8 @@
 //! No reader of histories sees how newer faults are packed into `Fault::Damage`.
 //!
-//! A pattern `Fault::Damage` also matches a reset of connections, a pattern `Fault::Repair` misses its repair, and `Fault::kind`
-//! calls both damage. Readers use `Fault::as_damage`, `Kind::repaired_by` and `Kind::of` instead.
+//! A pattern `Fault::Damage` also matches a reset of connections, a pattern `Fault::Repair` misses its
+//! repair, and `Fault::kind` calls both damage. Readers use `Fault::as_damage`, `Kind::repaired_by` and
+//! `Kind::of` instead.
 
 use super::{read, root, sources};
 use proc_macro2::Span;
@@ -13,13 +14,15 @@ use syn::visit::{self, Visit};
 /// The folders whose code reads histories. The nemesis and the targets make faults, and unpack them first.
 const READERS: [&str; 4] = ["checkers/src", "workloads/src", "harness/src", "history/src/formats"];
 
-/// Those of them in which every fault has the released type. Elsewhere, `fault.kind()` may be the method of the internal one.
+/// Those of them in which every fault has the released type. Elsewhere, `fault.kind()` may be the method of
+/// the internal one.
 const RELEASED_ONLY: [&str; 4] =
     ["checkers/src", "harness/src/check", "harness/src/report", "history/src/formats"];
 
 #[test]
 fn no_reader_of_histories_sees_packed_faults() {
-    let (mut found, mut files) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut files = 0;
     for path in sources() {
         let name = path.strip_prefix(root()).unwrap();
         let is_in = |folders: [&str; 4]| folders.iter().any(|folder| name.starts_with(folder));
@@ -125,7 +128,9 @@ impl Visit<'_> for PackingVisitor {
         } else if let Ok(arguments) =
             call.parse_body_with(Punctuated::<syn::Expr, syn::Token![,]>::parse_terminated)
         {
-            arguments.iter().for_each(|argument| self.visit_expr(argument));
+            for argument in arguments.iter() {
+                self.visit_expr(argument);
+            }
         }
     }
 }

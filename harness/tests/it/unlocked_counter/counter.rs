@@ -29,7 +29,8 @@ fn serve(mut stream: TcpStream) {
             value += if digits > 0 { amount } else { 0 };
             counter.store(value, Relaxed);
         }
-        let (body, length) = (value.to_string(), value.to_string().len());
+        let body = value.to_string();
+let length = value.to_string().len();
         let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{body}");
         if stream.write_all(response.as_bytes()).is_err() {
             return;

@@ -1,4 +1,5 @@
-//! A program written against the libraries of version 0.1. It is kept as it was: what it uses must compile and mean the same.
+//! A program written against the libraries of version 0.1. It is kept as it was: what it uses must compile
+//! and mean the same.
 
 #![allow(deprecated)]
 
@@ -32,7 +33,13 @@ impl Model for Largest {
     fn step(&self, state: &i64, action: &Action) -> Option<i64> {
         match action {
             Action::Write(value) => Some(*state.max(value)),
-            Action::Read(seen) => (seen == state).then_some(*state),
+            Action::Read(seen) => {
+                if seen == state {
+                    Some(*state)
+                } else {
+                    None
+                }
+            }
         }
     }
 
@@ -77,7 +84,9 @@ fn an_object_of_the_user_is_checked() {
 #[test]
 fn a_history_is_built_event_by_event() {
     let mut history = History::new();
-    let (process, node, key) = (ProcessId(0), NodeId(1), Key(0));
+    let process = ProcessId(0);
+    let node = NodeId(1);
+    let key = Key(0);
     let outcomes = [
         Outcome::Ok(Reply::Txn(vec![Got::Done, Got::Value(None), Got::List(vec![Value(1)])])),
         Outcome::Fail(Refusal::NotLeader { hint: Some(node) }),
@@ -109,7 +118,9 @@ fn several_checkers_read_one_history_event_by_event() {
     let mut cases: Vec<Box<dyn Case + '_>> = checkers.iter().map(|checker| open(*checker)).collect();
     for (index, entry) in history.entries().iter().enumerate() {
         panel.hear(index, entry.clone());
-        cases.iter_mut().for_each(|case| case.hear(index, entry));
+        for case in cases.iter_mut() {
+            case.hear(index, entry);
+        }
     }
     assert_eq!(cases[0].objection(&Budget::default()), None);
     assert_eq!(panel.close(&Budget::default()).0, reports);

@@ -1,5 +1,6 @@
-//! What version 0.1 (commit 2d56524) wrote and offered still works: run directories, plans, nemesis files, command lines, and the
-//! names of the two libraries (`library.rs`). The files are in `harness/tests/version-0.1`.
+//! What version 0.1 (commit 2d56524) wrote and offered still works: run directories, plans, nemesis files,
+//! command lines, and the names of the two libraries (`library.rs`). The files are in
+//! `harness/tests/version-0.1`.
 
 mod library;
 
@@ -42,8 +43,8 @@ fn stored_runs_get_the_same_verdicts() {
         }
         let path = directory.path().to_str().unwrap();
         let checked = run(&["check", path], directory.path());
-        let (before, now) =
-            (json(&stored(name).join("verdict.json")), json(&directory.path().join("verdict.json")));
+        let before = json(&stored(name).join("verdict.json"));
+        let now = json(&directory.path().join("verdict.json"));
         assert_eq!(results(&now), results(&before), "{name}: {}", checked.transcript());
         let code = if before["verdict"] == "valid" { 0 } else { 1 };
         assert_eq!(checked.code, Some(code), "{name}: {}", checked.transcript());

@@ -37,8 +37,8 @@ pub(crate) type ParseResult<T> = Result<T, String>;
 pub(crate) enum Request {
     /// Makes a call on an object, which becomes an operation of the history.
     Call(Invocation),
-    /// Reads the next messages of a stream that several clients read in batches. The history gets one operation that
-    /// reads the messages of all batches.
+    /// Reads the next messages of a stream that several clients read in batches. The history gets one
+    /// operation that reads the messages of all batches.
     Fetch,
     /// Adds a row to a table, or reads all rows. The history gets operations in the order that the rows show.
     Rows,
@@ -54,7 +54,8 @@ pub(crate) struct Invocation {
     pub keyed: bool,
     /// Whether this is a request of an echo test, whose response repeats the value that was sent.
     pub echo: bool,
-    /// The number in a request for a lock, if it has one. The same number in the response is not a fencing token.
+    /// The number in a request for a lock, if it has one. The same number in the response is not a fencing
+    /// token.
     pub number: Option<i64>,
 }
 
@@ -68,7 +69,8 @@ struct Target {
 
 impl CallParser {
     pub fn new(syntax: Syntax, nil_is_unknown: bool) -> CallParser {
-        let (names, dialect) = (Names::default(), Dialect::default());
+        let names = Names::default();
+        let dialect = Dialect::default();
         CallParser {
             names,
             dialect,
@@ -86,8 +88,8 @@ impl CallParser {
         self.syntax
     }
 
-    /// Converts the function and the value of an invocation into a request. `tape` holds the parsed record, and
-    /// `record` the positions of its fields.
+    /// Converts the function and the value of an invocation into a request. `tape` holds the parsed record,
+    /// and `record` the positions of its fields.
     ///
     /// # Errors
     /// If the function is unknown, or the value does not fit it.
@@ -318,7 +320,9 @@ impl CallParser {
     }
 
     fn transfer(&mut self, tape: &Tape, record: &Record) -> ParseResult<Call> {
-        let (mut from, mut to, mut amount) = (None, None, None);
+        let mut from = None;
+        let mut to = None;
+        let mut amount = None;
         for (field, value) in record.value.into_iter().flat_map(|value| tape.pairs(value)) {
             match tape.word(field).unwrap_or_default() {
                 b"from" => from = Some(self.key(tape, value)?),
@@ -397,8 +401,8 @@ impl CallParser {
         }
     }
 
-    /// Returns the position of the value in `[version value]`, if values have versions in this file, or else `place`
-    /// itself.
+    /// Returns the position of the value in `[version value]`, if values have versions in this file, or else
+    /// `place` itself.
     pub(crate) fn unversioned(&self, tape: &Tape, place: usize) -> usize {
         match tape.pair(place) {
             Some((_, value)) if self.dialect.versioned => value,
@@ -410,8 +414,8 @@ impl CallParser {
         place.map_or(Ok(Key(0)), |place| self.key(tape, place))
     }
 
-    /// Returns the key that the file names at this place of the tape. The keys of JSON maps are always strings, so in
-    /// JSON a string of digits is a number.
+    /// Returns the key that the file names at this place of the tape. The keys of JSON maps are always
+    /// strings, so in JSON a string of digits is a number.
     pub(crate) fn key(&mut self, tape: &Tape, place: usize) -> ParseResult<Key> {
         if let Node::Int(key) = tape.node(place) {
             return self.names.number_key(key);
@@ -428,8 +432,8 @@ impl CallParser {
         }
     }
 
-    /// Returns the log that a consumer names. Maelstrom names logs by strings of digits, but assigns them by integers at
-    /// the end of a test.
+    /// Returns the log that a consumer names. Maelstrom names logs by strings of digits, but assigns them by
+    /// integers at the end of a test.
     pub(crate) fn log_key(&mut self, tape: &Tape, place: usize) -> ParseResult<Key> {
         match tape.node(place) {
             Node::Int(key) if self.names.has_digit_keys() => {
@@ -477,8 +481,8 @@ impl CallParser {
         Ok(values)
     }
 
-    /// Adds a string from which texts are built. None may be a prefix of another, or a text could be split in two
-    /// ways.
+    /// Adds a string from which texts are built. None may be a prefix of another, or a text could be split in
+    /// two ways.
     fn piece(&mut self, text: &str) -> ParseResult<()> {
         if self.pieces.contains(text) {
             return Ok(());
@@ -498,8 +502,8 @@ impl CallParser {
         Ok(())
     }
 
-    /// Splits a text that was read into the strings that were appended to it, each as a value. A rest that was never
-    /// appended becomes a value of its own.
+    /// Splits a text that was read into the strings that were appended to it, each as a value. A rest that
+    /// was never appended becomes a value of its own.
     pub(crate) fn pieces_of(&mut self, text: &str) -> ParseResult<Vec<Value>> {
         let mut rest = text;
         let mut values = Vec::new();

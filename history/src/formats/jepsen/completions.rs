@@ -1,7 +1,7 @@
 //! Reads files of transactions that have only completions, as Elle accepts them.
 //!
-//! A process makes one call at a time. So each call is invoked as early as possible: right after the last completion of
-//! its process, or at the beginning of the history.
+//! A process makes one call at a time. So each call is invoked as early as possible: right after the last
+//! completion of its process, or at the beginning of the history.
 
 use super::RecordConverter;
 use crate::formats::ReadError;
@@ -19,8 +19,8 @@ pub(crate) struct DeferredEvent {
     pub event: Event,
 }
 
-/// Returns the places of the reads whose nil may have been copied from the call: no read of the transaction has another
-/// result, and it writes their key later.
+/// Returns the places of the reads whose nil may have been copied from the call: no read of the transaction
+/// has another result, and it writes their key later.
 pub(super) fn placeholders(mops: &[Mop], results: &[MopResult]) -> Vec<usize> {
     if results.iter().any(|result| matches!(result, MopResult::Value(Some(_)))) {
         return Vec::new();
@@ -49,7 +49,8 @@ impl RecordConverter<'_> {
         let Some(first) = self.late.first() else { return Ok(()) };
         let beginning = (0, first.time);
 
-        let (mut completed, mut placed) = (FxHashMap::default(), Vec::with_capacity(self.late.len()));
+        let mut completed = FxHashMap::default();
+        let mut placed = Vec::with_capacity(self.late.len());
         for (at, deferred) in std::mem::take(&mut self.late).into_iter().enumerate() {
             let own = (at + 1, deferred.time);
             let place = match &deferred.event {

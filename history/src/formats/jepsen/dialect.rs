@@ -1,8 +1,8 @@
 //! Infers what the functions (`:f`) in a file of Jepsen operations mean.
 //!
-//! The same `:read` may read a register, a set, a counter or a bank, and `[1 2]` may be a value, or a key with its
-//! value. Only the responses show which. So the first records of a file are buffered until they have shown it. If later
-//! records change the picture, the file needs a second reading.
+//! The same `:read` may read a register, a set, a counter or a bank, and `[1 2]` may be a value, or a key
+//! with its value. Only the responses show which. So the first records of a file are buffered until they have
+//! shown it. If later records change the picture, the file needs a second reading.
 
 use super::record::{Record, RecordType};
 use super::rows::is_row;
@@ -25,18 +25,18 @@ pub(crate) struct Dialect {
     pub object: Object,
     /// Whether transactions use lists instead of registers, so that nil is an empty list.
     pub lists: bool,
-    /// Whether `[a b]` is the value `b` of the object `a`, not a value that is a pair. `None` if no read in the file
-    /// shows it.
+    /// Whether `[a b]` is the value `b` of the object `a`, not a value that is a pair. `None` if no read in
+    /// the file shows it.
     pub keyed: Option<bool>,
-    /// Whether `[a b]` is the element `b` of the queue `a`, not an element that is a pair. `None` if no dequeue in the
-    /// file shows it.
+    /// Whether `[a b]` is the element `b` of the queue `a`, not an element that is a pair. `None` if no
+    /// dequeue in the file shows it.
     pub keyed_queue: Option<bool>,
     /// Whether the value of a register is written as `[version value]`. The history contains only the value.
     pub versioned: bool,
     /// Whether `add` and `read` return rows with timestamps.
     pub rows: bool,
-    /// Whether `get` reads a register. Otherwise it reads a list, or a text, which counts as the list of the strings
-    /// that were appended to it.
+    /// Whether `get` reads a register. Otherwise it reads a list, or a text, which counts as the list of the
+    /// strings that were appended to it.
     pub plain_get: bool,
     /// Whether 0 is the value of an unwritten register.
     pub zero_is_initial: bool,
@@ -44,7 +44,8 @@ pub(crate) struct Dialect {
     pub completions_only: bool,
     /// Whether no record names its process. Then all records belong to a single process.
     pub anonymous: bool,
-    /// Whether registers are deleted. Then nil is a value like any other, which is written first and by each deletion.
+    /// Whether registers are deleted. Then nil is a value like any other, which is written first and by each
+    /// deletion.
     pub deletes: bool,
     /// Whether transactions are written as `[key transaction]`.
     pub keyed_txns: bool,
@@ -101,7 +102,7 @@ struct ObjectNaming {
 
 impl ObjectNaming {
     fn known(self) -> Option<bool> {
-        (self.yes || self.no).then_some(self.yes)
+        if self.yes || self.no { Some(self.yes) } else { None }
     }
 }
 
@@ -151,8 +152,8 @@ enum Expected {
 /// The names of micro-operations.
 const PARTS: [&[u8]; 7] = [b"r", b"w", b"read", b"write", b"append", b"send", b"poll"];
 
-/// Whether the value at this place of the tape is a transaction. The function of the record does not matter: Jepsen's
-/// long-fork test uses `:read`.
+/// Whether the value at this place of the tape is a transaction. The function of the record does not matter:
+/// Jepsen's long-fork test uses `:read`.
 pub(crate) fn is_txn(tape: &Tape, value: usize) -> bool {
     let Node::Items { set: false, .. } = tape.node(value) else { return false };
     let mut parts = tape.inside(value).peekable();
@@ -198,7 +199,8 @@ impl Survey {
 
     /// Adds what a client's record shows about the dialect of the file. `kind` is the type of the record.
     pub fn add(&mut self, tape: &Tape, record: &Record, kind: RecordType) {
-        let (invoke, ok) = (kind == RecordType::Invoke, kind == RecordType::Ok);
+        let invoke = kind == RecordType::Invoke;
+        let ok = kind == RecordType::Ok;
         self.processes |= record.process.is_some_and(|process| tape.node(process) != Node::Nil);
         self.calls |= invoke;
         self.completions |= !invoke;
@@ -258,8 +260,8 @@ impl Survey {
         }
     }
 
-    /// Whether there is enough evidence to infer the dialect. At least one invocation is necessary: a file that begins
-    /// with completions may have no invocations at all.
+    /// Whether there is enough evidence to infer the dialect. At least one invocation is necessary: a file
+    /// that begins with completions may have no invocations at all.
     pub fn is_enough(&self) -> bool {
         let changes = self.changes || self.adds || self.counts || self.removes || self.transfers;
         // A string that `get` returns is that of a register, unless strings are appended.
@@ -270,7 +272,8 @@ impl Survey {
 
     /// Returns the dialect that the evidence suggests.
     pub fn dialect(&self) -> Dialect {
-        // Many sets are read only at the end. If their additions did not show this, such files would be read twice.
+        // Many sets are read only at the end. If their additions did not show this, such files would be read
+        // twice.
         let is_uniform = self.additions.yes != self.additions.no && !self.changes;
         let keyed = self.objects.known().or(is_uniform.then_some(self.additions.yes));
         let gets = self.shapes(self.gets);

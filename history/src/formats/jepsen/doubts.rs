@@ -1,7 +1,8 @@
 //! Notes signs that a file does not mean what its records would mean in Jepsen.
 //!
-//! A stream is read with the meaning that its first records suggest. If later ones contradict it, or fields with other
-//! names seem to matter, the file needs a [`Mapping`](crate::formats::Mapping) that is guessed from all of it.
+//! A stream is read with the meaning that its first records suggest. If later ones contradict it, or fields
+//! with other names seem to matter, the file needs a [`Mapping`](crate::formats::Mapping) that is guessed
+//! from all of it.
 
 use super::dialect::Survey;
 use super::record::{Record, RecordType};
@@ -38,7 +39,8 @@ pub(crate) struct Doubts {
     pub has_leases: bool,
     /// Whether a successful read has fields that Jepsen does not define.
     reads_have_others: bool,
-    /// Whether an invocation or a success has such fields, or a `:key` beside a value that may name objects itself.
+    /// Whether an invocation or a success has such fields, or a `:key` beside a value that may name objects
+    /// itself.
     pub calls_have_others: bool,
 }
 
@@ -69,7 +71,8 @@ impl Doubts {
         }
     }
 
-    /// Examines the value of a client's record where it is no data: that of a call on a lock, or a map around the data.
+    /// Examines the value of a client's record where it is no data: that of a call on a lock, or a map around
+    /// the data.
     pub fn value(&mut self, tape: &Tape, record: &Record, kind: RecordType) {
         self.has_leases |= record.lease.is_some();
         let (Some(f), Some(value)) = (record.f.and_then(|f| tape.word(f)), record.value) else { return };
@@ -107,7 +110,8 @@ impl Doubts {
     }
 
     fn unread_field(&mut self, tape: &Tape, record: &Record, kind: RecordType, name: &[u8], value: usize) {
-        let (node, f) = (tape.node(value), record.f.and_then(|f| tape.word(f)).unwrap_or_default());
+        let node = tape.node(value);
+        let f = record.f.and_then(|f| tape.word(f)).unwrap_or_default();
         let f = str::from_utf8(f).unwrap_or_default();
         let is_answer = kind == RecordType::Ok && vocabulary::is_conditional(f);
         let counts = matches!(kind, RecordType::Invoke | RecordType::Ok);
@@ -161,23 +165,35 @@ impl Doubts {
             None if is_harmless => None,
             None if may_deny => Some("outcome"),
             None if vocabulary::names_object(&path) || vocabulary::names_lock(&path) => Some("key"),
-            None => (is_answer && vocabulary::is_counter(&path)).then_some("token"),
+            None => {
+                if is_answer && vocabulary::is_counter(&path) {
+                    Some("token")
+                } else {
+                    None
+                }
+            }
         };
 
         if let Some(meaning) = meaning {
             self.field.get_or_insert((path.into_owned(), meaning));
         } else if !is_harmless && !matches!(node, Node::Map { .. }) && self.unread.len() < SHOWN_NAMES {
             let name = mapping::quoted(&path);
-            self.unread.extend((!self.unread.contains(&name)).then_some(name));
+            if !self.unread.contains(&name) {
+                self.unread.push(name);
+            }
         }
     }
 
     /// Returns the warning that names the fields which were not read, and seem to have no role.
     pub fn unread_warning(&self) -> Option<String> {
-        (!self.unread.is_empty()).then(|| vocabulary::unread_warning(&self.unread))
+        if self.unread.is_empty() {
+            return None;
+        }
+        Some(vocabulary::unread_warning(&self.unread))
     }
 
-    /// Returns a warning for each sign. `has_changed` is whether the whole file suggests another dialect than its beginning.
+    /// Returns a warning for each sign. `has_changed` is whether the whole file suggests another dialect than
+    /// its beginning.
     pub fn finish(&self, survey: &Survey, has_changed: bool) -> Vec<String> {
         let mut doubts = Vec::new();
         if let Some(line) = self.times.contradiction {

@@ -1,5 +1,5 @@
-//! Reads what the completions of Jepsen's `kafka` workload say besides their outcome: the results of transactions that did
-//! not succeed, rebalances, and where a consumer continues.
+//! Reads what the completions of Jepsen's `kafka` workload say besides their outcome: the results of
+//! transactions that did not succeed, rebalances, and where a consumer continues.
 
 use super::RecordConverter;
 use super::calls::ParseResult;
@@ -11,8 +11,8 @@ use crate::internal::{Resume, Unfinished};
 use crate::{Call, Event, Key, Mop, MopResult, NodeId, Outcome, ProcessId};
 
 impl RecordConverter<'_> {
-    /// Returns where a consumer continues after the assignment that a record completes. `seeks` is whether the invocation
-    /// requested the beginning.
+    /// Returns where a consumer continues after the assignment that a record completes. `seeks` is whether
+    /// the invocation requested the beginning.
     pub(super) fn resume(&self, seeks: bool, tape: &Tape, record: &Record) -> Resume {
         // Jepsen's consumers keep their positions, and Tribunal's do not.
         if seeks || is_true(tape, record.seek_to_beginning) {
@@ -32,14 +32,16 @@ impl RecordConverter<'_> {
         lists.flat_map(|(_, keys)| tape.inside(keys)).map(|key| self.calls.log_key(tape, key)).collect()
     }
 
-    /// Adds the subscription by which a history shows that these logs moved during the last transaction of a process.
+    /// Adds the subscription by which a history shows that these logs moved during the last transaction of a
+    /// process.
     pub(super) fn add_rebalance(
         &mut self,
         line: usize,
         process: ProcessId,
         keys: Vec<Key>,
     ) -> Result<(), ReadError> {
-        let (call, reply) = (Call::Assign { keys, shared: true }, Resume::Rebalanced.reply());
+        let call = Call::Assign { keys, shared: true };
+        let reply = Resume::Rebalanced.reply();
         if !self.calls.dialect.completions_only {
             return self.add_operation(line, process, call, reply);
         }
@@ -47,7 +49,8 @@ impl RecordConverter<'_> {
         self.add_event(line, Event::Complete { process, outcome: Outcome::Ok(reply) })
     }
 
-    /// Adds the offsets and messages in a record to the outcome of a transaction on logs that did not succeed.
+    /// Adds the offsets and messages in a record to the outcome of a transaction on logs that did not
+    /// succeed.
     pub(super) fn with_results(
         &mut self,
         outcome: Outcome,
@@ -73,7 +76,8 @@ impl RecordConverter<'_> {
         outcome
     }
 
-    /// Returns the results of as many micro-operations as the value has. Clients may also put the error there.
+    /// Returns the results of as many micro-operations as the value has. Clients may also put the error
+    /// there.
     fn first_results(&mut self, mops: &[Mop], tape: &Tape, value: usize) -> ParseResult<Vec<MopResult>> {
         let value = self.calls.enter_txn(tape, value)?;
         if !is_txn(tape, value) {

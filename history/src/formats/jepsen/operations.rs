@@ -141,8 +141,8 @@ impl RecordConverter<'_> {
         self.calls.dialect.completions_only && record.f.is_none()
     }
 
-    /// Returns the process number for the next call of a client: `process`, or a new one after a call of unknown outcome.
-    /// The client keeps its locks.
+    /// Returns the process number for the next call of a client: `process`, or a new one after a call of
+    /// unknown outcome. The client keeps its locks.
     pub(crate) fn next_number(&mut self, process: u32) -> Result<u32, String> {
         let next = self.calls.names.processes.next_number(process)?;
         if next != process
@@ -153,8 +153,9 @@ impl RecordConverter<'_> {
         Ok(next)
     }
 
-    /// Records the client that the result of a call on a lock names, if it does: `{:client "a"}`. Jepsen's test of Hazelcast
-    /// keeps a client, with its locks, after a call of unknown outcome, and only this name shows that.
+    /// Records the client that the result of a call on a lock names, if it does: `{:client "a"}`. Jepsen's
+    /// test of Hazelcast keeps a client, with its locks, after a call of unknown outcome, and only this name
+    /// shows that.
     fn identify(&mut self, process: u32, tape: &Tape, record: &Record) {
         let Some(value) = record.value else { return };
         let result = tape.pair(value).map_or(value, |(_, result)| result);
@@ -164,9 +165,9 @@ impl RecordConverter<'_> {
         }
     }
 
-    /// Returns the outcome of a call, given what its client observed. They are equal unless the client continues after a call
-    /// of unknown outcome and releases a lock that it acquired before. Then the outcome of the release is unknown, and its
-    /// reason names the process that acquired the lock.
+    /// Returns the outcome of a call, given what its client observed. They are equal unless the client
+    /// continues after a call of unknown outcome and releases a lock that it acquired before. Then the
+    /// outcome of the release is unknown, and its reason names the process that acquired the lock.
     fn attribute(&mut self, process: u32, call: &Call, outcome: Outcome) -> Outcome {
         match call {
             Call::Acquire { key, .. } if outcome.is_ok() => {
@@ -191,8 +192,8 @@ impl RecordConverter<'_> {
         }
     }
 
-    /// Records that a client released a lock. Returns the process number under which it had acquired the lock last; `None`
-    /// if it is not known to hold it.
+    /// Records that a client released a lock. Returns the process number under which it had acquired the lock
+    /// last; `None` if it is not known to hold it.
     fn release(&mut self, process: u32, key: Key) -> Option<u32> {
         let locks = self.locks.get_mut(&process)?;
         let held = locks.get_mut(&key)?;
@@ -208,8 +209,8 @@ impl RecordConverter<'_> {
         Some(owner)
     }
 
-    /// Completes the releases that are open at the end of the file and concern a lock that the client acquired under an
-    /// earlier process number: only the completion can name that number.
+    /// Completes the releases that are open at the end of the file and concern a lock that the client
+    /// acquired under an earlier process number: only the completion can name that number.
     pub(crate) fn end_releases(&mut self) -> Result<(), ReadError> {
         let release = |(process, Pending { line, request, .. }): (&u32, &Pending)| match request {
             Request::Call(invocation) if matches!(invocation.call, Call::Release { .. }) => {
@@ -312,7 +313,8 @@ impl RecordConverter<'_> {
         self.add_event_of(line, source_record, false, event)
     }
 
-    /// Adds an event, which gets its label from `source_record`. `added` marks an event without a record of its own.
+    /// Adds an event, which gets its label from `source_record`. `added` marks an event without a record of
+    /// its own.
     pub(crate) fn add_event_of(
         &mut self,
         line: usize,

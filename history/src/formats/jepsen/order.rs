@@ -3,8 +3,8 @@
 use super::record::SourceProcess;
 use rustc_hash::FxHashMap;
 
-/// Checks the `:index` of each record. It either ascends along the file, or it counts the records of each process and
-/// contains no order between processes.
+/// Checks the `:index` of each record. It either ascends along the file, or it counts the records of each
+/// process and contains no order between processes.
 #[derive(Debug, Default)]
 pub(crate) struct IndexOrder {
     first: Option<i64>,

@@ -49,10 +49,11 @@ fn reason(calls: &mut CallParser, tape: &Tape, record: &Record) -> Option<String
     let mut words = [Some(value), tape.inside(value).next()].into_iter().flatten();
     let word = words.rfind(|at| matches!(tape.node(*at), Node::Word { .. }))?;
     let name = tape.text(word).ok().filter(|name| name.starts_with(':'))?;
-    (!calls.names.has_word(&name)).then(|| name[1..].to_owned())
+    if !calls.names.has_word(&name) { Some(name[1..].to_owned()) } else { None }
 }
 
-/// Returns the word that names the kind of an error: `[:no-client "Connection refused"]`, `{:type :no-client}`.
+/// Returns the word that names the kind of an error: `[:no-client "Connection refused"]`,
+/// `{:type :no-client}`.
 fn error_kind(tape: &Tape, error: usize) -> Option<String> {
     match tape.node(error) {
         Node::Word { .. } => tape.word(error).map(|word| String::from_utf8_lossy(word).into_owned()),

@@ -114,8 +114,8 @@ impl Record {
         }
     }
 
-    /// Returns the process of the record. The program that wrote the file may have changed the type of its number, so
-    /// `"0"` and `0.0` are process 0.
+    /// Returns the process of the record. The program that wrote the file may have changed the type of its
+    /// number, so `"0"` and `0.0` are process 0.
     ///
     /// # Errors
     /// If the record has no process.

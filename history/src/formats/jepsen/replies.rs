@@ -92,8 +92,8 @@ impl CallParser {
         })
     }
 
-    /// Returns the sum with which an increment completes, as in Jepsen's test of Dgraph. Most clients repeat the amount instead,
-    /// so a number that equals it is a sum only after the file has had one that does not.
+    /// Returns the sum with which an increment completes, as in Jepsen's test of Dgraph. Most clients repeat
+    /// the amount instead, so a number that equals it is a sum only after the file has had one that does not.
     fn new_sum(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Option<i64>> {
         let Call::Increment { by, .. } = invocation.call else { return Ok(None) };
         let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
@@ -131,7 +131,8 @@ impl CallParser {
         self.value(tape, place)
     }
 
-    /// Removes the key from the result. The elements of a set may come without a key: elle-cli has such files.
+    /// Removes the key from the result. The elements of a set may come without a key: elle-cli has such
+    /// files.
     fn unnamed(&mut self, call: &Call, tape: &Tape, value: Option<usize>) -> ParseResult<Option<usize>> {
         let Some(value) = value else { return Ok(None) };
         let several = |place| matches!(tape.node(place), Node::Items { .. } | Node::Text { .. } | Node::Nil);
@@ -290,8 +291,8 @@ fn leader(tape: &Tape, place: usize) -> ParseResult<(NodeId, u64)> {
     Ok((node, natural(tape, Some(term)).ok_or(wrong)?))
 }
 
-/// Returns the fencing token of an acquired lock: a number, or a field of a map. A number that was sent with the
-/// request is not a token, and in a map only positive numbers are.
+/// Returns the fencing token of an acquired lock: a number, or a field of a map. A number that was sent with
+/// the request is not a token, and in a map only positive numbers are.
 fn token(tape: &Tape, place: Option<usize>, invocation: Option<i64>) -> Option<u64> {
     let place = place?;
     if let Node::Map { .. } = tape.node(place) {

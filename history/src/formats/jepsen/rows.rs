@@ -1,10 +1,11 @@
-//! Reads the rows of CockroachDB's test `monotonic`: each has a value (`:val`) and the timestamp of its transaction (`:sts`).
+//! Reads the rows of CockroachDB's test `monotonic`: each has a value (`:val`) and the timestamp of its
+//! transaction (`:sts`).
 //!
-//! The argument of an `:add` does not matter: its transaction reads the row with the largest value, and adds one with the
-//! next value. So rows were added in the order of their values, also by calls that ran at the same time, and their timestamps
-//! must be in this order. A variant of the test counts the values itself, and names the client of each row (`:proc`); there,
-//! only the order of each client is known. The history gets the additions one after the other, in the known order, and then
-//! the last read of all rows.
+//! The argument of an `:add` does not matter: its transaction reads the row with the largest value, and adds
+//! one with the next value. So rows were added in the order of their values, also by calls that ran at the
+//! same time, and their timestamps must be in this order. A variant of the test counts the values itself, and
+//! names the client of each row (`:proc`); there, only the order of each client is known. The history gets
+//! the additions one after the other, in the known order, and then the last read of all rows.
 
 use super::RecordConverter;
 use super::record::{Record, RecordType};
@@ -107,7 +108,8 @@ impl RecordConverter<'_> {
         Ok(())
     }
 
-    /// Returns the table and the value that stand for a row in the history. Each known client has a table of its own.
+    /// Returns the table and the value that stand for a row in the history. Each known client has a table of
+    /// its own.
     fn row_name(&mut self, (client, value): RowName) -> Result<(Key, Value), ReadError> {
         let names = &mut self.calls.names;
         let key = client.map_or(Ok(Key(0)), |client| names.number_key(client));

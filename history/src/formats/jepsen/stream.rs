@@ -1,9 +1,10 @@
-//! Reads the calls on a stream of messages, as in Jepsen's test of NATS: clients publish messages, and consumers fetch them
-//! in batches of their own.
+//! Reads the calls on a stream of messages, as in Jepsen's test of NATS: clients publish messages, and
+//! consumers fetch them in batches of their own.
 //!
-//! The stream becomes a set. Publishing adds to it, and one read at the end returns all fetched messages. If the consumers
-//! mostly got the same messages, each of them reads the whole stream; then that read lacks a message that one of them
-//! skipped, although others got it. If they mostly got different ones, they share the stream like a queue.
+//! The stream becomes a set. Publishing adds to it, and one read at the end returns all fetched messages. If
+//! the consumers mostly got the same messages, each of them reads the whole stream; then that read lacks a
+//! message that one of them skipped, although others got it. If they mostly got different ones, they share
+//! the stream like a queue.
 
 use super::RecordConverter;
 use super::record::RecordType;
@@ -35,7 +36,8 @@ struct Publication {
 struct Consumer {
     /// The time of its first result.
     began: usize,
-    /// The time of its last call of unknown outcome, after which its client may have continued as another process.
+    /// The time of its last call of unknown outcome, after which its client may have continued as another
+    /// process.
     ended: Option<usize>,
     /// The messages that it got, divided at calls of unknown outcome, which may have taken others.
     stretches: Vec<Vec<Value>>,
@@ -79,16 +81,16 @@ impl Stream {
         }
     }
 
-    /// Returns whether each consumer reads the whole stream: most of what they got beside the busiest one, another got too.
-    /// `fetched` is the number of different messages.
+    /// Returns whether each consumer reads the whole stream: most of what they got beside the busiest one,
+    /// another got too. `fetched` is the number of different messages.
     fn is_read_by_each(&self, fetched: usize) -> bool {
         let counts: Vec<usize> = self.consumers.values().map(|consumer| consumer.messages().len()).collect();
         let deliveries: usize = counts.iter().sum();
         2 * (deliveries - fetched) > deliveries - counts.into_iter().max().unwrap_or(0)
     }
 
-    /// Returns the acknowledged messages that a consumer never got, although it got one that was published before and one
-    /// that was published after, each with the first such consumer.
+    /// Returns the acknowledged messages that a consumer never got, although it got one that was published
+    /// before and one that was published after, each with the first such consumer.
     fn skipped(&self) -> BTreeMap<Value, u32> {
         // A message that was published twice has no certain place in the stream.
         let mut only: FxHashMap<Value, Option<&Publication>> = FxHashMap::default();
@@ -126,7 +128,8 @@ impl Stream {
 }
 
 impl RecordConverter<'_> {
-    /// Adds the read of all fetched messages, if the file has consumers. Returns a warning that names a skipped message.
+    /// Adds the read of all fetched messages, if the file has consumers. Returns a warning that names a
+    /// skipped message.
     pub(crate) fn add_fetched(&mut self) -> Result<Option<String>, crate::formats::ReadError> {
         let stream = std::mem::take(&mut self.stream);
         if stream.consumers.is_empty() {

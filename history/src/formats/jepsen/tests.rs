@@ -1,4 +1,5 @@
-//! Tests of single features of the record reader; `checkers/tests/jepsen_workloads.rs` covers whole workloads.
+//! Tests of single features of the record reader; `checkers/tests/jepsen_workloads.rs` covers whole
+//! workloads.
 
 use crate::formats::tests::{read_as, shown};
 use crate::formats::{Format, Options, Scanned};
@@ -90,7 +91,8 @@ fn completions_alone_are_ordered_only_within_their_process() {
     assert_eq!(shown(&history), all);
     assert_eq!((scanned.labels.of_event(1), scanned.labels.of_event(5)), (2, 2));
     assert_eq!(scanned.warnings.len(), 1);
-    // Without processes, too, each is an operation of its own; with invocations, a single process made them all.
+    // Without processes, too, each is an operation of its own; with invocations, a single process made them
+    // all.
     let anonymous = file.replace(", :process 1", "").replace(", :process 2", "");
     assert_eq!(edn(&anonymous).0.ops().len(), 4);
     let called = "{:index 0 :type :invoke :value [[:append 1 1]]}{:index 1 :type :ok :value [[:append 1 1]]}";

@@ -49,8 +49,8 @@ impl Default for CopyDetector {
 }
 
 impl CopyDetector {
-    /// Inspects line `number`, which has no operation: it may show that the run is over, or that its history is printed
-    /// again.
+    /// Inspects line `number`, which has no operation: it may show that the run is over, or that its history
+    /// is printed again.
     pub fn note(&mut self, number: usize, text: &[u8]) {
         if self.origin != Some(Origin::Logger) || find(text, b"jepsen.").is_none() {
             return;
@@ -64,8 +64,8 @@ impl CopyDetector {
         }
     }
 
-    /// Returns whether the operation on line `number` is new or a copy of an earlier one. `origin` is where on its line
-    /// the operation is, `operation` its text.
+    /// Returns whether the operation on line `number` is new or a copy of an earlier one. `origin` is where
+    /// on its line the operation is, `operation` its text.
     ///
     /// # Errors
     /// If the file contains several runs or several logs, or lines are missing.

@@ -77,8 +77,8 @@ pub(super) fn plain(line: &[u8]) -> Cow<'_, [u8]> {
 /// An operation as text, from its process on, with its format.
 type Found<'l> = (Origin, Cow<'l, [u8]>);
 
-/// Returns the text of the operation on a line, from its process on, and where on the line it is. Returns `None` if the
-/// line has no operation.
+/// Returns the text of the operation on a line, from its process on, and where on the line it is. Returns
+/// `None` if the line has no operation.
 ///
 /// # Errors
 /// If the operation is not UTF-8. Other lines may have any encoding.
@@ -88,7 +88,7 @@ pub(super) fn operation(line: &[u8]) -> Result<Option<Found<'_>>, String> {
         let Ok(logged) = serde_json::from_slice::<Logged<'_>>(line) else { return Ok(None) };
         let ours =
             LOGGERS.contains(&logged.logger_name.as_bytes()) && starts_operation(logged.message.as_bytes());
-        ours.then(|| (Origin::Logger, Cow::Owned(logged.message.into_owned().into_bytes())))
+        if ours { Some((Origin::Logger, Cow::Owned(logged.message.into_owned().into_bytes()))) } else { None }
     } else if let Some(operation) =
         Some(line).filter(|line| starts_operation(line)).or_else(|| after_line_number(line))
     {
@@ -106,7 +106,7 @@ pub(super) fn operation(line: &[u8]) -> Result<Option<Found<'_>>, String> {
 fn after_line_number(line: &[u8]) -> Option<&[u8]> {
     let digits = line.iter().position(|byte| !byte.is_ascii_digit()).filter(|digits| *digits > 0)?;
     let rest = line[digits + 1..].trim_ascii_start();
-    (b" \t:-".contains(&line[digits]) && starts_operation(rest)).then_some(rest)
+    if b" \t:-".contains(&line[digits]) && starts_operation(rest) { Some(rest) } else { None }
 }
 
 /// Returns the operation after the name of a logger and the separators of the log pattern.
@@ -209,7 +209,9 @@ impl<'l> LoggedOperation<'l> {
     }
 
     fn parse_form(&self, tape: &mut Tape, value: &[u8], error: Option<&[u8]>) -> Result<(), String> {
-        let (process, kind, f) = (self.process, self.kind, self.f);
+        let process = self.process;
+        let kind = self.kind;
+        let f = self.f;
         let (name, error_text) = error.map_or_else(Default::default, |error| (&b" :error "[..], error));
         let time = self.time.map(|time| format!(" :logged-at {time}")).unwrap_or_default();
         let parts = [

@@ -1,8 +1,8 @@
 //! Decides whether the last operation of a log is complete.
 //!
-//! A value that ends in a bracket or a quote is complete. `4` without a newline could be the beginning of `42`,
-//! unless no written value starts with `4` and continues. Then the read returned either `4` or a value that was never
-//! written, and the verdict is the same.
+//! A value that ends in a bracket or a quote is complete. `4` without a newline could be the beginning of
+//! `42`, unless no written value starts with `4` and continues. Then the read returned either `4` or a value
+//! that was never written, and the verdict is the same.
 
 use super::line::LoggedOperation;
 use crate::formats::syntax::prefixes::Prefixes;
@@ -36,11 +36,13 @@ impl WrittenValues {
             self.functions.push(line.f.into());
         }
         let words = line.value.split(|byte| byte.is_ascii_whitespace() || b"[](){},\"".contains(byte));
-        words.for_each(|word| self.values.add(word, 1));
+        for word in words {
+            self.values.add(word, 1);
+        }
     }
 
-    /// Whether the last operation of a log is complete, although no newline ends its `line`: its value cannot be the
-    /// beginning of a longer one that was written.
+    /// Whether the last operation of a log is complete, although no newline ends its `line`: its value cannot
+    /// be the beginning of a longer one that was written.
     pub fn completes(&self, line: &LoggedOperation<'_>) -> bool {
         let value = line.value;
         match value {
@@ -55,7 +57,8 @@ impl WrittenValues {
         }
     }
 
-    /// Whether the results of a function are written values. A counter returns values that were never written.
+    /// Whether the results of a function are written values. A counter returns values that were never
+    /// written.
     fn comes_from_a_write(&self, f: &[u8]) -> bool {
         let written = self.functions.iter().any(|known| **known == *f);
         written || self.functions.iter().all(|known| WRITES.contains(&&**known))

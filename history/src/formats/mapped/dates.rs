@@ -47,7 +47,8 @@ pub(super) fn columns_for(sheet: &Sheet, roles: &[Role], mapping: &Mapping) -> V
 
 /// Whether a text looks like a number or a date of ISO 8601, which need no rewriting. Most times do.
 fn is_plain(text: &str) -> bool {
-    let (mut rest, mut spaces) = (text.as_bytes(), 0);
+    let mut rest = text.as_bytes();
+    let mut spaces = 0;
     while let [byte, after @ ..] = rest {
         rest = after;
         match byte {

@@ -33,12 +33,17 @@ fn unwrap(tape: &Tape, map: usize, records: &mut Vec<usize>) {
     let is_record =
         ["type", "f", "process", "spanId", "start_time"].iter().any(|name| field(tape, map, name).is_some());
     match tape.pairs(map).find(is_list).filter(|_| !is_record) {
-        Some((_, list)) => tape.inside(list).for_each(|inner| unwrap(tape, inner, records)),
+        Some((_, list)) => {
+            for inner in tape.inside(list) {
+                unwrap(tape, inner, records);
+            }
+        }
         None => records.push(map),
     }
 }
 
-/// Returns the name and the value of an attribute of OpenTelemetry: `{"key": name, "value": {"intValue": value}}`.
+/// Returns the name and the value of an attribute of OpenTelemetry:
+/// `{"key": name, "value": {"intValue": value}}`.
 fn attribute(tape: &Tape, at: usize) -> Option<(usize, usize)> {
     let typed = field(tape, at, "value").filter(|typed| matches!(tape.node(*typed), Node::Map { .. }))?;
     let (kind, value) = tape.pairs(typed).next()?;

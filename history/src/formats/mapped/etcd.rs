@@ -1,7 +1,9 @@
-//! The preset for `operations.json` of etcd's robustness tests: Porcupine's operations, with requests of etcd inside.
+//! The preset for `operations.json` of etcd's robustness tests: Porcupine's operations, with requests of etcd
+//! inside.
 //!
-//! Each request becomes the reads, writes and deletions of single keys that it shows. They are checked as registers. That
-//! finds fewer anomalies than etcd's own model, which also knows revisions, but none that is not there.
+//! Each request becomes the reads, writes and deletions of single keys that it shows. They are checked as
+//! registers. That finds fewer anomalies than etcd's own model, which also knows revisions, but none that is
+//! not there.
 
 use super::Notes;
 use super::envelopes::field;
@@ -46,10 +48,12 @@ fn is_set(tape: &Tape, at: usize, name: &str) -> bool {
 impl Etcd {
     /// Returns the operations in the record at `at`; `None` if it is no request of etcd.
     pub fn operations(&mut self, tape: &Tape, at: usize) -> Option<Vec<Vec<u8>>> {
-        let (input, output) = (field(tape, at, "Input")?, field(tape, at, "Output")?);
+        let input = field(tape, at, "Input")?;
+        let output = field(tape, at, "Output")?;
         tape.pairs(input).find(|(name, _)| tape.word(*name) == Some(b"LeaseGrant"))?;
         self.clients.insert(text(tape, field(tape, at, "ClientId")));
-        let (start, end) = (text(tape, field(tape, at, "Call")), text(tape, field(tape, at, "Return")));
+        let start = text(tape, field(tape, at, "Call"));
+        let end = text(tape, field(tape, at, "Return"));
         let is_unknown = ["Error", "ClientError", "Persisted", "PartialResponse"]
             .iter()
             .any(|name| is_set(tape, output, name));
@@ -62,7 +66,9 @@ impl Etcd {
         for (branch, is_failure) in [("Txn.OperationsOnSuccess", false), ("Txn.OperationsOnFailure", true)] {
             if is_unknown || is_failure == is_set(tape, output, "Txn.Failure") {
                 let parts = path(tape, input, branch).into_iter().flat_map(|all| tape.inside(all));
-                parts.enumerate().for_each(|(number, part)| request.part(part, results.get(number).copied()));
+                for (number, part) in parts.enumerate() {
+                    request.part(part, results.get(number).copied());
+                }
             }
         }
         Some(request.operations)
@@ -112,9 +118,9 @@ impl Request<'_> {
         if found.is_empty() && !is_set(tape, range, "End") && is_set(tape, range, "Start") {
             self.add("read", field(tape, range, "Start"), None, false);
         }
-        found
-            .into_iter()
-            .for_each(|pair| self.add("read", field(tape, pair, "Key"), field(tape, pair, "Value"), false));
+        for pair in found {
+            self.add("read", field(tape, pair, "Key"), field(tape, pair, "Value"), false);
+        }
     }
 
     fn add(&mut self, function: &str, key: Option<usize>, value: Option<usize>, is_unknown: bool) {
@@ -125,7 +131,8 @@ impl Request<'_> {
         });
         let kind = if is_unknown { "info" } else { "ok" };
         let head = format!(r#"{{"type" "{kind}" "f" "{function}" "key" "#);
-        let (key, value) = (text(tape, key), text(tape, value));
+        let key = text(tape, key);
+        let value = text(tape, value);
         let parts = [
             head.as_bytes(),
             &key,

@@ -123,7 +123,8 @@ impl<'s> Fields<'s> {
 
     /// Chooses the columns of the roles that depend on the functions of the records.
     pub fn choose_details(&mut self, entries: &[Entry<'_>], mapping: &Mapping, notes: &mut Notes) {
-        let (sheet, has_locks) = (self.sheet, locks::are_used(entries));
+        let sheet = self.sheet;
+        let has_locks = locks::are_used(entries);
         for role in Role::DETAILS {
             let is_taken = |column: &usize| {
                 let path = &sheet.columns[*column];
@@ -146,7 +147,9 @@ impl<'s> Fields<'s> {
             let count = if role == Role::Applied { SHOWN_FIELDS } else { usize::from(!self.has(role)) };
             for (_, column) in ranked.into_iter().take(count) {
                 self.assign(role, column);
-                notes.details.extend((sheet.columns[column] != "lease-ms").then(|| self.entry(role, column)));
+                if sheet.columns[column] != "lease-ms" {
+                    notes.details.push(self.entry(role, column));
+                }
             }
         }
         if has_locks {
@@ -171,7 +174,8 @@ impl<'s> Fields<'s> {
 
     /// Whether the values of a column suit a role.
     fn fits(&self, column: usize, role: Role, mapping: &Mapping) -> bool {
-        let (sheet, path) = (self.sheet, &self.sheet.columns[column]);
+        let sheet = self.sheet;
+        let path = &self.sheet.columns[column];
         let words = || {
             let mut seen = FxHashSet::default();
             sheet.cells(column).filter(move |cell| seen.insert(*cell)).map(word)
@@ -246,8 +250,8 @@ impl<'s> Fields<'s> {
         })
     }
 
-    /// Notes the fields without a role that could name the object or the outcome of an operation: those with values that
-    /// differ and repeat, or that only some records have.
+    /// Notes the fields without a role that could name the object or the outcome of an operation: those with
+    /// values that differ and repeat, or that only some records have.
     pub fn note_unused(&self, entries: &[Entry<'_>], notes: &mut Notes) {
         let could_matter = |column: &usize| {
             [true, false].into_iter().any(|is_call| {
@@ -260,8 +264,8 @@ impl<'s> Fields<'s> {
         self.note(self.unused().filter(could_matter).take(SHOWN_FIELDS).collect(), entries, notes);
     }
 
-    /// Notes the fields that could name the object in records of Jepsen, which often have more fields: those that every
-    /// invocation has, and whose values repeat and change within a process.
+    /// Notes the fields that could name the object in records of Jepsen, which often have more fields: those
+    /// that every invocation has, and whose values repeat and change within a process.
     pub fn note_possible_keys(&self, entries: &[Entry<'_>], notes: &mut Notes) {
         let calls = || entries.iter().filter(|entry| entry.kind == Kind::Invoke);
         let names_object = |entry: &Entry<'_>| {
@@ -309,7 +313,8 @@ impl<'s> Fields<'s> {
         }
     }
 
-    /// Returns the error for a file in which no field has these roles, with an option that the user completes.
+    /// Returns the error for a file in which no field has these roles, with an option that the user
+    /// completes.
     pub fn missing(&self, why: &str, roles: &[Role]) -> ReadError {
         unclear(format!("{why}: {}", self.advice(roles)))
     }

@@ -36,7 +36,8 @@ fn is_change(function: &str) -> bool {
     !vocabulary::has_result(function) || matches!(function, "txn" | "send")
 }
 
-/// Returns the outcome of an operation, given the one that its other fields show. `words` are those of the mapping.
+/// Returns the outcome of an operation, given the one that its other fields show. `words` are those of the
+/// mapping.
 pub(super) fn outcome(
     fields: &Fields<'_>,
     words: &BTreeMap<String, bool>,

@@ -19,7 +19,8 @@ pub(super) fn key<'c>(values: &Values<'_>, operation: &Operation<'c>) -> Cell<'c
     }
 }
 
-/// Returns the key and the value of a record. If values name objects themselves, the key becomes a part of those names.
+/// Returns the key and the value of a record. If values name objects themselves, the key becomes a part of
+/// those names.
 pub(super) fn place<'c>(
     values: &Values<'_>,
     operation: &Operation<'c>,

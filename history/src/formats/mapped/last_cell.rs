@@ -1,6 +1,7 @@
 //! Decides whether the last cell of a table without a final newline was cut off.
 //!
-//! Some programs never write that newline. So a cell is suspected only if it is the beginning of what other rows have.
+//! Some programs never write that newline. So a cell is suspected only if it is the beginning of what other
+//! rows have.
 
 use super::super::Mapping;
 use super::super::vocabulary::{self, Role};

@@ -1,4 +1,5 @@
-//! Finds what records say about locks besides their calls: the name of the lock, its fencing token and its lease.
+//! Finds what records say about locks besides their calls: the name of the lock, its fencing token and its
+//! lease.
 
 use super::super::mapping::quoted;
 use super::super::vocabulary::{self, Kind, Role};
@@ -32,7 +33,8 @@ pub(super) fn are_used(entries: &[Entry<'_>]) -> bool {
     entries.iter().any(|entry| is_acquisition(entry.function))
 }
 
-/// Returns the numbers that acquisitions returned in a column; `None` if it has anything else, or if they sent it.
+/// Returns the numbers that acquisitions returned in a column; `None` if it has anything else, or if they
+/// sent it.
 fn tokens(column: usize, entries: &[Entry<'_>]) -> Option<Vec<u64>> {
     let token = |(kind, cell): (Kind, &str)| {
         cell.trim_end_matches(".0").parse().ok().filter(|_| kind != Kind::Invoke)
@@ -118,7 +120,8 @@ pub(super) fn find_names(
         let clients: FxHashSet<_> = calls().map(|call| call.client).collect();
         let is_shared = pairs.len() > acquired.len().max(clients.len())
             && calls().any(|call| !is_acquisition(call.function));
-        let (path, entry) = (&sheet.columns[column], fields.entry(Role::Key, column));
+        let path = &sheet.columns[column];
+        let entry = fields.entry(Role::Key, column);
         if is_shared || vocabulary::names_lock(path) {
             fields.assign(Role::Key, column);
             return notes.details.push(entry);
@@ -207,8 +210,11 @@ impl Leases {
                 notes.suspect(mapping, &[other], &[entry], true);
             }
         }
-        let time_unit = (!has_unit)
-            .then(|| if has_fractions && shown.is_some() { ONE } else { shown.unwrap_or(guessed) });
+        let time_unit = if !has_unit {
+            Some(if has_fractions && shown.is_some() { ONE } else { shown.unwrap_or(guessed) })
+        } else {
+            None
+        };
         if let Some(unit) = time_unit {
             let names = [(1, "ns"), (1_000, "us"), (MILLISECOND, "ms"), (ONE, "s")];
             notes.details.extend(

@@ -58,7 +58,8 @@ pub(super) fn entries<'s>(
     let types = Words::of(fields, clients.iter().map(|(row, _)| *row), Role::Type);
     let kinds = kinds(fields, &types, mapping, notes)?;
     let has_calls = kinds.contains(&Kind::Invoke);
-    let (mut entries, mut untyped) = (Vec::with_capacity(clients.len()), None);
+    let mut entries = Vec::with_capacity(clients.len());
+    let mut untyped = None;
     for ((row, client), number) in clients.into_iter().zip(types.of_rows) {
         let kind = number.map_or(Kind::Return, |number| kinds[number]);
         if number.is_none() && untyped.is_none() {
@@ -108,12 +109,14 @@ struct Words<'s> {
 
 impl<'s> Words<'s> {
     fn of(fields: &Fields<'s>, rows: impl Iterator<Item = &'s Row>, role: Role) -> Words<'s> {
-        let (mut all, mut of_cells) = (BTreeMap::new(), FxHashMap::default());
+        let mut all = BTreeMap::new();
+        let mut of_cells = FxHashMap::default();
         let number = |row: &'s Row| {
             let cell = fields.cell(row, role)?;
             *of_cells.entry(cell).or_insert_with(|| {
-                let (word, next) = (word(cell), all.len());
-                (!word.is_empty()).then(|| all.entry(word).or_insert((next, row.line)).0)
+                let word = word(cell);
+                let next = all.len();
+                if !word.is_empty() { Some(all.entry(word).or_insert((next, row.line)).0) } else { None }
             })
         };
         let of_rows = rows.map(number).collect();
@@ -146,7 +149,8 @@ fn kinds(
     mapping: &Mapping,
     notes: &mut Notes,
 ) -> Result<Vec<Kind>, ReadError> {
-    let (mut kinds, mut others) = (vec![Kind::Ignore; types.all.len()], Vec::new());
+    let mut kinds = vec![Kind::Ignore; types.all.len()];
+    let mut others = Vec::new();
     for (&word, &(number, line)) in &types.all {
         // The status of a span is unset, ok or error.
         let of_span = || {
@@ -218,7 +222,8 @@ fn functions(
     let any_known =
         names.all.keys().any(|word| vocabulary::function(word).is_some()) || !with_data.is_empty();
 
-    let (mut functions, mut others) = (vec![("", false); names.all.len()], Vec::new());
+    let mut functions = vec![("", false); names.all.len()];
+    let mut others = Vec::new();
     for (&word, &(number, line)) in &names.all {
         let count = || names.of_rows.iter().filter(|other| **other == Some(number)).count();
         let function = match (given(&mapping.functions, word), vocabulary::function(word)) {
@@ -228,16 +233,16 @@ fn functions(
                 ""
             }
             (None, Some(function)) => {
-                notes.entries.extend(
-                    (!word.eq_ignore_ascii_case(function))
-                        .then(|| format!("function.{}={function}", quoted(word))),
-                );
+                if !word.eq_ignore_ascii_case(function) {
+                    notes.entries.push(format!("function.{}={function}", quoted(word)));
+                }
                 function
             }
             _ if with_txn.contains(&number) => "txn",
             // It shows nothing about an object, but it may have changed one.
             _ if any_known && !with_data.contains(&number) && notes.guesses.len() < SHOWN_NAMES => {
-                let (count, word) = (count(), quoted(word));
+                let count = count();
+                let word = quoted(word);
                 let ignore = option(&[format!("function.{word}=ignore")]);
                 notes.guesses.push(format!("left out: {count} records of the unknown function {word:?}; if it changes no object, add {ignore}"));
                 ""

@@ -1,4 +1,5 @@
-//! Parses dates with the English name of a month, as mail, web servers, `date`, Java and JavaScript write them, and those of Go.
+//! Parses dates with the English name of a month, as mail, web servers, `date`, Java and JavaScript write
+//! them, and those of Go.
 
 use crate::formats::syntax::times;
 
@@ -10,7 +11,8 @@ const WEEKDAYS: &str = "monday tuesday wednesday thursday friday saturday sunday
 pub(super) struct Date<'t> {
     /// The date as ISO 8601.
     pub iso: String,
-    /// The abbreviation of its time zone, such as `CST`, if it has no offset. That can stand for several zones.
+    /// The abbreviation of its time zone, such as `CST`, if it has no offset. That can stand for several
+    /// zones.
     pub zone: Option<&'t str>,
 }
 
@@ -108,7 +110,13 @@ fn is_zone(word: &str) -> bool {
 pub(super) fn hour_of_day(hour: u8, is_afternoon: Option<bool>) -> Option<u8> {
     match is_afternoon {
         None => Some(hour),
-        Some(is_afternoon) => (hour <= 12).then(|| hour % 12 + 12 * u8::from(is_afternoon)),
+        Some(is_afternoon) => {
+            if hour <= 12 {
+                Some(hour % 12 + 12 * u8::from(is_afternoon))
+            } else {
+                None
+            }
+        }
     }
 }
 

@@ -44,11 +44,12 @@ fn into_word(cell: Cow<'_, str>) -> Cow<'_, str> {
 impl Values<'_> {
     /// Returns the word for a value, without the key that it may name.
     pub fn bare(&self, cell: &str) -> String {
-        let pair = self.is_keyed.then(|| self.pair(cell)).flatten();
+        let pair = if self.is_keyed { self.pair(cell) } else { None };
         word(pair.as_ref().map_or(cell, |[_, value]| value)).to_owned()
     }
 
-    /// Returns the suitable words that reads returned although nothing may have written them, in the order of the history.
+    /// Returns the suitable words that reads returned although nothing may have written them, in the order of
+    /// the history.
     pub fn unwritten(&self, operations: &[Operation<'_>], suits: impl Fn(&String) -> bool) -> Vec<String> {
         self.results(operations).unwritten.iter().filter(|word| suits(word)).cloned().collect()
     }
@@ -58,8 +59,8 @@ impl Values<'_> {
             let mut written = FxHashSet::with_capacity_and_hasher(operations.len(), FxBuildHasher);
             written.extend(self.written(operations).map(into_word));
 
-            let (mut results, mut seen) =
-                (Results { unwritten: Vec::new(), has_written: false }, FxHashSet::default());
+            let mut results = Results { unwritten: Vec::new(), has_written: false };
+            let mut seen = FxHashSet::default();
             for read in operations {
                 let is_read = matches!(read.first.function.as_bytes(), b"read" | b"get" | b"dequeue");
                 let Some(result) =
@@ -102,7 +103,8 @@ impl Values<'_> {
         self.written_cell(change).map(Cow::into_owned)
     }
 
-    /// Returns the results that nothing wrote, but that hold a written value in brackets or quotes, each with that value.
+    /// Returns the results that nothing wrote, but that hold a written value in brackets or quotes, each with
+    /// that value.
     pub fn wrapped(&self, operations: &[Operation<'_>]) -> FxHashMap<String, String> {
         let is_collection =
             |operation: &Operation<'_>| matches!(operation.first.function, "add" | "append" | "broadcast");
@@ -122,7 +124,10 @@ impl Values<'_> {
     fn error_of_read<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
         let done = operation.done.filter(|done| matches!(done.kind, Kind::Return | Kind::Refused))?;
         let error = self.fields.cell(done.row, Role::Error).filter(|error| is_error(error))?;
-        matches!(operation.first.function, "read" | "get" | "dequeue").then(|| word(error))
+        if !matches!(operation.first.function, "read" | "get" | "dequeue") {
+            return None;
+        }
+        Some(word(error))
     }
 
     /// Whether this is a read whose error says that the object does not exist.

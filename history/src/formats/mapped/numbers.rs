@@ -1,6 +1,8 @@
-//! Rewrites the numbers of a table, which have the notation of a locale, and keeps names that look like numbers apart.
+//! Rewrites the numbers of a table, which have the notation of a locale, and keeps names that look like
+//! numbers apart.
 //!
-//! A table has no types. `1,200` is a time of 1200 or of 1.2, and `1.10` is the time 1.1, but another key than `1.1`.
+//! A table has no types. `1,200` is a time of 1200 or of 1.2, and `1.10` is the time 1.1, but another key
+//! than `1.1`.
 
 use super::super::vocabulary::{self, Role};
 use super::super::{Mapping, forms};
@@ -16,8 +18,8 @@ const SPACERS: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’'];
 const TIMES: [Role; 3] = [Role::Start, Role::End, Role::Time];
 const VALUES: [Role; 4] = [Role::Value, Role::Result, Role::From, Role::To];
 
-/// Returns a number without separators of thousands and with a decimal point; `None` if the text is no number with this
-/// decimal mark.
+/// Returns a number without separators of thousands and with a decimal point; `None` if the text is no number
+/// with this decimal mark.
 fn plain(text: &str, mark: char) -> Option<String> {
     if !could_be_number(text) {
         return None;
@@ -37,8 +39,11 @@ fn plain(text: &str, mark: char) -> Option<String> {
         _ => true,
     };
     let fraction_text = fraction.map(|fraction| format!(".{fraction}")).unwrap_or_default();
-    (are_thousands && groups.iter().chain(&fraction).all(is_digits))
-        .then(|| format!("{sign}{}{fraction_text}", groups.concat()))
+    if are_thousands && groups.iter().chain(&fraction).all(is_digits) {
+        Some(format!("{sign}{}{fraction_text}", groups.concat()))
+    } else {
+        None
+    }
 }
 
 /// Whether a text lacks the letters and colons of names and dates.
@@ -132,7 +137,8 @@ fn marks(sheet: &Sheet, columns: &[usize]) -> Vec<char> {
     ['.', ','].into_iter().filter(fits).collect()
 }
 
-/// Returns the decimal mark of the times. Where both fit, as in `1,200`, the order of the times decides, and then custom.
+/// Returns the decimal mark of the times. Where both fit, as in `1,200`, the order of the times decides, and
+/// then custom.
 fn guess_mark(
     sheet: &Sheet,
     roles: &Columns,
@@ -180,7 +186,8 @@ fn guess_mark(
     mark
 }
 
-/// Returns whether an operation ends before it starts with this decimal mark, and whether no column of times is sorted.
+/// Returns whether an operation ends before it starts with this decimal mark, and whether no column of times
+/// is sorted.
 fn disorder(sheet: &Sheet, roles: &Columns, mark: char) -> (bool, bool) {
     let time =
         |row: &Row, role| -> Option<Moment> { times::parse(&plain(word(roles.cell(row, role)?), mark)?) };
@@ -198,7 +205,8 @@ fn is_fraction(cell: &str) -> bool {
     cell.contains('.') && cell.parse::<f64>().is_ok()
 }
 
-/// Makes strings of the names in a column that look like fractions. pandas writes the integer 1 as `1.0` in a whole column.
+/// Makes strings of the names in a column that look like fractions. pandas writes the integer 1 as `1.0` in a
+/// whole column.
 fn keep_names_apart(sheet: &mut Sheet, column: usize) {
     let is_from_pandas = |cell: &str| cell.strip_suffix(".0").and_then(forms::digits).is_some();
     let is_number = |cell: &&str| cell.parse::<f64>().is_ok();
@@ -207,7 +215,8 @@ fn keep_names_apart(sheet: &mut Sheet, column: usize) {
     }
 }
 
-/// Makes strings of values such as `1.1` and `1.10` if both are written. If one is only read, they are one number.
+/// Makes strings of values such as `1.1` and `1.10` if both are written. If one is only read, they are one
+/// number.
 fn keep_values_apart(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping, notes: &mut Notes) {
     let columns = sheet.with_byte(&roles.of(&VALUES), |byte| byte == b'.');
     if columns.is_empty() {
@@ -215,7 +224,8 @@ fn keep_values_apart(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping, note
     }
 
     let mut spellings: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    let (mut written, mut changes) = (BTreeSet::new(), BTreeMap::new());
+    let mut written = BTreeSet::new();
+    let mut changes = BTreeMap::new();
     for row in &sheet.rows {
         let cells = columns.iter().filter_map(|column| row.cell(*column));
         for cell in cells.filter(|cell| is_fraction(cell) && !cell.ends_with(".0")) {
@@ -231,13 +241,13 @@ fn keep_values_apart(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping, note
     spellings.retain(|_, spellings| spellings.len() > 1);
     let both_written = spellings.values().find(|spellings| spellings.intersection(&written).count() > 1);
     let Some(example) = both_written.or(spellings.values().next()) else { return };
-    let example = Vec::from_iter(example.iter().take(2).copied()).join(" and ");
+    let example = example.iter().take(2).copied().collect::<Vec<_>>().join(" and ");
     if both_written.is_none() {
         return notes.warnings.push(format!("the values {example} count as one number"));
     }
     notes.warnings.push(format!("the values {example} are both written, so they count as different texts"));
     sheet.rewrite(&columns, |cell| {
-        (is_fraction(cell) && !cell.ends_with(".0")).then(|| format!("\"{cell}\""))
+        if is_fraction(cell) && !cell.ends_with(".0") { Some(format!("\"{cell}\"")) } else { None }
     });
 }
 

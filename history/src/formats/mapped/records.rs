@@ -35,7 +35,8 @@ struct Content<'r> {
     value: Cell<'r>,
 }
 
-/// All that a record without collections can show about the dialect: its type and function, and what its other fields are like.
+/// All that a record without collections can show about the dialect: its type and function, and what its
+/// other fields are like.
 type Shape = ([u8; 3], &'static str, &'static str);
 
 /// Returns what identifies a record for the user.
@@ -71,7 +72,9 @@ impl<'r> Records<'r> {
         leases: &'r Leases,
         mapping: &Mapping,
     ) -> Records<'r> {
-        let (mut first, mut last, mut has_fractions) = (Moment::MAX, Moment::MIN, false);
+        let mut first = Moment::MAX;
+        let mut last = Moment::MIN;
+        let mut has_fractions = false;
         for step in &timeline.steps {
             let Some(time) = step.time else { continue };
             (first, last) = (first.min(time), last.max(time));
@@ -97,8 +100,10 @@ impl<'r> Records<'r> {
 
     /// Shows the records to the survey of `converter`, and then lets it read them.
     pub fn pass_to(&self, converter: &mut RecordConverter<'_>, mapping: &Mapping) -> Result<(), ReadError> {
-        let (steps, mut tape) = (&self.timeline.steps, Tape::default());
-        let (mut contents, mut shapes) = (Vec::with_capacity(steps.len()), Vec::new());
+        let steps = &self.timeline.steps;
+        let mut tape = Tape::default();
+        let mut contents = Vec::with_capacity(steps.len());
+        let mut shapes = Vec::new();
         for step in steps {
             let content = self.content(step);
             let shape = self.shape(step, &content);
@@ -124,7 +129,8 @@ impl<'r> Records<'r> {
     }
 
     fn content(&self, step: &Step) -> Content<'r> {
-        let (values, operation) = (self.values, &self.timeline.operations[step.operation]);
+        let values = self.values;
+        let operation = &self.timeline.operations[step.operation];
         let (kind, value) =
             if step.is_call { ("invoke", values.argument(operation)) } else { values.outcome(operation) };
         let (key, value) = keys::place(values, operation, value);
@@ -147,7 +153,8 @@ impl<'r> Records<'r> {
     ) -> Result<usize, ReadError> {
         let operation = &self.timeline.operations[step.operation];
         let entry = if step.is_call { operation.first } else { operation.done.unwrap_or(operation.first) };
-        let (row, fields) = (entry.row, self.values.fields);
+        let row = entry.row;
+        let fields = self.values.fields;
         let label = match self.label_unit {
             LabelUnit::Index => entry.index.unwrap_or_default(),
             LabelUnit::Line => row.line as i64,

@@ -63,7 +63,9 @@ impl Row {
     /// Replaces the cell in a column; nil removes it.
     fn set(&mut self, column: usize, cell: String) {
         self.cells.retain(|(other, _)| *other != column);
-        self.cells.extend((cell != "nil").then(|| (column, cell.into())));
+        if cell != "nil" {
+            self.cells.push((column, cell.into()));
+        }
     }
 }
 
@@ -161,7 +163,8 @@ impl Sheet {
     }
 
     fn push(&mut self, row: Row) -> Result<(), ReadError> {
-        let (line, mut bytes) = (row.line, ROW_BYTES);
+        let line = row.line;
+        let mut bytes = ROW_BYTES;
         let alphabets = self.alphabets.as_mut_slice();
         for (column, cell) in &row.cells {
             add_letters(&mut alphabets[*column], cell);
@@ -220,7 +223,7 @@ impl Sheet {
             let mut text = Vec::new();
             let number = |text: &[u8], is_string: bool| {
                 let is_digits = || str::from_utf8(text).ok().and_then(forms::digits).is_some();
-                (self.digits_are_numbers && is_string && is_digits()).then(|| text.to_vec())
+                if self.digits_are_numbers && is_string && is_digits() { Some(text.to_vec()) } else { None }
             };
             tape.write(value, &mut text, &number);
             let text = String::from_utf8(text).map_err(|_| NOT_UTF8)?;

@@ -1,4 +1,5 @@
-//! Finds the start and the end of operations that have only one record: from both times, or from one of them and a duration.
+//! Finds the start and the end of operations that have only one record: from both times, or from one of them
+//! and a duration.
 
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Role};
@@ -59,7 +60,8 @@ fn unreadable(entry: &Entry<'_>, path: &str, cell: &str) -> ReadError {
     garbled(entry, &why)
 }
 
-/// Returns the error for the first cell that is no time, in a field that is named like one but therefore has no role.
+/// Returns the error for the first cell that is no time, in a field that is named like one but therefore has
+/// no role.
 pub(super) fn unreadable_field(
     entries: &[Entry<'_>],
     fields: &Fields<'_>,
@@ -106,7 +108,8 @@ pub(super) fn time_unit(fields: &Fields<'_>, mapping: &Mapping) -> Option<i128> 
     named_unit(fields, roles.into_iter().find(|role| fields.has(*role))?).or(mapping.unit)
 }
 
-/// Returns the unit at the end of the name of a role's field, such as `start_ms`, unless its values are dates or had units.
+/// Returns the unit at the end of the name of a role's field, such as `start_ms`, unless its values are dates
+/// or had units.
 fn named_unit(fields: &Fields<'_>, role: Role) -> Option<i128> {
     let path = fields.path(role)?;
     if let Some(unit) = fields.sheet.units.get(&fields.sheet.column(path)?) {
@@ -138,8 +141,8 @@ fn resolution(times: impl Iterator<Item = Moment>) -> Moment {
     })
 }
 
-/// Returns spans from a duration and one time. Both were rounded, so the other time is moved outwards by their resolution, but
-/// not into another operation of the same client.
+/// Returns spans from a duration and one time. Both were rounded, so the other time is moved outwards by
+/// their resolution, but not into another operation of the same client.
 fn by_durations(
     entries: &[&Entry<'_>],
     fields: &Fields<'_>,
@@ -164,7 +167,8 @@ fn by_durations(
     order.sort_by_key(|at| {
         (known[*at], durations[*at].map_or(Moment::MAX, |(number, units)| converted(number, units)))
     });
-    let (mut spans, mut next) = (vec![(0, None); entries.len()], FxHashMap::default());
+    let mut spans = vec![(0, None); entries.len()];
+    let mut next = FxHashMap::default();
     for at in order.into_iter().rev() {
         let following = entries[at].client.and_then(|client| next.insert(client, known[at]));
         let other = durations[at].map(|(number, units)| {
@@ -186,7 +190,8 @@ fn by_durations(
 /// A number, its unit, and the unit of the times of its file.
 type Duration = (Moment, (i128, i128));
 
-/// Returns the duration of a record; `None` if it has none, or a negative one. `field_unit` is the unit in its field's name.
+/// Returns the duration of a record; `None` if it has none, or a negative one. `field_unit` is the unit in
+/// its field's name.
 fn duration(
     entry: &Entry<'_>,
     fields: &Fields<'_>,

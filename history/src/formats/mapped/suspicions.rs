@@ -1,4 +1,5 @@
-//! Finds the mappings that a file hints at without showing them, such as those with more parts of the key or more words for nil.
+//! Finds the mappings that a file hints at without showing them, such as those with more parts of the key or
+//! more words for nil.
 //!
 //! Whether one of them is meant can be told only by checking the history with it.
 
@@ -38,8 +39,8 @@ enum Hint<'f> {
     NotNil(String),
 }
 
-/// Returns the suspicions about a file: each hint alone, then those of each kind together, then all. `is_jepsen` says that
-/// its records are those of Jepsen, which defines what they mean.
+/// Returns the suspicions about a file: each hint alone, then those of each kind together, then all.
+/// `is_jepsen` says that its records are those of Jepsen, which defines what they mean.
 pub(super) fn find<'f>(
     values: &Values<'f>,
     operations: &[Operation<'f>],
@@ -79,7 +80,9 @@ impl<'f> File<'_, 'f> {
     fn suspicion(&self, hints: &[Hint<'f>]) -> Suspicion {
         let fields = self.values.fields;
         let path = |role| fields.path(role).unwrap_or_default();
-        let (mut mapping, mut entries, mut denials) = (self.mapping.clone(), Vec::new(), Vec::new());
+        let mut mapping = self.mapping.clone();
+        let mut entries = Vec::new();
+        let mut denials = Vec::new();
         let mut parts = Vec::new();
         for hint in hints {
             let (name, text, denial) = match hint {
@@ -153,7 +156,8 @@ impl<'f> File<'_, 'f> {
 
     /// Suspects the fields that divide the operations on one key among several objects, such as a bucket.
     fn parts_of_key(&self) -> Vec<Hint<'f>> {
-        let (fields, operations) = (self.values.fields, self.operations);
+        let fields = self.values.fields;
+        let operations = self.operations;
         let is_unread = self.values.name_objects && !fields.is_given(Role::Key);
         let unread = fields.path(Role::Key).filter(|_| is_unread).map(Hint::PartOfKey);
         if fields.unused().next().is_none() {
@@ -182,11 +186,16 @@ impl<'f> File<'_, 'f> {
     /// Suspects that results are wrapped, and that errors which were taken for nil mean something else.
     fn notations(&self) -> Vec<Hint<'f>> {
         let is_open = !self.is_jepsen && self.mapping.unwraps.is_none();
-        let wrapped = (is_open && !self.values.wrapped(self.operations).is_empty()).then_some(Hint::Wrapped);
+        let wrapped = if is_open && !self.values.wrapped(self.operations).is_empty() {
+            Some(Hint::Wrapped)
+        } else {
+            None
+        };
         wrapped.into_iter().chain(self.values.absent_errors.first().cloned().map(Hint::NotNil)).collect()
     }
 
-    /// Suspects the numbers that changes return, if they look like codes or counts: they differ, and one is not positive.
+    /// Suspects the numbers that changes return, if they look like codes or counts: they differ, and one is
+    /// not positive.
     fn codes(&self) -> Vec<Hint<'f>> {
         if !self.values.fields.has(Role::Result) {
             return Vec::new();
@@ -215,7 +224,8 @@ impl<'f> File<'_, 'f> {
         suspects.map(|(_, code)| Hint::Failure(code)).take(MAX_FIELDS).collect()
     }
 
-    /// Suspects the results of reads that nothing wrote. In Jepsen, a number before the first write is an initial value.
+    /// Suspects the results of reads that nothing wrote. In Jepsen, a number before the first write is an
+    /// initial value.
     fn words_for_nil(&self) -> Vec<Hint<'f>> {
         if !self.mapping.absent.is_empty() || self.values.fields.sheet.has_initial {
             return Vec::new();
@@ -244,10 +254,11 @@ impl<'f> File<'_, 'f> {
         texts.into_iter().map(Hint::ErrorText).collect()
     }
 
-    /// Suspects that operations which count as ok are not: those with an error, and those with a text in a field that other
-    /// calls of their function lack.
+    /// Suspects that operations which count as ok are not: those with an error, and those with a text in a
+    /// field that other calls of their function lack.
     fn outcomes(&self) -> Vec<Hint<'f>> {
-        let (values, fields) = (self.values, self.values.fields);
+        let values = self.values;
+        let fields = self.values.fields;
         let has_candidates =
             fields.has(Role::Error) || fields.has(Role::Result) || fields.unused().next().is_some();
         if self.is_jepsen || !has_candidates {
@@ -276,7 +287,8 @@ impl<'f> File<'_, 'f> {
         hints
     }
 
-    /// Whether changes that count as ok have results that could deny it: a `cas` any unknown one, others different words.
+    /// Whether changes that count as ok have results that could deny it: a `cas` any unknown one, others
+    /// different words.
     fn has_unclear_results(&self) -> bool {
         let mut first = FxHashMap::default();
         self.operations.iter().filter(|operation| self.values.kind(operation) == Kind::Ok).any(|operation| {

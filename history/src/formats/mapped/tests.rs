@@ -110,7 +110,8 @@ fn an_operation_precedes_those_that_begin_later_and_no_others_of_other_clients()
 
 #[test]
 fn damaged_files_are_read_or_refused_with_a_short_message() {
-    let (mut accepted, mut refused) = (0, 0);
+    let mut accepted = 0;
+    let mut refused = 0;
     for seed in 0..150 {
         let mut rng = Rng::new(seed);
         for file in files(&spans(&mut rng)[..3]) {
@@ -154,7 +155,8 @@ fn cells_may_have_quotes_line_ends_and_collections() {
 
 #[test]
 fn rounded_durations_never_separate_operations_that_overlap() {
-    let (mut rng, mut separated) = (Rng::new(3), 0);
+    let mut rng = Rng::new(3);
+    let mut separated = 0;
     for round in 0..300 {
         // In microseconds; the file has milliseconds.
         let starts: Vec<u64> = (0..8).map(|_| 5_000 + rng.below(12_000)).collect();

@@ -212,16 +212,20 @@ impl<'e> Timeline<'e> {
         self.operations.iter().filter(|operation| !operation.has_call()).count()
     }
 
-    /// Pairs records in the given order. The first record of a process may complete a call that began before all others.
+    /// Pairs records in the given order. The first record of a process may complete a call that began before
+    /// all others.
     fn in_order(
         entries: impl Iterator<Item = &'e Entry<'e>>,
         fields: &Fields<'_>,
     ) -> Result<Timeline<'e>, ReadError> {
-        let (mut operations, mut steps, mut early) = (Vec::<Operation<'e>>::new(), Vec::new(), Vec::new());
+        let mut operations = Vec::<Operation<'e>>::new();
+        let mut steps = Vec::new();
+        let mut early = Vec::new();
         let mut open: FxHashMap<Option<&str>, Option<usize>> = FxHashMap::default();
         for entry in entries {
-            let (is_call, time, next) =
-                (entry.kind == Kind::Invoke, time_of(entry, fields), operations.len());
+            let is_call = entry.kind == Kind::Invoke;
+            let time = time_of(entry, fields);
+            let next = operations.len();
             if entry.client.is_none() && fields.has(Role::Process) {
                 return Err(ReadError::Garbled {
                     line: entry.row.line,
@@ -272,7 +276,8 @@ impl<'e> Timeline<'e> {
 
     /// Returns the first line with a time that contradicts the order of the steps.
     fn contradiction(&self, is_stated: bool) -> Option<usize> {
-        let (mut order, mut starts) = (TimeOrder::default(), vec![None; self.operations.len()]);
+        let mut order = TimeOrder::default();
+        let mut starts = vec![None; self.operations.len()];
         for step in &self.steps {
             let (Some(time), operation) = (step.time, &self.operations[step.operation]) else { continue };
             match operation.done.filter(|_| !step.is_call) {
@@ -311,17 +316,20 @@ impl<'e> Timeline<'e> {
         Timeline::by_time(paired.operations.into_iter().map(span).collect())
     }
 
-    /// Orders operations by their start and end. Those that touch at one time are concurrent, as in Porcupine.
+    /// Orders operations by their start and end. Those that touch at one time are concurrent, as in
+    /// Porcupine.
     ///
-    /// A client has one lane for each of its calls that overlap, and each lane is a process. At any time only one lane may end a
-    /// call and begin the next: with two, any order of the four steps would put a call of one before a call of the other.
+    /// A client has one lane for each of its calls that overlap, and each lane is a process. At any time only
+    /// one lane may end a call and begin the next: with two, any order of the four steps would put a call of
+    /// one before a call of the other.
     fn by_time(mut spans: Vec<(Operation<'e>, Moment, Option<Moment>)>) -> Result<Timeline<'e>, ReadError> {
         spans.sort_by(|a, b| {
             a.1.cmp(&b.1).then_with(|| a.2.unwrap_or(Moment::MAX).cmp(&b.2.unwrap_or(Moment::MAX)))
         });
         let mut lanes: FxHashMap<&str, Vec<Moment>> = FxHashMap::default();
         let mut turns: FxHashMap<Moment, (&str, usize)> = FxHashMap::default();
-        let (mut operations, mut places) = (Vec::with_capacity(spans.len()), Vec::with_capacity(spans.len()));
+        let mut operations = Vec::with_capacity(spans.len());
+        let mut places = Vec::with_capacity(spans.len());
         let has_locks = spans
             .iter()
             .any(|(operation, ..)| matches!(operation.first.function.as_bytes(), b"acquire" | b"lock"));
@@ -376,11 +384,13 @@ impl<'e> Timeline<'e> {
     }
 }
 
-/// Sorts stably. Few calls are open at a time, so most steps are only a few places away from theirs, which a merge sort cannot use.
+/// Sorts stably. Few calls are open at a time, so most steps are only a few places away from theirs, which a
+/// merge sort cannot use.
 fn sort_nearly_sorted<T: Copy>(items: &mut [T], is_less: impl Fn(&T, &T) -> bool) {
     let mut moves_left = 16 * items.len();
     for next in 1..items.len() {
-        let (item, mut at) = (items[next], next);
+        let item = items[next];
+        let mut at = next;
         while at > 0 && moves_left > 0 && is_less(&item, &items[at - 1]) {
             items[at] = items[at - 1];
             (at, moves_left) = (at - 1, moves_left - 1);
@@ -402,7 +412,8 @@ fn alone<'e>(entry: &'e Entry<'e>, fields: &Fields<'_>) -> Operation<'e> {
     }
 }
 
-/// Checks that `:index` agrees with the order of the file. Returns a warning if it says nothing about that order.
+/// Checks that `:index` agrees with the order of the file. Returns a warning if it says nothing about that
+/// order.
 fn check_index(entries: &[Entry<'_>]) -> Result<Option<&'static str>, ReadError> {
     let indexes: FxHashSet<i64> = entries.iter().filter_map(|entry| entry.index).collect();
     if indexes.len() == 1 && entries.iter().filter(|entry| entry.index.is_some()).count() > 1 {

@@ -4,9 +4,11 @@ use super::super::vocabulary;
 use super::sheet::{Sheet, word};
 use crate::formats::syntax::times::{self, ONE};
 
-/// Returns the nanoseconds in a text, and its last unit in nanoseconds; `None` if it has no unit, or is something else.
+/// Returns the nanoseconds in a text, and its last unit in nanoseconds; `None` if it has no unit, or is
+/// something else.
 fn amount(text: &str) -> Option<(i128, i128)> {
-    let (mut rest, mut sum) = (text, 0_i128);
+    let mut rest = text;
+    let mut sum = 0_i128;
     loop {
         let (number, after) =
             rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.' && c != ',')?);

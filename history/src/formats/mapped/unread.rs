@@ -42,12 +42,19 @@ pub(super) fn note(
         };
         let is_weakened = cells(column).any(|cell| !vocabulary::is_strict(word(cell)));
         let effect = if vocabulary::limits_lifetime(path) {
-            (is_weakened && may_have_expired(values, operations))
-                .then_some("may let a value or a lock expire")
+            if is_weakened && may_have_expired(values, operations) {
+                Some("may let a value or a lock expire")
+            } else {
+                None
+            }
         } else if vocabulary::rank(path, Role::Version).is_some() {
-            entries.iter().any(is_requested).then_some("may request an old version")
+            if entries.iter().any(is_requested) { Some("may request an old version") } else { None }
         } else {
-            (vocabulary::qualifies_call(path) && is_weakened).then_some("may change what a call promises")
+            if vocabulary::qualifies_call(path) && is_weakened {
+                Some("may change what a call promises")
+            } else {
+                None
+            }
         };
         match effect {
             Some(effect) => notes.guesses.push(format!(

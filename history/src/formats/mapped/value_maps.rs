@@ -1,7 +1,7 @@
 //! Gives columns to the fields of a `:value` that describes its operation, such as `{:acquired false}`.
 //!
-//! In Jepsen a value is data, whatever it looks like. But that of a lock or a transfer is not, nor is a map such as
-//! `{:value 7 :version 3}` if only plain values are written.
+//! In Jepsen a value is data, whatever it looks like. But that of a lock or a transfer is not, nor is a map
+//! such as `{:value 7 :version 3}` if only plain values are written.
 
 use super::super::Mapping;
 use super::super::jepsen::replies::is_read_in_value;

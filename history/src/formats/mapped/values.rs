@@ -19,7 +19,8 @@ pub(super) struct Values<'f> {
     pub fields: &'f Fields<'f>,
     /// Whether values name their object, as in `[key value]`.
     pub is_keyed: bool,
-    /// Whether they would name objects even beside a field for the key: transactions, and reads of `[key nil]`.
+    /// Whether they would name objects even beside a field for the key: transactions, and reads of
+    /// `[key nil]`.
     pub name_objects: bool,
     /// The results of reads that mean that the object does not exist.
     pub absent: BTreeSet<String>,
@@ -67,7 +68,8 @@ impl<'f> Values<'f> {
     ) -> Result<Values<'f>, ReadError> {
         let mut values = Values::as_mapped(fields, mapping);
         values.name_objects = operations.iter().any(|operation| {
-            let (function, value) = (operation.first.function, fields.cell(operation.first.row, Role::Value));
+            let function = operation.first.function;
+            let value = fields.cell(operation.first.row, Role::Value);
             function == "txn"
                 || vocabulary::has_no_argument(function)
                     && operation.has_call()
@@ -93,8 +95,8 @@ impl<'f> Values<'f> {
             };
             if let Some(column) = fields.unused().find(is_result) {
                 let name = quoted(&fields.sheet.columns[column]);
-                let (result, ignore) =
-                    (option(&[fields.entry(Role::Result, column)]), option(&[format!("ignore={name}")]));
+                let result = option(&[fields.entry(Role::Result, column)]);
+                let ignore = option(&[format!("ignore={name}")]);
                 return Err(unclear(format!(
                     "no read has a value, but reads have the field {name:?}: add {result} if it is their result, or else {ignore}"
                 )));
@@ -107,10 +109,8 @@ impl<'f> Values<'f> {
         if let Some(path) =
             fields.path(Role::Result).filter(|_| !fields.is_given(Role::Result) && reads().any(differs))
         {
-            let (result, ignore) = (
-                option(&[format!("result={}", quoted(path))]),
-                option(&[format!("ignore={}", quoted(path))]),
-            );
+            let result = option(&[format!("result={}", quoted(path))]);
+            let ignore = option(&[format!("ignore={}", quoted(path))]);
             notes.guesses.push(format!("reads have both a value and a different {path:?}, and the value counts: add {result} or {ignore}"));
         }
         values.note_results_of_changes(operations, notes);
@@ -200,23 +200,39 @@ impl<'f> Values<'f> {
         self.items(cell)?.try_into().ok()
     }
 
-    /// Returns the object that the argument of a read names: `[key nil]`, or the key alone if writes have pairs.
+    /// Returns the object that the argument of a read names: `[key nil]`, or the key alone if writes have
+    /// pairs.
     fn read_key(&self, operation: &Operation<'_>) -> Option<String> {
         let argument = self.fields.cell(operation.first.row, Role::Value)?;
         if !self.is_keyed && !is_collection(argument) {
             return None;
         }
         match self.pair(argument) {
-            Some([key, value]) => (value == "nil" || self.is_keyed && !operation.has_call()).then_some(key),
-            None => self.is_keyed.then(|| argument.to_owned()),
+            Some([key, value]) => {
+                if value == "nil" || self.is_keyed && !operation.has_call() {
+                    Some(key)
+                } else {
+                    None
+                }
+            }
+            None => {
+                if self.is_keyed {
+                    Some(argument.to_owned())
+                } else {
+                    None
+                }
+            }
         }
     }
 
     /// Returns the value of the invocation.
     pub fn argument<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
         let cell = |role| self.fields.cell(operation.first.row, role);
-        let (value, from, to) = (cell(Role::Value), cell(Role::From), cell(Role::To));
-        let (function, is_atom) = (operation.first.function, !value.is_some_and(is_collection));
+        let value = cell(Role::Value);
+        let from = cell(Role::From);
+        let to = cell(Role::To);
+        let function = operation.first.function;
+        let is_atom = !value.is_some_and(is_collection);
         match function.as_bytes() {
             // The most common cases of those below.
             b"write" | b"put" if value.is_some() => return value.map(Cow::Borrowed),
@@ -306,8 +322,11 @@ impl<'f> Values<'f> {
         }
         let is_echo =
             || operation.cell(self.fields, Role::Value) == Some(result) && operation.first.function != "cas";
-        (!vocabulary::has_result(operation.first.function) && !word(result).is_empty() && !is_echo())
-            .then_some(result)
+        if !vocabulary::has_result(operation.first.function) && !word(result).is_empty() && !is_echo() {
+            Some(result)
+        } else {
+            None
+        }
     }
 
     /// Whether a change has a result that is not known to mean success, and no type that says so.
@@ -335,7 +354,8 @@ impl<'f> Values<'f> {
             && self.result(operation).is_some_and(is_error)
     }
 
-    /// Returns how an operation ended: only what says "done" is ok, and only what says "certainly not done" a failure.
+    /// Returns how an operation ended: only what says "done" is ok, and only what says "certainly not done" a
+    /// failure.
     pub fn kind(&self, operation: &Operation<'_>) -> Kind {
         let Some(done) = operation.done else { return Kind::Info };
         if self.has_only_types && matches!(done.kind, Kind::Ok | Kind::Return) {

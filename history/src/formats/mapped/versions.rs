@@ -1,8 +1,8 @@
 //! Checks the versions that the operations on registers returned, for which a history has no place.
 //!
-//! If a register is linearizable, no operation returns a lower version than one that ended before it began, and each
-//! version has one value. That holds for versions of a key and for revisions of a whole store. Versions show a stale read
-//! that values hide, because the same value was written again.
+//! If a register is linearizable, no operation returns a lower version than one that ended before it began,
+//! and each version has one value. That holds for versions of a key and for revisions of a whole store.
+//! Versions show a stale read that values hide, because the same value was written again.
 
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Kind, Role};
@@ -71,13 +71,16 @@ pub(super) fn check(
 ) -> Option<VersionCheck> {
     let fields = values.fields;
     let name = quoted(fields.path(Role::Version)?);
-    let (mut registers, mut deleted) = (FxHashMap::default(), FxHashSet::default());
+    let mut registers = FxHashMap::default();
+    let mut deleted = FxHashSet::default();
     let mut all = FxHashMap::default();
     for (at, operation) in timeline.operations.iter().enumerate() {
         let next = registers.len();
         let register =
             *registers.entry((keys::key(values, operation), values.named_object(operation))).or_insert(next);
-        deleted.extend((operation.first.function == "delete").then_some(register));
+        if operation.first.function == "delete" {
+            deleted.insert(register);
+        }
         all.extend(versioned(values, operation, register).map(|one| (at, one)));
     }
     // Programs without null write 0 for a missing version.
@@ -102,11 +105,13 @@ pub(super) fn check(
     let is_proven = writes_agree
         && all.values().any(|one| !one.is_read)
         && found.iter().any(|(register, ..)| !deleted.contains(register));
-    let doubt = (!is_given && !is_proven && !found.is_empty()).then(|| {
-        format!(
+    let doubt = if !is_given && !is_proven && !found.is_empty() {
+        Some(format!(
             "if the field {name:?} is a version that rises with each write, add {given}, or else {ignore}"
-        )
-    });
+        ))
+    } else {
+        None
+    };
     let found =
         found.into_iter().filter(|(register, ..)| is_given || !is_proven || !deleted.contains(register));
     let violations = found.take(MAX_VIOLATIONS).map(|(_, name, explanation)| (name, explanation)).collect();
@@ -114,7 +119,8 @@ pub(super) fn check(
 }
 
 fn versioned<'e>(values: &Values<'_>, operation: &Operation<'e>, register: usize) -> Option<Versioned<'e>> {
-    let (done, function) = (operation.done?, operation.first.function);
+    let done = operation.done?;
+    let function = operation.first.function;
     let version = number(values.fields.cell(done.row, Role::Version)?)?;
     let is_read = vocabulary::has_result(function);
     let value = match function {
@@ -127,7 +133,8 @@ fn versioned<'e>(values: &Values<'_>, operation: &Operation<'e>, register: usize
     Some(Versioned { register, version, value, is_read, client: operation.first.client, line: done.row.line })
 }
 
-/// Returns the register, the name and the explanation of each violation among the operations that `counts` selects.
+/// Returns the register, the name and the explanation of each violation among the operations that `counts`
+/// selects.
 fn violations(
     timeline: &Timeline<'_>,
     all: &FxHashMap<usize, Versioned<'_>>,

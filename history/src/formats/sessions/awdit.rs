@@ -1,5 +1,6 @@
-//! The text format of AWDIT (Møldrup and Pavlogiannis, PLDI 2025): `r key value` and `w key value` a line, a line of
-//! dashes after a transaction, a line of equals signs after a session. Registers have no initial value.
+//! The text format of AWDIT (Møldrup and Pavlogiannis, PLDI 2025): `r key value` and `w key value` a line, a
+//! line of dashes after a transaction, a line of equals signs after a session. Registers have no initial
+//! value.
 
 use super::{RegisterMop, Sessions};
 use crate::TimedEvent;
@@ -28,7 +29,8 @@ pub(crate) fn scan(
     visit: &mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
 ) -> Result<Scanned, ReadError> {
     let mut sessions = Sessions::new(false, visit);
-    let (mut session, mut begun) = (0, 0);
+    let mut session = 0;
+    let mut begun = 0;
     let mut parts = Vec::new();
     let known = Prefixes::default();
     let mut torn = None;
@@ -84,7 +86,7 @@ fn parse(line: &[u8]) -> Result<Option<Line>, String> {
     if rule(b'-') || rule(b'=') {
         return Ok(Some(if rule(b'=') { Line::EndOfSession } else { Line::EndOfTransaction }));
     }
-    let torn = (!line.ends_with(b"\n")).then_some(line.len());
+    let torn = if !line.ends_with(b"\n") { Some(line.len()) } else { None };
     let fields = || {
         let mut words = str::from_utf8(text).ok()?.split_whitespace();
         let write = match words.next()? {
@@ -92,8 +94,9 @@ fn parse(line: &[u8]) -> Result<Option<Line>, String> {
             "r" => false,
             _ => return None,
         };
-        let (key, value) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-        words.next().is_none().then_some(Line::Mop { write, key, value, torn })
+        let key = words.next()?.parse().ok()?;
+        let value = words.next()?.parse().ok()?;
+        if words.next().is_none() { Some(Line::Mop { write, key, value, torn }) } else { None }
     };
     fields()
         .map(Some)

@@ -10,9 +10,9 @@
 //! transaction = count { event } committed
 //! event       = write variable value success               flags are one byte
 //! ```
-//! Biswas and Enea, *On the Complexity of Checking Transactional Consistency* (OOPSLA 2019). A variable that was
-//! never written holds 0. Failed events are left out: a failed read returned nothing, and after a failed write the
-//! transaction continued without it.
+//! Biswas and Enea, *On the Complexity of Checking Transactional Consistency* (OOPSLA 2019). A variable that
+//! was never written holds 0. Failed events are left out: a failed read returned nothing, and after a failed
+//! write the transaction continued without it.
 
 mod json;
 mod notation;
@@ -54,8 +54,8 @@ fn is_json(head: &[u8]) -> bool {
     dense().take(params.len()).eq(params) || dense().take(2).eq(b"[[")
 }
 
-/// Reads a history in any of the three formats. `visit` receives each event with the line on which its transaction begins,
-/// or 0 in the binary format, which has no lines.
+/// Reads a history in any of the three formats. `visit` receives each event with the line on which its
+/// transaction begins, or 0 in the binary format, which has no lines.
 pub(crate) fn scan(
     mut source: impl BufRead,
     visit: &mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
@@ -64,7 +64,8 @@ pub(crate) fn scan(
     let mut head = Vec::new();
     let read = source.by_ref().take(HEAD).read_to_end(&mut head);
     read.map_err(|source| ReadError::Io { line: 0, source })?;
-    let (text, json) = (!head.contains(&0), is_json(&head));
+    let text = !head.contains(&0);
+    let json = is_json(&head);
     let source = Cursor::new(head).chain(source);
     if text {
         let mut names = Names::default();
@@ -78,8 +79,8 @@ pub(crate) fn scan(
     let mut file = BinaryReader { source, place: 0 };
     match file.history(&mut sessions) {
         Ok(()) => sessions.finish()?,
-        // The missing transactions may have written values that others read, and no real-time order shows what
-        // preceded them.
+        // The missing transactions may have written values that others read, and no real-time order shows
+        // what preceded them.
         Err(Stop::Torn) => {
             let why = format!(
                 "it ends after {} bytes, in the middle of a session: copy the whole file again",
@@ -126,7 +127,8 @@ impl<R: Read> BinaryReader<R> {
                 mops.clear();
                 for _ in 0..self.count(MAX_EVENTS)? {
                     let write = self.flag()?;
-                    let (key, value) = (self.number()?, self.number()?);
+                    let key = self.number()?;
+                    let value = self.number()?;
                     if self.flag()? {
                         let number =
                             |number| i64::try_from(number).map_err(|_| self.garbled("a number is too large"));

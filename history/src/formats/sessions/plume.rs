@@ -1,8 +1,9 @@
-//! The text format of Plume (Liu et al., OOPSLA 2024), IsoVista, PolySI and AWDIT: `r(key,value,session,transaction)`
-//! a line.
+//! The text format of Plume (Liu et al., OOPSLA 2024), IsoVista, PolySI and AWDIT:
+//! `r(key,value,session,transaction)` a line.
 //!
 //! Transaction -1 is an aborted one. The lines of a transaction are contiguous within its session, and the
-//! transactions of a session are in order: their numbers only distinguish them. An unwritten register holds 0.
+//! transactions of a session are in order: their numbers only distinguish them. An unwritten register
+//! holds 0.
 
 use super::{RegisterMop, Sessions};
 use crate::TimedEvent;
@@ -76,8 +77,8 @@ pub(crate) fn scan(
     Ok(Scanned::default())
 }
 
-/// Parses a line: whether it is a write, then key, value, session and transaction. Returns `None` for a comment or a blank
-/// line.
+/// Parses a line: whether it is a write, then key, value, session and transaction. Returns `None` for a
+/// comment or a blank line.
 fn parse(line: &[u8]) -> Result<Option<(bool, [i64; 4])>, String> {
     let text = line.trim_ascii();
     if text.is_empty() || text.starts_with(b"#") || text.starts_with(b"//") {

@@ -11,8 +11,8 @@ pub(crate) const CHUNK: usize = 256 << 10;
 /// The number of bytes that decide how a file is compressed and encoded.
 const HEAD: u64 = 8 << 10;
 
-/// Opens a history file for [`scan`](crate::formats::scan): decompresses gzip and zstd, decodes UTF-16, and drops byte order marks.
-/// A binary history is only decompressed.
+/// Opens a history file for [`scan`](crate::formats::scan): decompresses gzip and zstd, decodes UTF-16, and
+/// drops byte order marks. A binary history is only decompressed.
 ///
 /// # Errors
 /// If the source cannot be read, or has the header of a compressed file but is corrupt.
@@ -40,15 +40,16 @@ fn decompress<'s>(source: Box<dyn Read + Send + 's>) -> io::Result<Box<dyn BufRe
     })
 }
 
-/// Returns a buffered source. Its buffer already holds the first 8 KiB, even if a pipe delivers them in small pieces.
+/// Returns a buffered source. Its buffer already holds the first 8 KiB, even if a pipe delivers them in small
+/// pieces.
 pub(crate) fn buffer_head<S: Read>(mut source: S) -> io::Result<BufReader<Chain<Cursor<Vec<u8>>, S>>> {
     let mut head = Vec::new();
     source.by_ref().take(HEAD).read_to_end(&mut head)?;
     Ok(BufReader::with_capacity(CHUNK, Cursor::new(head).chain(source)))
 }
 
-/// Decompresses zstd. Like gzip, a file may have several parts, which are called frames: it was compressed by several
-/// threads, or is several files joined.
+/// Decompresses zstd. Like gzip, a file may have several parts, which are called frames: it was compressed by
+/// several threads, or is several files joined.
 struct Zstd<S> {
     source: S,
     /// The decoder of the current frame.

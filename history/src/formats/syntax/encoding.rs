@@ -1,8 +1,8 @@
 //! Decodes text files from editors, shells and other systems into UTF-8 with lines that end in `\n`.
 //!
-//! A byte order mark is dropped, UTF-16 is decoded, a lone `\r` ends a line, and the `^Z` at the end of DOS files is
-//! dropped. `\r\n` stays, because every reader treats `\r` as white space. The beginning of the file decides what is
-//! necessary, so that a plain UTF-8 file is passed on without inspecting its bytes.
+//! A byte order mark is dropped, UTF-16 is decoded, a lone `\r` ends a line, and the `^Z` at the end of DOS
+//! files is dropped. `\r\n` stays, because every reader treats `\r` as white space. The beginning of the file
+//! decides what is necessary, so that a plain UTF-8 file is passed on without inspecting its bytes.
 
 use super::compressed::{CHUNK, buffer_head};
 use std::fs;
@@ -43,8 +43,8 @@ pub fn read_text(path: &Path) -> Result<String, String> {
     decode_text(&bytes)
 }
 
-/// Decodes a small text file, such as a plan, a hosts file or a list of records: UTF-8 with or without a byte order mark,
-/// or UTF-16. Lines of the result end in `\n` or `\r\n`.
+/// Decodes a small text file, such as a plan, a hosts file or a list of records: UTF-8 with or without a byte
+/// order mark, or UTF-16. Lines of the result end in `\n` or `\r\n`.
 ///
 /// # Errors
 /// If the text has another encoding, with the line and what to do.
@@ -58,7 +58,8 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, String> {
     })
 }
 
-/// Decodes a source into UTF-8 with lines that end in `\n` or `\r\n`. A binary history is passed on unchanged.
+/// Decodes a source into UTF-8 with lines that end in `\n` or `\r\n`. A binary history is passed on
+/// unchanged.
 pub(crate) fn decode<'s>(mut source: impl BufRead + Send + 's) -> io::Result<Box<dyn BufRead + Send + 's>> {
     let head = source.fill_buf()?;
     if head.starts_with(&[0xff, 0xfe, 0, 0]) || head.starts_with(&[0, 0, 0xfe, 0xff]) {
@@ -85,7 +86,8 @@ enum ByteOrder {
     Big,
 }
 
-/// Returns the byte order of a UTF-16 text: from its byte order mark, or because its first four characters are ASCII.
+/// Returns the byte order of a UTF-16 text: from its byte order mark, or because its first four characters
+/// are ASCII.
 fn utf16(head: &[u8]) -> Option<ByteOrder> {
     match head {
         [0xff, 0xfe, ..] => Some(ByteOrder::Little),
@@ -165,7 +167,9 @@ struct Classic<S>(S);
 impl<S: Read> Read for Classic<S> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.0.read(into)?;
-        into[..count].iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        for byte in into[..count].iter_mut().filter(|byte| **byte == b'\r') {
+            *byte = b'\n';
+        }
         Ok(count)
     }
 }

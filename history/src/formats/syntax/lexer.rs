@@ -1,7 +1,7 @@
 //! Parses EDN and JSON record by record, without building trees.
 //!
-//! One lexer reads both: it treats JSON as EDN in which colons are white space and strings are also keywords. The
-//! nodes of many records are stored on one [`Tape`], so that reading allocates memory for new names only.
+//! One lexer reads both: it treats JSON as EDN in which colons are white space and strings are also keywords.
+//! The nodes of many records are stored on one [`Tape`], so that reading allocates memory for new names only.
 
 use super::encoding::NOT_UTF8;
 use std::borrow::Cow;
@@ -22,7 +22,8 @@ pub(crate) enum Node {
     Nil,
     Bool(bool),
     Int(i64),
-    /// A keyword, a symbol, a character, or a number that is not an integer: its range in the text of the record.
+    /// A keyword, a symbol, a character, or a number that is not an integer: its range in the text of the
+    /// record.
     Word {
         start: u32,
         end: u32,
@@ -37,7 +38,8 @@ pub(crate) enum Node {
     Map {
         next: u32,
     },
-    /// A vector, a list or a set: its items are the nodes up to position `next`. The items of a set have no order.
+    /// A vector, a list or a set: its items are the nodes up to position `next`. The items of a set have no
+    /// order.
     Items {
         next: u32,
         set: bool,
@@ -78,15 +80,16 @@ impl Tape {
         Tape { text, ..Tape::default() }
     }
 
-    /// Parses the form that begins at `start` of the text and adds its nodes. `whole` says whether the file ends with the
-    /// text.
+    /// Parses the form that begins at `start` of the text and adds its nodes. `whole` says whether the file
+    /// ends with the text.
     ///
     /// # Errors
     /// If the form is invalid or incomplete. Also returns the place in the text at which parsing ended.
     pub fn parse(&mut self, start: usize, syntax: Syntax, whole: bool) -> Result<Place, (LexError, usize)> {
         let root = self.nodes.len();
         let mut lexer = Lexer::new(&self.text[start..], syntax, whole, &mut self.nodes);
-        let (parsed, end) = (lexer.form(0), start + lexer.at);
+        let parsed = lexer.form(0);
+        let end = start + lexer.at;
         match parsed {
             Ok(()) => Ok(Place { start, end, root }),
             Err(error) => {
@@ -148,10 +151,12 @@ impl Tape {
         let mut next = at + 1;
         std::iter::from_fn(move || {
             let form = next;
-            (form < end).then(|| {
+            if form < end {
                 next = self.after(form);
-                form
-            })
+                Some(form)
+            } else {
+                None
+            }
         })
     }
 
@@ -166,11 +171,11 @@ impl Tape {
         let Node::Items { .. } = self.nodes[at] else { return None };
         let mut items = self.inside(at);
         let pair = (items.next()?, items.next()?);
-        items.next().is_none().then_some(pair)
+        if items.next().is_none() { Some(pair) } else { None }
     }
 
-    /// Returns the text of the word at `at` without its colon, or of the string at `at` without unescaping it. Returns
-    /// `None` for any other form.
+    /// Returns the text of the word at `at` without its colon, or of the string at `at` without unescaping
+    /// it. Returns `None` for any other form.
     pub fn word(&self, at: usize) -> Option<&[u8]> {
         match self.nodes[at] {
             Node::Word { start, end } => {
@@ -182,8 +187,8 @@ impl Tape {
         }
     }
 
-    /// Returns the text of the word or string at `at`, with escape sequences replaced. The text of any other form is
-    /// only for error messages.
+    /// Returns the text of the word or string at `at`, with escape sequences replaced. The text of any other
+    /// form is only for error messages.
     ///
     /// # Errors
     /// If the text is not UTF-8, or has an invalid escape sequence.
@@ -212,14 +217,16 @@ impl Tape {
         self.nodes.clear();
         self.text.clear();
         self.text.reserve(parts.iter().map(|part| part.len()).sum());
-        parts.iter().for_each(|part| self.text.extend_from_slice(part));
+        for part in parts.iter() {
+            self.text.extend_from_slice(part);
+        }
         self.nodes.reserve(self.text.len() / 4);
         self.record = Place { start: 0, end: self.text.len(), root: 0 };
         Lexer::new(&self.text, syntax, true, &mut self.nodes).only_form(0)
     }
 
-    /// Replaces the content of the tape by a map without fields. Adding them is much quicker than writing and parsing a record.
-    /// The [`bytes`](Tape::bytes) of such a map are no form.
+    /// Replaces the content of the tape by a map without fields. Adding them is much quicker than writing and
+    /// parsing a record. The [`bytes`](Tape::bytes) of such a map are no form.
     pub fn begin_map(&mut self) {
         self.text.clear();
         self.nodes.clear();
@@ -266,8 +273,8 @@ impl Tape {
         0..self.nodes.len()
     }
 
-    /// Appends the form at `at` to `into`, in a notation that parses to the same form in the syntax of its file. `atom` may
-    /// replace the text of a word or a string; it gets the text, and whether it is a string.
+    /// Appends the form at `at` to `into`, in a notation that parses to the same form in the syntax of its
+    /// file. `atom` may replace the text of a word or a string; it gets the text, and whether it is a string.
     pub fn write(&self, at: usize, into: &mut Vec<u8>, atom: &impl Fn(&[u8], bool) -> Option<Vec<u8>>) {
         let (open, close) = match self.node(at) {
             Node::Nil => return into.extend(b"nil"),
@@ -289,7 +296,9 @@ impl Tape {
         };
         into.extend(open.bytes());
         for part in self.inside(at) {
-            into.extend((part > at + 1).then_some(b' '));
+            if part > at + 1 {
+                into.push(b' ');
+            }
             self.write(part, into, atom);
         }
         into.push(close);
@@ -579,8 +588,9 @@ impl<'t, 'n> Lexer<'t, 'n> {
         Ok(())
     }
 
-    /// Parses a run of short integers that are separated by single spaces: most forms of a history are in such lists.
-    /// Anything else that starts with a digit is parsed as a form of its own. Returns the number of parsed forms.
+    /// Parses a run of short integers that are separated by single spaces: most forms of a history are in
+    /// such lists. Anything else that starts with a digit is parsed as a form of its own. Returns the number
+    /// of parsed forms.
     fn numbers(&mut self, depth: usize) -> Result<usize, LexError> {
         let mut forms = 0;
         while self.digits() {
@@ -598,7 +608,8 @@ impl<'t, 'n> Lexer<'t, 'n> {
     #[inline]
     fn digits(&mut self) -> bool {
         let begin = self.at + usize::from(self.text.get(self.at) == Some(&b'-'));
-        let (mut at, mut number) = (begin, 0u64);
+        let mut at = begin;
+        let mut number = 0u64;
         let end = loop {
             let Some(byte) = self.text.get(at).copied() else { return false };
             let digit = byte.wrapping_sub(b'0');

@@ -4,8 +4,8 @@ use crate::formats::ReadError;
 use crate::jsonl::{MAX_LINE_BYTES, Stop, TOO_LONG};
 use crate::pieces::{self, PieceSource};
 
-/// Reads a file line by line. `parse` gets a line with its line end and returns its content; `None` if it has none.
-/// `receive` gets the content of each line in order, with its number.
+/// Reads a file line by line. `parse` gets a line with its line end and returns its content; `None` if it has
+/// none. `receive` gets the content of each line in order, with its number.
 pub(crate) fn scan<T: Send>(
     source: impl PieceSource,
     parse: impl Fn(&[u8]) -> Result<Option<T>, String> + Sync,

@@ -1,9 +1,9 @@
 //! Finds the records of an EDN or JSON file: maps, one after the other or all in one vector or list.
 //!
-//! The file is parsed in pieces, which may begin and end anywhere. The parser of a piece cannot know whether a brace begins a
-//! record, a map inside one, or is part of a string. So it parses from every place that looks like the beginning of a
-//! record, and [`Records`] uses those results that begin where a record really does. It parses the others itself, such as
-//! the record that spans two pieces.
+//! The file is parsed in pieces, which may begin and end anywhere. The parser of a piece cannot know whether
+//! a brace begins a record, a map inside one, or is part of a string. So it parses from every place that
+//! looks like the beginning of a record, and [`Records`] uses those results that begin where a record really
+//! does. It parses the others itself, such as the record that spans two pieces.
 
 use super::lexer::{LexError, Node, Place, Syntax, Tape};
 use crate::formats::ReadError;
@@ -12,8 +12,8 @@ use crate::jsonl::{MAX_LINE_BYTES, Torn};
 use crate::pieces::{ParsedPieces, PieceSource};
 use std::io;
 
-/// Passes each record of a file to `receive`, with the line on which it begins. Returns the incomplete last record, if there
-/// is one.
+/// Passes each record of a file to `receive`, with the line on which it begins. Returns the incomplete last
+/// record, if there is one.
 pub(crate) fn each(
     source: impl PieceSource,
     syntax: Syntax,
@@ -23,7 +23,8 @@ pub(crate) fn each(
     source.parse(false, parse, |pieces| {
         let mut records = Records::new(pieces, syntax);
         // The number of records, and the line of the last one.
-        let (mut count, mut last) = (0, 0);
+        let mut count = 0;
+        let mut last = 0;
         let end = loop {
             let next = records.next().map_err(|error| match error {
                 ReadError::Garbled { line, .. } if line == last => in_record(count, error),
@@ -84,8 +85,8 @@ impl Piece {
     }
 }
 
-/// Returns the next place from `at` on at which a record may begin: after the end of a map, or at the beginning of the
-/// text.
+/// Returns the next place from `at` on at which a record may begin: after the end of a map, or at the
+/// beginning of the text.
 fn next_map(text: &[u8], mut at: usize) -> Option<usize> {
     loop {
         at += text.get(at..)?.iter().position(|byte| !is_blank(*byte))?;
@@ -156,7 +157,11 @@ impl<'r, 'p> Records<'r, 'p> {
         loop {
             self.skip_blank()?;
             let Some(byte) = self.peek() else {
-                let torn = self.close.is_some().then_some(FileEnd::Torn { line: self.line, bytes: 0 });
+                let torn = if self.close.is_some() {
+                    Some(FileEnd::Torn { line: self.line, bytes: 0 })
+                } else {
+                    None
+                };
                 return Ok(Err(torn.unwrap_or(FileEnd::Whole)));
             };
             match byte {

@@ -1,8 +1,9 @@
-//! Reads CSV and TSV as spreadsheets and databases export them: titles, a header, then one record for each row. Also reads tables
-//! with borders, as in Markdown, and logs in which each line consists of pairs `name=value` (logfmt).
+//! Reads CSV and TSV as spreadsheets and databases export them: titles, a header, then one record for each
+//! row. Also reads tables with borders, as in Markdown, and logs in which each line consists of pairs
+//! `name=value` (logfmt).
 //!
-//! Quotes are those of RFC 4180. A cell is nil, a number, a truth value, a collection in JSON, EDN, Python or PostgreSQL
-//! notation, or else a string.
+//! Quotes are those of RFC 4180. A cell is nil, a number, a truth value, a collection in JSON, EDN, Python or
+//! PostgreSQL notation, or else a string.
 
 mod cells;
 mod header;
@@ -33,8 +34,9 @@ pub(crate) trait Rows {
     /// Receives the row on a line as a record.
     fn add(&mut self, line: usize, tape: &Tape) -> Result<(), ReadError>;
 
-    /// Receives a row without collections, as most are, which saves writing and parsing its record. Each cell other than nil has
-    /// the position of its name in `names`, which are the same for all rows, and the text of its value.
+    /// Receives a row without collections, as most are, which saves writing and parsing its record. Each cell
+    /// other than nil has the position of its name in `names`, which are the same for all rows, and the text
+    /// of its value.
     fn add_atoms(
         &mut self,
         line: usize,
@@ -43,8 +45,8 @@ pub(crate) trait Rows {
     ) -> Result<(), ReadError>;
 }
 
-/// Whether a file with these first bytes is a table: one of its first rows names three or more columns, or it begins with as
-/// many pairs.
+/// Whether a file with these first bytes is a table: one of its first rows names three or more columns, or it
+/// begins with as many pairs.
 pub fn is_table(head: &[u8]) -> bool {
     let head = String::from_utf8_lossy(head);
     let lines: Vec<&str> = head.lines().take(SEARCHED_LINES).collect();
@@ -68,19 +70,25 @@ fn has_records(lines: &[&str]) -> bool {
         .any(|line| line.trim_start_matches([' ', '\t', '[', '(']).starts_with('{') || line.contains("{:"))
 }
 
-/// Returns the place of the first line of logfmt and its number of pairs; `None` if these lines are no logfmt.
+/// Returns the place of the first line of logfmt and its number of pairs; `None` if these lines are no
+/// logfmt.
 fn first_pairs(lines: &[&str]) -> Option<(usize, usize)> {
     let is_preamble = |line: &str| line.trim().is_empty() || line.starts_with('#') || line.starts_with("```");
     let at = lines.iter().position(|line| !is_preamble(line))?;
     let (names, _) = pairs(lines[at])?;
     // A title may be a pair, such as Excel's `sep=;`, or several.
-    (names.len() > 1 && header::find(lines, &[]).is_none_or(|header| header.roles == 0))
-        .then_some((at, names.len()))
+    if names.len() > 1 && header::find(lines, &[]).is_none_or(|header| header.roles == 0) {
+        Some((at, names.len()))
+    } else {
+        None
+    }
 }
 
 /// Splits a line of logfmt into its names and values; `None` if it is something else.
 fn pairs(line: &str) -> Option<(Vec<String>, Vec<String>)> {
-    let (mut names, mut values, mut rest) = (Vec::new(), Vec::new(), line.trim());
+    let mut names = Vec::new();
+    let mut values = Vec::new();
+    let mut rest = line.trim();
     while !rest.is_empty() {
         let is_name =
             |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_-.@".contains(c));
@@ -143,7 +151,8 @@ pub(crate) fn each(
     named: &[String],
     rows: &mut dyn Rows,
 ) -> Result<Layout, ReadError> {
-    let (mut head, mut bytes) = (Vec::new(), Vec::new());
+    let mut head = Vec::new();
+    let mut bytes = Vec::new();
     while head.len() < SEARCHED_LINES && read_line(source, head.len(), &mut bytes)? > 0 {
         head.push(bytes.clone());
     }
@@ -172,11 +181,14 @@ fn each_row(
     named: &[String],
     rows: &mut dyn Rows,
 ) -> Result<Layout, ReadError> {
-    let (mut last, mut bytes, mut tape) = (header.lines, Vec::new(), Tape::default());
+    let mut last = header.lines;
+    let mut bytes = Vec::new();
+    let mut tape = Tape::default();
     let mut layout = Layout { separator: Some(header.separator), ..Layout::default() };
     let names = Names::of(&header.names);
     // The current row, and the line on which it begins.
-    let (mut row, mut line) = (String::new(), 0);
+    let mut row = String::new();
+    let mut line = 0;
     while read_line(source, last, &mut bytes)? > 0 {
         last += 1;
         let text = str::from_utf8(&bytes)
@@ -239,7 +251,8 @@ fn is_decoration(cells: &[impl AsRef<str>]) -> bool {
 /// Returns the first text of a row that cannot be an operation: a note, a comment or a total.
 fn remark<'c>(cells: &'c [Cell<'_>], columns: usize, named: &[String]) -> Option<&'c str> {
     let mut filled = cells.iter().map(|cell| &**cell).filter(|cell| !cell.is_empty());
-    let (first, count) = (filled.next()?, 1 + filled.clone().count());
+    let first = filled.next()?;
+    let count = 1 + filled.clone().count();
     let is_number = |cell: &str| matches!(cell.as_bytes(), [b'0'..=b'9' | b'-', ..]);
     let is_total = count < columns && filled.all(is_number) && vocabulary::is_total(first);
     if first.starts_with("# ") || first == "#" && count == 1 {
@@ -253,5 +266,5 @@ fn remark<'c>(cells: &'c [Cell<'_>], columns: usize, named: &[String]) -> Option
             || vocabulary::function(cell).is_some()
             || vocabulary::kind(cell).is_some()
     };
-    ((count <= 2 || is_total) && !cells.iter().any(has_meaning)).then_some(first)
+    if (count <= 2 || is_total) && !cells.iter().any(has_meaning) { Some(first) } else { None }
 }

@@ -4,7 +4,8 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::Offset;
 
-/// A time in billionths of the unit of its file, so that fractions are exact. The unit of a date is the second.
+/// A time in billionths of the unit of its file, so that fractions are exact. The unit of a date is the
+/// second.
 pub(crate) type Moment = i128;
 
 /// The [`Moment`] of the number 1.
@@ -50,7 +51,8 @@ fn billionths(digits: &[u8]) -> Option<u64> {
     Some(SCALES.get(digits.len())? * natural(digits)?)
 }
 
-/// Parses a number such as `12` or `12.5`. Large files have little else, and this is several times as fast as [`parse_any`].
+/// Parses a number such as `12` or `12.5`. Large files have little else, and this is several times as fast as
+/// [`parse_any`].
 fn usual_number(text: &[u8]) -> Option<Moment> {
     let mut rest = text;
     while let [b'0'..=b'9', after @ ..] = rest {
@@ -126,8 +128,8 @@ fn parse_any(text: &str) -> Option<Moment> {
     if is_plain { exact().or_else(rounded) } else { rounded() }
 }
 
-/// Returns what converts the times of a file to nanoseconds, given its first and its last time. The size of a time since 1970 shows
-/// its unit, and it counts from the first. Other times have `unit`, in nanoseconds.
+/// Returns what converts the times of a file to nanoseconds, given its first and its last time. The size of a
+/// time since 1970 shows its unit, and it counts from the first. Other times have `unit`, in nanoseconds.
 pub(crate) fn to_nanoseconds([first, last]: [Moment; 2], unit: i128) -> impl Fn(Moment) -> i64 {
     let (zero, unit) = unit_since_1970([first, last].into_iter()).map_or((0, unit), |unit| (first, unit));
     let divisor = ONE / unit;
@@ -146,9 +148,9 @@ pub(crate) fn in_log_prefix(line: &[u8]) -> Option<i64> {
 
 /// Finds the first record whose time contradicts the order of the file.
 ///
-/// Only the order between invocations and completions matters. If `:index` states the order, small differences are normal,
-/// because Jepsen takes the time of a record before it appends it. Then only an operation that ended before an earlier
-/// one began is a contradiction.
+/// Only the order between invocations and completions matters. If `:index` states the order, small
+/// differences are normal, because Jepsen takes the time of a record before it appends it. Then only an
+/// operation that ended before an earlier one began is a contradiction.
 #[derive(Debug)]
 pub(crate) struct TimeOrder {
     /// The latest time of an invocation, of a completion, and of the invocation of a completed operation.

@@ -94,7 +94,8 @@ fn truncated_values_are_rejected() {
 #[test]
 fn repeated_operations_are_read_once() {
     let right = "p0:w k0 3[0,1]; p1:r k0 4[2,3]";
-    let (old, new) = ("INFO [2016-08-25 21:31:03,892] w - jepsen.util ", "INFO\t[w] jepsen.util: ");
+    let old = "INFO [2016-08-25 21:31:03,892] w - jepsen.util ";
+    let new = "INFO\t[w] jepsen.util: ";
     // Two appenders in either order; the history printed after its log; the same by a logger.
     let each: String = OPERATIONS.iter().map(|op| format!("{old}{op}\n{new}{op}\n")).collect();
     let late = format!(
@@ -160,7 +161,8 @@ fn a_last_line_without_a_newline_is_read_if_it_must_be_complete() {
 fn a_truncated_log_never_shows_wrong_values() {
     for seed in 0..tiers::scaled(1, 40) {
         let mut rng = Rng::new(seed);
-        let (mut held, mut file) = (None::<u64>, String::new());
+        let mut held = None::<u64>;
+        let mut file = String::new();
         for _ in 0..20 {
             let process = rng.below(3);
             if rng.below(2) == 0 {

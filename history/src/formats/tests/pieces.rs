@@ -32,7 +32,8 @@ fn pick<'s>(rng: &mut Rng, from: &[&'s str]) -> &'s str {
 
 /// Returns a random operation on a register: its process, and its two records as type, function and value.
 fn operation(rng: &mut Rng) -> (u64, [(&'static str, &'static str, String); 2]) {
-    let (process, value) = (rng.below(4), rng.below(300));
+    let process = rng.below(4);
+    let value = rng.below(300);
     match rng.below(2) {
         0 => (process, ["invoke", "ok"].map(|kind| (kind, "write", value.to_string()))),
         _ => (process, [("invoke", "read", "nil".to_owned()), ("ok", "read", value.to_string())]),
@@ -46,18 +47,21 @@ fn records(rng: &mut Rng, format: Format) -> String {
         _ => &["\n", "\n", "", ",", ",\n", " , "],
     };
     // Most files have the same separator everywhere.
-    let (usual, mixed) = (pick(rng, separators), rng.coin(0.2));
+    let usual = pick(rng, separators);
+    let mixed = rng.coin(0.2);
     let mut text = open.to_owned();
     for _ in 0..rng.below(20) {
         let (process, records) = operation(rng);
         for (kind, f, value) in records {
             text += &match format {
                 Format::Edn => {
-                    let (tag, field) = (pick(rng, &["", "", "#op", "#op "]), pick(rng, &EDN_FIELDS));
+                    let tag = pick(rng, &["", "", "#op", "#op "]);
+                    let field = pick(rng, &EDN_FIELDS);
                     format!("{tag}{{:process {process} :type :{kind}{field} :f :{f} :value {value}}}")
                 }
                 _ => {
-                    let (field, value) = (pick(rng, &JSON_FIELDS), value.replace("nil", "null"));
+                    let field = pick(rng, &JSON_FIELDS);
+                    let value = value.replace("nil", "null");
                     format!(
                         "{{\"process\":{process},\"type\":\"{kind}\"{field},\"f\":\"{f}\",\"value\":{value}}}"
                     )
@@ -86,7 +90,9 @@ fn log(rng: &mut Rng) -> String {
 fn lines(rng: &mut Rng, format: Format) -> String {
     let count = rng.below(40);
     let line = |number| {
-        let (write, key, value) = (pick(rng, &["r", "w"]), rng.below(5), rng.below(300));
+        let write = pick(rng, &["r", "w"]);
+        let key = rng.below(5);
+        let value = rng.below(300);
         match format {
             Format::Plume => format!("{write}({key},{value},{},{})\n", rng.below(3), number / 3),
             _ => format!("{write} {key} {value}\n{}", pick(rng, &["", "", "---\n", "===\n", "# } {\n\n"])),
@@ -149,11 +155,13 @@ fn outcome(format: Format, source: impl PieceSource, most: usize) -> (Vec<(usize
 fn any_division_into_pieces_gives_the_same_history() {
     for format in [Format::Edn, Format::Json, Format::Log, Format::Plume, Format::Awdit] {
         let mut rng = Rng::new(format as u64);
-        let (mut events, mut ends) = (0, [0; 5]);
+        let mut events = 0;
+        let mut ends = [0; 5];
         for _ in 0..tiers::scaled(150, 500) {
             let bytes = file(&mut rng, format);
             let most = if rng.coin(0.1) { 1 + rng.below(20) as usize } else { usize::MAX };
-            let (parsers, size) = (1 + rng.below(3) as usize, 1 + rng.below(600) as usize);
+            let parsers = 1 + rng.below(3) as usize;
+            let size = 1 + rng.below(600) as usize;
             let fails = rng.coin(0.1);
             let opened = || match fails {
                 true => Ok(Box::new(io::BufReader::new(Failing(&bytes))) as _),
@@ -167,7 +175,9 @@ fn any_division_into_pieces_gives_the_same_history() {
             assert_eq!(together, alone, "{format}, {parsers} parsers, pieces of {size}: {shown}");
             events += alone.0.len();
             let known = ["torn: None", "torn: Some", "enough", "is gone", "Garbled"];
-            known.iter().position(|end| alone.1.contains(end)).into_iter().for_each(|end| ends[end] += 1);
+            for end in known.iter().position(|end| alone.1.contains(end)) {
+                ends[end] += 1;
+            }
         }
         // Plume has no torn ends, and the test files of AWDIT rarely do.
         let rare = if matches!(format, Format::Plume | Format::Awdit) { &ends[2..] } else { &ends[..] };
@@ -195,7 +205,9 @@ impl Read for Pipe<'_> {
 
 #[test]
 fn one_thread_reads_no_further_than_the_next_event() {
-    let (text, reads, mut events) = ("w 0 1\n---\n".repeat(3), Cell::new(0), 0);
+    let text = "w 0 1\n---\n".repeat(3);
+    let reads = Cell::new(0);
+    let mut events = 0;
     let pipe = Pipe { lines: text.split_inclusive('\n'), reads: &reads };
     let scanned = scan(Format::Awdit, io::BufReader::new(pipe), &Options::default(), |line, _| {
         assert_eq!(reads.get(), line + 1, "the transaction ends on the line after its write");

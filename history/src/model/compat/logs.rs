@@ -1,5 +1,5 @@
-//! What Jepsen records about calls on logs beyond an [`Outcome`]: the results of a transaction that did not succeed, and
-//! where a consumer continues after an assignment.
+//! What Jepsen records about calls on logs beyond an [`Outcome`]: the results of a transaction that did not
+//! succeed, and where a consumer continues after an assignment.
 
 use crate::{FailReason, Key, MopResult, Outcome, Reply, UnknownReason};
 use serde::{Deserialize, Serialize};
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 /// Separates the text of a reason from the JSON of an [`Unfinished`] transaction.
 const SEPARATOR: char = '\u{1f}';
 
-/// A transaction on logs that failed or has an unknown outcome, with what its client had received until then. It is packed
-/// into the text of the reason.
+/// A transaction on logs that failed or has an unknown outcome, with what its client had received until then.
+/// It is packed into the text of the reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unfinished {
     /// The failure or the unknown outcome.

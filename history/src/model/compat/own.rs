@@ -1,8 +1,9 @@
 //! Operations that a user defines, with any name, and any JSON as arguments and result.
 //!
-//! [`Call`] and [`Reply`] cannot get another variant: that would break the `match` of every program that uses them. So the text of
-//! such an operation is packed into the numbers of a rare variant, after a tag. It passes through generators, clients and
-//! histories like any other call, and costs the others nothing. Files have it as text: `{"own": {"f": …, "value": …}}`.
+//! [`Call`] and [`Reply`] cannot get another variant: that would break the `match` of every program that uses
+//! them. So the text of such an operation is packed into the numbers of a rare variant, after a tag. It
+//! passes through generators, clients and histories like any other call, and costs the others nothing. Files
+//! have it as text: `{"own": {"f": …, "value": …}}`.
 
 use crate::{Call, Key, Outcome, Reply, Value};
 use serde::de::Error;
@@ -24,7 +25,8 @@ pub struct OwnCall {
     pub arguments: Json,
 }
 
-/// Returns the text as numbers of eight bytes each. The last one is filled with zeros, which JSON does not contain.
+/// Returns the text as numbers of eight bytes each. The last one is filled with zeros, which JSON does not
+/// contain.
 fn pack(text: &[u8]) -> impl ExactSizeIterator<Item = u64> {
     text.chunks(8).map(|chunk| {
         let mut word = [0; 8];
@@ -84,9 +86,16 @@ impl Reply {
     /// Like [`Reply::as_own`], but returns the text of the JSON, which is faster.
     pub fn own_text(&self) -> Option<String> {
         let Reply::Changes(pairs) = self else { return None };
-        pairs.first().filter(|(tag, _)| *tag == TAG)?;
+        if !is_packed_reply(pairs) {
+            return None;
+        }
         unpack(pairs.iter().flat_map(|(first, second)| [*first, second.0.cast_unsigned()]).skip(1))
     }
+}
+
+/// Returns whether the field of a [`Reply::Changes`] holds the result of a custom operation.
+pub(super) fn is_packed_reply(pairs: &[(u64, Value)]) -> bool {
+    pairs.first().is_some_and(|(tag, _)| *tag == TAG)
 }
 
 fn packed_reply(result: &Json) -> Vec<(u64, Value)> {
@@ -168,7 +177,8 @@ mod tests {
 
     #[test]
     fn files_and_explanations_have_the_text() {
-        let (process, call) = (ProcessId(0), Call::own("buy", &json!({"seat": 3, "row": "A"})));
+        let process = ProcessId(0);
+        let call = Call::own("buy", &json!({"seat": 3, "row": "A"}));
         assert_eq!(call.to_string(), r#"buy {"row":"A","seat":3}"#);
         let invoke = line(Event::Invoke { process, node: NodeId(1), call });
         assert!(invoke.contains(r#""call":{"own":{"f":"buy","value":{"row":"A","seat":3}}}"#), "{invoke}");
@@ -180,15 +190,18 @@ mod tests {
 
     #[test]
     fn any_name_and_any_json_are_read_back() {
-        let (mut rng, process) = (Rng::new(1), ProcessId(0));
+        let mut rng = Rng::new(1);
+        let process = ProcessId(0);
         for length in 0..200 {
             let mut text =
                 || (0..length % 40).map(|_| *rng.pick(&['a', '\n', '\0', '"', 'é', '🙂']).unwrap()).collect();
-            let (name, text): (String, String) = (text(), text());
+            let name: String = text();
+            let text: String = text();
             let value = [json!(text), json!({"value": [text, 1.5]}), json!(null), json!(u64::MAX)]
                 [length % 4]
                 .clone();
-            let (call, reply) = (Call::own(&name, &value), Reply::own(&value));
+            let call = Call::own(&name, &value);
+            let reply = Reply::own(&value);
             assert_eq!(call.as_own(), Some(OwnCall { name, arguments: value.clone() }));
             assert_eq!(reply.as_own(), Some(value));
             for event in [
@@ -202,8 +215,8 @@ mod tests {
 
     #[test]
     fn the_variants_that_carry_them_keep_their_meaning() {
-        let (call, reply) =
-            (Call::Assign { keys: vec![Key(1)], shared: true }, Reply::Changes(vec![(1, Value(2))]));
+        let call = Call::Assign { keys: vec![Key(1)], shared: true };
+        let reply = Reply::Changes(vec![(1, Value(2))]);
         assert!(!call.is_own() && call.as_own().is_none() && reply.as_own().is_none());
         assert_eq!(serde_json::from_str::<Call>(r#"{"assign":{"keys":[1],"shared":true}}"#).unwrap(), call);
         assert_eq!(serde_json::from_str::<Reply>(r#"{"changes":[[1,2]]}"#).unwrap(), reply);

@@ -1,12 +1,13 @@
 //! Faults that a user defines, and those that Tribunal got after version 0.1.
 //!
-//! [`Fault`] cannot get another variant, for the reason that [`super::own`] gives. So such a fault is packed into the file name of a
-//! [`FileCorruption`], after a zero byte, which no file name contains. Its kind is then
-//! [`FaultKind::Damage`], and [`Fault::as_own`] returns its name. Files have it as text:
+//! [`Fault`] cannot get another variant, for the reason that [`super::own`] gives. So such a fault is packed
+//! into the file name of a [`FileCorruption`], after a zero byte, which no file name contains. Its kind is
+//! then [`FaultKind::Damage`], and [`Fault::as_own`] returns its name. Files have it as text:
 //! `{"own": {"name": …, "nodes": […]}}` if it is the user's, and otherwise the same with the key `named`.
 //!
-//! Readers of histories must not see this packing. They use [`Fault::as_damage`], [`Kind::of`] and [`Kind::repaired_by`] instead of the
-//! patterns `Fault::Damage` and `Fault::Repair` and the method [`Fault::kind`], and a test of the sources enforces that.
+//! Readers of histories must not see this packing. They use [`Fault::as_damage`], [`Kind::of`] and
+//! [`Kind::repaired_by`] instead of the patterns `Fault::Damage` and `Fault::Repair` and the method
+//! [`Fault::kind`], and a test of the sources enforces that.
 
 use crate::internal::{self, Kind, OpenFault};
 use crate::{Fault, FaultKind, FileCorruption, NodeId};
@@ -97,7 +98,7 @@ impl From<internal::Fault> for Fault {
         match fault {
             internal::Fault::Basic(fault) => fault,
             internal::Fault::Open(OpenFault { kind, variant, nodes, parameters }) => {
-                let details = (!kind.is_own()).then_some(Details { variant, parameters });
+                let details = if !kind.is_own() { Some(Details { variant, parameters }) } else { None };
                 Fault::Damage { nodes, damage: pack(INJECT, kind.name(), details.as_ref()) }
             }
             internal::Fault::Repair(Kind::Basic(kind)) => Fault::Repair { kind },
@@ -115,7 +116,8 @@ impl From<Fault> for internal::Fault {
             (Some((packed, _)), _) if packed.is_repair => internal::Fault::Repair(packed.kind()),
             (Some((packed, nodes)), _) => {
                 let Details { variant, parameters } = packed.details();
-                let (kind, nodes) = (packed.kind(), nodes.to_vec());
+                let kind = packed.kind();
+                let nodes = nodes.to_vec();
                 internal::Fault::Open(OpenFault { kind, variant, nodes, parameters })
             }
             (None, Fault::Repair { kind }) => internal::Fault::Repair(Kind::Basic(*kind)),
@@ -133,10 +135,11 @@ impl Kind {
     /// Returns the kind of which a recorded repair undoes all faults; `None` for anything else.
     pub fn repaired_by(fault: &Fault) -> Option<Kind> {
         let is_packed_repair = Packed::in_fault(fault).is_some_and(|(packed, _)| packed.is_repair);
-        (is_packed_repair || matches!(fault, Fault::Repair { .. })).then(|| Kind::of(fault))
+        if is_packed_repair || matches!(fault, Fault::Repair { .. }) { Some(Kind::of(fault)) } else { None }
     }
 
-    /// Returns the kind under which released types and files list this one. All that [`FaultKind`] lacks share that of damage.
+    /// Returns the kind under which released types and files list this one. All that [`FaultKind`] lacks
+    /// share that of damage.
     pub fn listed_as(&self) -> FaultKind {
         self.basic().unwrap_or(FaultKind::Damage)
     }
@@ -165,18 +168,19 @@ impl Fault {
         internal::Fault::Repair(Kind::Own(name.to_owned())).into()
     }
 
-    /// Returns what [`Fault::own`] or [`Fault::own_repair`] has created, or a fault of Tribunal that has no variant of its own, such as
-    /// `connection`. Returns `None` for other faults.
+    /// Returns what [`Fault::own`] or [`Fault::own_repair`] has created, or a fault of Tribunal that has no
+    /// variant of its own, such as `connection`. Returns `None` for other faults.
     pub fn as_own(&self) -> Option<OwnFault<'_>> {
         let (packed, nodes) = Packed::in_fault(self)?;
         Some(OwnFault { name: packed.name, nodes, repair: packed.is_repair })
     }
 
-    /// Returns the nodes and the corruption if this fault really damages files; `None` for all others, also for those that are packed.
+    /// Returns the nodes and the corruption if this fault really damages files; `None` for all others, also
+    /// for those that are packed.
     #[doc(hidden)]
     pub fn as_damage(&self) -> Option<(&[NodeId], &FileCorruption)> {
         let Fault::Damage { nodes, damage } = self else { return None };
-        Packed::of(damage).is_none().then_some((nodes, damage))
+        if Packed::of(damage).is_none() { Some((nodes, damage)) } else { None }
     }
 
     /// Returns the repair of all faults like this one.
@@ -185,7 +189,8 @@ impl Fault {
         internal::Fault::Repair(Kind::of(self)).into()
     }
 
-    /// Returns the word for this fault in `--nemesis`: that of its kind, or the name that the user has given it.
+    /// Returns the word for this fault in `--nemesis`: that of its kind, or the name that the user has given
+    /// it.
     pub fn label(&self) -> &str {
         self.as_own().map_or(self.kind().name(), |own| own.name)
     }
@@ -241,7 +246,8 @@ pub(crate) fn read<'de, D: Deserializer<'de>>(input: D) -> Result<(Vec<NodeId>, 
 
     let Fields { nodes, damage, name, repair, variant, parameters } = Fields::deserialize(input)?;
     let is_named = variant.is_some() || parameters.is_some();
-    let details = is_named.then(|| Details { variant, parameters: parameters.unwrap_or_default() });
+    let details =
+        if is_named { Some(Details { variant, parameters: parameters.unwrap_or_default() }) } else { None };
     match (nodes, damage, name) {
         (Some(nodes), Some(damage), _) => Ok((nodes, damage)),
         (_, _, Some(name)) if repair => Ok((Vec::new(), pack(REPAIR, &name, details.as_ref()))),
@@ -300,7 +306,8 @@ mod tests {
     #[test]
     fn a_fault_of_the_user_is_no_fault_of_tribunal_with_the_same_name() {
         for name in ["connection", "damage"] {
-            let (own, built_in) = (Kind::Own(name.to_owned()), Kind::built_in(name));
+            let own = Kind::Own(name.to_owned());
+            let built_in = Kind::built_in(name);
             assert_eq!(Kind::of(&Fault::own(name, vec![NodeId(1)])), own);
             assert_eq!(Kind::repaired_by(&Fault::own_repair(name)), Some(own));
             assert_eq!(Kind::repaired_by(&internal::Fault::Repair(built_in.clone()).into()), Some(built_in));

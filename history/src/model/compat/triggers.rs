@@ -1,4 +1,5 @@
-//! Triggers as [`AwaitedEvent`]s: a line in the log of a node, or a system call, appears as a message with the name of its trigger.
+//! Triggers as [`AwaitedEvent`]s: a line in the log of a node, or a system call, appears as a message with
+//! the name of its trigger.
 
 use crate::AwaitedEvent;
 use crate::internal::{ANY_PLACE, LogTrigger, Trigger};

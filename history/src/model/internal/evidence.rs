@@ -5,7 +5,8 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// The words in the evidence of a power cut before the lost files that a node has not changed since its first start.
+/// The words in the evidence of a power cut before the lost files that a node has not changed since its first
+/// start.
 pub const FIRST_START_LOSSES: &str = "unsynced since the first start:";
 
 /// One observation, such as the exit of a process.
@@ -29,7 +30,8 @@ pub struct Evidence {
 
 /// Creates the [`Evidence`] of one observation, from its name, its sentence and its values.
 ///
-/// The sentence is a format string, which may use the values: `fact!("reset", "{node} lost {count}", node, count = 2)`.
+/// The sentence is a format string, which may use the values: `fact!("reset", "{node} lost {count}", node,
+/// count = 2)`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! fact {
@@ -92,7 +94,8 @@ impl fmt::Display for Evidence {
     }
 }
 
-/// The result of an attempt to inject or repair a fault. A history records it as an [`Injection`], which has only the words.
+/// The result of an attempt to inject or repair a fault. A history records it as an [`Injection`], which has
+/// only the words.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FaultResult {
     /// The fault took effect. That a command was sent is no evidence.
@@ -104,7 +107,8 @@ pub enum FaultResult {
 }
 
 impl FaultResult {
-    /// Returns the result of a fault that was injected: doubtful if there are any `doubts`, else installed with what was `seen`.
+    /// Returns the result of a fault that was injected: doubtful if there are any `doubts`, else installed
+    /// with what was `seen`.
     pub fn conclude(seen: Vec<Evidence>, mut doubts: Vec<String>, separator: &str) -> FaultResult {
         if doubts.is_empty() {
             return FaultResult::Installed(Evidence::join(seen, separator));

@@ -147,7 +147,9 @@ impl fmt::Display for OpenFault {
             return write!(f, "repair {fault}");
         }
         write!(f, "{}", self.kind)?;
-        self.variant.iter().try_for_each(|variant| write!(f, ":{variant}"))?;
+        for variant in self.variant.iter() {
+            write!(f, ":{variant}")?;
+        }
 
         let nodes: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
         write!(f, " {}", nodes.join(" "))?;
@@ -157,7 +159,7 @@ impl fmt::Display for OpenFault {
         {
             let links =
                 serde_json::from_value::<Vec<Link>>(value.clone()).ok().filter(|links| !links.is_empty());
-            let links = links.map(|links| Vec::from_iter(links.iter().map(Link::to_string)).join(" "));
+            let links = links.map(|links| links.iter().map(Link::to_string).collect::<Vec<_>>().join(" "));
             // These two have the same unit in all kinds of faults.
             let with_unit = match (&**name, value.as_u64()) {
                 ("share", Some(permille)) => Some(format!("{} %", permille as f64 / 10.0)),

@@ -1,4 +1,5 @@
-//! The types with which Tribunal's crates describe faults and operations to each other. They may change in any version.
+//! The types with which Tribunal's crates describe faults and operations to each other. They may change in
+//! any version.
 
 mod call_name;
 mod end;
@@ -10,6 +11,7 @@ mod trigger;
 
 pub use super::compat::balances::NO_BALANCE;
 pub use super::compat::logs::{Resume, Unfinished};
+pub use super::compat::views::{CallView, ReplyView};
 pub use super::outcome::PROGRAM_IS_STARTING;
 pub use call_name::CallName;
 pub use end::End;

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 /// The trigger for a place that the seed chooses among those that a program passes.
 pub const ANY_PLACE: &str = "held";
-/// The kind of the fault that holds a thread. A history has one for each strike in a server, with the parameter [`STRIKE`].
+/// The kind of the fault that holds a thread. A history has one for each strike in a server, with the
+/// parameter [`STRIKE`].
 pub const HOLD: &str = "hold";
 /// The parameter with the strike that repeats it.
 pub const STRIKE: &str = "strike";
@@ -41,12 +42,13 @@ impl PlaceTrigger {
         let is_kind = |kind| PLACES_IN_CODE.contains(&kind) || PLACES_OF_ROLES.contains(&kind);
         let is_place = text == ANY_PLACE
             || text.split_once(':').is_some_and(|(kind, name)| is_kind(kind) && !name.is_empty());
-        is_place.then(|| {
-            let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-            let place = names.get(text).copied().unwrap_or_else(|| text.to_owned().leak());
-            names.insert(place);
-            PlaceTrigger { place, nth: None, held: None, after: None }
-        })
+        if !is_place {
+            return None;
+        }
+        let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+        let place = names.get(text).copied().unwrap_or_else(|| text.to_owned().leak());
+        names.insert(place);
+        Some(PlaceTrigger { place, nth: None, held: None, after: None })
     }
 
     /// Returns the role and the kind of messages, if it is a place of a simulated protocol.

@@ -18,7 +18,8 @@ fn actions(
     serving: &[u16],
 ) -> Vec<NemesisAction> {
     let now = BEGIN + Duration::from_millis(millis);
-    let (primaries, serving) = (nodes(primaries), nodes(serving));
+    let primaries = nodes(primaries);
+    let serving = nodes(serving);
     executor.due_actions(&ClusterView {
         now,
         nodes: NodeId::all(3),

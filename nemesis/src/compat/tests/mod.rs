@@ -1,4 +1,5 @@
-//! The behaviour that was released. It passes through the conversions in both directions, and so tests the rest of the crate too.
+//! The behaviour that was released. It passes through the conversions in both directions, and so tests the
+//! rest of the crate too.
 
 mod draws;
 mod executor;

@@ -60,7 +60,8 @@ fn a_fault_is_repaired_before_the_next_conflicting_one() {
 
 #[test]
 fn kinds_overlap_sometimes_and_sometimes_no_fault_is_active() {
-    let (mut overlaps, mut quiets) = (0, 0);
+    let mut overlaps = 0;
+    let mut quiets = 0;
     for seed in 0..50 {
         let mut broken: i32 = 0;
         for PlanStep { intent, .. } in drawn(&FaultKind::ALL, 5, 60, seed).0 {
@@ -110,7 +111,8 @@ fn span(low: u64, high: u64) -> Option<DurationRange> {
 #[test]
 fn given_durations_are_kept() {
     let kinds = [FaultKind::Partition, FaultKind::Packets, FaultKind::Clock];
-    let (start, stop) = (SECOND * 10, Some(SECOND * 40));
+    let start = SECOND * 10;
+    let stop = Some(SECOND * 40);
     let given = NemesisSpec {
         between: span(2_000, 4_000),
         lasting: span(500, 1_500),
@@ -140,7 +142,8 @@ fn given_durations_are_kept() {
 fn weights_set_how_often_a_fault_is_repeated() {
     let spec = |kind, weight| FaultSpec { weight, ..FaultSpec::from(kind) };
     let list = vec![spec(FaultKind::Kill, 9), spec(FaultKind::Partition, 1)];
-    let (mut kills, mut partitions) = (0, 0);
+    let mut kills = 0;
+    let mut partitions = 0;
     for seed in 0..20 {
         let plan = plan(&NemesisSpec::new(list.clone(), SECOND), SECOND * 120, Rng::new(seed));
         let faults = faults(&plan);
@@ -212,7 +215,8 @@ fn all_kinds_come_and_overlap_unless_they_conflict() {
         let style = PlanStyle { rounds: true, ..PlanStyle::default() };
         let plan = styled_plan(&specs, &style, Duration::from_secs(10), Rng::new(seed)).unwrap();
         assert!(plan.0.is_sorted_by(|a, b| a.at < b.at), "seed {seed}");
-        let (mut active, mut all) = (BTreeSet::new(), BTreeSet::new());
+        let mut active = BTreeSet::new();
+        let mut all = BTreeSet::new();
         for PlanStep { intent, .. } in &plan.0 {
             let kind = intent.kind();
             active.remove(&kind);

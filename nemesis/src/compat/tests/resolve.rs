@@ -46,7 +46,8 @@ fn packet_faults_affect_every_link_once() {
 #[test]
 fn spare_nodes_join_and_at_least_three_members_remain() {
     let leads = || Selector::Primaries;
-    let (join, leave) = (vec![NodeId(9)], vec![NodeId(2)]);
+    let join = vec![NodeId(9)];
+    let leave = vec![NodeId(2)];
     let grown = Fault::Members { join: join.clone(), leave: Vec::new() };
     assert_eq!(resolved(Intent::Members(Turnover::Grow)), Ok(grown));
     let replaced = Fault::Members { join, leave: leave.clone() };

@@ -15,7 +15,8 @@ fn equal_seeds_draw_equal_swarms() {
 #[test]
 fn about_half_of_the_faults_are_omitted_and_never_all() {
     let count = FaultKind::survivable().count();
-    let (mut sizes, mut mixes) = (0, BTreeSet::new());
+    let mut sizes = 0;
+    let mut mixes = BTreeSet::new();
     for seed in 0..400 {
         let kinds = swarm(all(), &[], &Rng::new(seed)).kinds();
         assert!(!kinds.is_empty());

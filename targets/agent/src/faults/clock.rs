@@ -6,8 +6,8 @@ use linux::process;
 /// Clocks of two processes that differ by less than this, in nanoseconds, show the same time.
 const SAME: i64 = 1_000_000;
 
-/// The clocks of a node's process and its descendants. They show the true time until a clock fault changes them, and again
-/// when this is dropped.
+/// The clocks of a node's process and its descendants. They show the true time until a clock fault changes
+/// them, and again when this is dropped.
 #[derive(Debug, Default)]
 pub struct ProcessClocks {
     /// The changed clocks, one for each process; the first is that of the node's process itself.
@@ -18,13 +18,13 @@ pub struct ProcessClocks {
 pub type ClocksBeforeAfter = (ClockShifts, ClockShifts);
 
 impl ProcessClocks {
-    /// Changes the wall clock and the monotonic clock of the process `pid` and of its descendants, and returns the
-    /// clocks of the process before and after the change. If the last change was for another process, the clocks of
-    /// that one are restored.
+    /// Changes the wall clock and the monotonic clock of the process `pid` and of its descendants, and
+    /// returns the clocks of the process before and after the change. If the last change was for another
+    /// process, the clocks of that one are restored.
     ///
     /// # Errors
-    /// If the process has ended, one of the processes may not be traced, or the change is invalid. If only the clocks
-    /// of a descendant cannot be changed, those of the process have changed already.
+    /// If the process has ended, one of the processes may not be traced, or the change is invalid. If only
+    /// the clocks of a descendant cannot be changed, those of the process have changed already.
     pub fn change(
         &mut self,
         pid: i32,
@@ -38,7 +38,9 @@ impl ProcessClocks {
         let old = first.shifts()?;
         first.change(wall, monotonic)?;
         let new = first.shifts()?;
-        others.iter().try_for_each(|other| unless_ended(follow(other, &new)).map(drop))?;
+        for other in others.iter() {
+            unless_ended(follow(other, &new)).map(drop)?;
+        }
         Ok((old, new))
     }
 
@@ -63,11 +65,13 @@ impl ProcessClocks {
         Ok(())
     }
 
-    /// Restores the true clocks of the processes that were changed last, and returns the clocks before and after that;
-    /// `None` if no clocks were changed. The monotonic clock stays as far ahead or behind as it is, because it never jumps.
+    /// Restores the true clocks of the processes that were changed last, and returns the clocks before and
+    /// after that; `None` if no clocks were changed. The monotonic clock stays as far ahead or behind as it
+    /// is, because it never jumps.
     ///
     /// # Errors
-    /// If the process has ended or can no longer be traced. The clocks that could not be restored can be tried again.
+    /// If the process has ended or can no longer be traced. The clocks that could not be restored can be
+    /// tried again.
     pub fn restore(&mut self) -> Option<Result<ClocksBeforeAfter, ClockError>> {
         let (pid, old) = self.skews.first().map(|first| (first.pid(), first.shifts()))?;
         // Without the changed code, a monotonic clock that is behind would jump to the true time.
@@ -90,7 +94,9 @@ impl ProcessClocks {
                 Restored::Wholly => 0,
                 Restored::Ahead(ahead) => ahead,
             };
-            results.try_for_each(|other| unless_ended(other).map(drop))?;
+            for other in results {
+                unless_ended(other).map(drop)?;
+            }
             Ok((old, ClockShifts { wall: shift(0), monotonic: shift(ahead) }))
         }))
     }
@@ -104,7 +110,8 @@ fn follow(process: &Skew, to: &ClockShifts) -> Result<(), ClockError> {
         return Ok(());
     }
     let wall = ClockChange { jump: Jump::To(to.wall.ahead_ns), rate_ppm: to.wall.rate_ppm };
-    // A monotonic clock cannot jump back. A fixed target could lie behind it by the time of the change, if it runs fast.
+    // A monotonic clock cannot jump back. A fixed target could lie behind it by the time of the change, if it
+    // runs fast.
     let jump = Jump::By((to.monotonic.ahead_ns - now.monotonic.ahead_ns).max(0));
     process.change(wall, ClockChange { jump, rate_ppm: to.monotonic.rate_ppm })
 }
@@ -145,7 +152,7 @@ mod tests {
         let traced = tracer.spawn().map(|mut tracer| {
             let mut answer = String::new();
             BufReader::new(tracer.stdout.take().unwrap()).read_line(&mut answer).unwrap();
-            let refused = (answer == "0\n").then(|| clocks.restore());
+            let refused = if answer == "0\n" { Some(clocks.restore()) } else { None };
             tracer.kill().unwrap();
             tracer.wait().unwrap();
             refused
@@ -180,8 +187,8 @@ mod tests {
         let mut output = BufReader::new(parent.stdout.take().unwrap()).lines().map_while(Result::ok);
         // The command may be a script that executes the interpreter, which would then begin with true clocks.
         assert_eq!(output.next().as_deref(), Some("ready"));
-        let (mut clocks, stopped) =
-            (ProcessClocks::default(), ClockChange { rate_ppm: 0, ..ClockChange::STEADY });
+        let mut clocks = ProcessClocks::default();
+        let stopped = ClockChange { rate_ppm: 0, ..ClockChange::STEADY };
         clocks.change(parent.id().cast_signed(), ClockChange::STEADY, stopped).unwrap();
         sleep(Duration::from_millis(300));
         input.write_all(b"1").unwrap();

@@ -7,17 +7,19 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::time::SystemTime;
 
-/// The name of the directory with the snapshot for rollbacks, which is beside the data directory. The commands of a
-/// definition have files there too, so it must be no common word.
+/// The name of the directory with the snapshot for rollbacks, which is beside the data directory. The
+/// commands of a definition have files there too, so it must be no common word.
 const COPY: &str = "before-rollback";
-/// The name of the directory with the snapshot from before the last corruption, which is beside the data directory.
+/// The name of the directory with the snapshot from before the last corruption, which is beside the data
+/// directory.
 const BEFORE: &str = "before-damage";
 
-/// The minimum size of a file for bit rot, which flips a bit in the first half of the file: the last record should
-/// stay intact, and it is hardly ever as long as half of such a file.
+/// The minimum size of a file for bit rot, which flips a bit in the first half of the file: the last record
+/// should stay intact, and it is hardly ever as long as half of such a file.
 const MIN_ROT_SIZE: u64 = 4096;
 
-/// A node's data directory, with two snapshots beside it: one for rollbacks, and one from before the last corruption.
+/// A node's data directory, with two snapshots beside it: one for rollbacks, and one from before the last
+/// corruption.
 #[derive(Debug, Clone)]
 pub struct DataDirectory(PathBuf);
 
@@ -54,8 +56,9 @@ impl DataDirectory {
         disk::snapshot(&self.0, &copy).map_err(describe)
     }
 
-    /// Corrupts the data in the way that `damage` says, and returns a description of what was changed. `seed` determines the
-    /// place. The node must not be running. A rollback restores the last snapshot that [`DataDirectory::take_snapshot`] took.
+    /// Corrupts the data in the way that `damage` says, and returns a description of what was changed. `seed`
+    /// determines the place. The node must not be running. A rollback restores the last snapshot that
+    /// [`DataDirectory::take_snapshot`] took.
     ///
     /// # Errors
     /// If there is nothing to corrupt, or the disk fails. Then the data is restored.
@@ -134,7 +137,8 @@ impl DataDirectory {
         disk::restore(&self.0.with_file_name(BEFORE), &self.0).map_err(describe)
     }
 
-    /// Returns the path of a named file, which must be in the data directory. Of the files that fit a name with `*`, the seed chooses one.
+    /// Returns the path of a named file, which must be in the data directory. Of the files that fit a name
+    /// with `*`, the seed chooses one.
     fn file(&self, named: &str, seed: u64) -> Result<PathBuf, String> {
         let path = Path::new(named);
         if !path.components().all(|part| matches!(part, Component::Normal(_))) {
@@ -148,8 +152,8 @@ impl DataDirectory {
             let fits = |path: &Path| {
                 path.strip_prefix(&self.0).is_ok_and(|name| matches_pattern(named, &name.to_string_lossy()))
             };
-            let fitting =
-                Vec::from_iter(files(&self.0).into_iter().map(|file| file.path).filter(|path| fits(path)));
+            let fitting: Vec<_> =
+                files(&self.0).into_iter().map(|file| file.path).filter(|path| fits(path)).collect();
             path = Rng::new(seed)
                 .split("file")
                 .pick(&fitting)
@@ -167,10 +171,12 @@ impl DataDirectory {
         }
     }
 
-    /// Chooses one of the files that are long enough for rot; if there is none, the longest. Half of the seeds choose by size, as
-    /// a disk does. The others give each file the same chance, so that a large one does not hide the rest.
+    /// Chooses one of the files that are long enough for rot; if there is none, the longest. Half of the
+    /// seeds choose by size, as a disk does. The others give each file the same chance, so that a large one
+    /// does not hide the rest.
     fn any_for_rot(&self, seed: u64) -> Result<PathBuf, String> {
-        let (mut found, mut rng) = (files(&self.0), Rng::new(seed).split("file"));
+        let mut found = files(&self.0);
+        let mut rng = Rng::new(seed).split("file");
         let longest = found.iter().map(|file| file.length).max().unwrap_or(0);
         found.retain(|file| file.length >= MIN_ROT_SIZE.min(longest));
 
@@ -230,9 +236,9 @@ mod tests {
     fn a_pattern_selects_each_file_that_fits_it_and_no_other() {
         let place = tempfile::tempdir().unwrap();
         fs::create_dir(place.path().join("snap")).unwrap();
-        ["snap/1.db", "snap/2.db", "snap/3.tmp", "4.db"]
-            .iter()
-            .for_each(|name| fs::write(place.path().join(name), "x").unwrap());
+        for name in ["snap/1.db", "snap/2.db", "snap/3.tmp", "4.db"].iter() {
+            fs::write(place.path().join(name), "x").unwrap();
+        }
 
         let data = DataDirectory::at(place.path().to_owned());
         let chosen =

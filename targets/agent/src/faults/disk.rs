@@ -6,8 +6,9 @@ use linux::disk::{self, DiskCounters, DiskFaults, LossyDisk, NameDurability, Pow
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The disk with the node's data directory. It is an ordinary disk until [`Disk::mount`] mounts a lossy disk over the
-/// directory: a FUSE file system that can lose unsynced data and fail. The lossy disk is unmounted when this is dropped.
+/// The disk with the node's data directory. It is an ordinary disk until [`Disk::mount`] mounts a lossy disk
+/// over the directory: a FUSE file system that can lose unsynced data and fail. The lossy disk is unmounted
+/// when this is dropped.
 #[derive(Debug)]
 pub struct Disk {
     data: PathBuf,
@@ -20,8 +21,8 @@ impl Disk {
         Disk { data, lossy: None }
     }
 
-    /// Mounts a lossy disk, a FUSE file system that can lose unsynced data, over the data directory. A mount that a killed
-    /// agent has left there is removed first.
+    /// Mounts a lossy disk, a FUSE file system that can lose unsynced data, over the data directory. A mount
+    /// that a killed agent has left there is removed first.
     ///
     /// # Errors
     /// If the lossy disk cannot be mounted.
@@ -34,8 +35,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Simulates a power failure, and returns what was lost: all unsynced data or, if `tear` contains a random seed, a random
-    /// part of it.
+    /// Simulates a power failure, and returns what was lost: all unsynced data or, if `tear` contains a
+    /// random seed, a random part of it.
     ///
     /// # Errors
     /// If the disk is not a lossy one, or the data directory below it cannot be changed.
@@ -57,8 +58,8 @@ impl Disk {
         answer.map_err(|why| why.to_string())
     }
 
-    /// Sets the faults of the lossy disk, such as failing writes, in place of earlier ones. Returns the disk's counters from
-    /// before, so that a comparison with later ones shows the effect.
+    /// Sets the faults of the lossy disk, such as failing writes, in place of earlier ones. Returns the
+    /// disk's counters from before, so that a comparison with later ones shows the effect.
     ///
     /// # Errors
     /// If the disk is not a lossy one, or it cannot apply the faults.
@@ -68,8 +69,8 @@ impl Disk {
         disk.set_faults(faults).map(|()| before).map_err(|why| why.to_string())
     }
 
-    /// Calls `change`, which changes the data of the stopped node, and returns the result. Faults of the disk do not affect
-    /// that: a change that fails halfway would lose the data.
+    /// Calls `change`, which changes the data of the stopped node, and returns the result. Faults of the disk
+    /// do not affect that: a change that fails halfway would lose the data.
     pub fn without_faults<T>(&self, change: impl FnOnce() -> T) -> T {
         match &self.lossy {
             Some(disk) => disk.without_faults(change),
@@ -89,8 +90,8 @@ impl Disk {
         self.lossy.as_ref().ok_or_else(|| "the node has an ordinary disk, not a lossy one".to_owned())
     }
 
-    /// Unmounts the lossy disk and keeps all changes of the data, also unsynced ones. Also removes the mounts that a
-    /// killed agent has left in the node's directory.
+    /// Unmounts the lossy disk and keeps all changes of the data, also unsynced ones. Also removes the mounts
+    /// that a killed agent has left in the node's directory.
     ///
     /// # Errors
     /// If a mount cannot be removed; then it can be tried again.
@@ -105,7 +106,8 @@ impl Disk {
     }
 }
 
-/// Unmounts the lossy disks at or below this path whose FUSE server has ended. Killed agents leave them behind.
+/// Unmounts the lossy disks at or below this path whose FUSE server has ended. Killed agents leave them
+/// behind.
 ///
 /// # Errors
 /// If one cannot be removed.

@@ -11,8 +11,8 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Injects faults into one node on this machine. The caller ensures that the processes which it names are the node's. Each
-/// kind of fault has its own lock, because one may wait for the repair of another.
+/// Injects faults into one node on this machine. The caller ensures that the processes which it names are the
+/// node's. Each kind of fault has its own lock, because one may wait for the repair of another.
 #[derive(Debug, Default)]
 pub struct NodeFaults {
     clocks: Mutex<ProcessClocks>,
@@ -31,7 +31,8 @@ impl NodeFaults {
     /// # Errors
     /// Why it failed, or that it is about something else.
     pub fn run(&self, request: Request, data: &Path) -> Result<Answer, String> {
-        let (done, directory) = (|()| Answer::Done, || DataDirectory::at(data.to_owned()));
+        let done = |()| Answer::Done;
+        let directory = || DataDirectory::at(data.to_owned());
         match request {
             Request::Wall => {
                 let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -6,12 +6,12 @@ use linux::net::{FrameCounts, Impairment, InputFilter, Namespace, NetError, expl
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-/// The name of the nftables table. It belongs to this process: when that ends, for whatever reason, the kernel
-/// removes the table, and every packet comes in again.
+/// The name of the nftables table. It belongs to this process: when that ends, for whatever reason, the
+/// kernel removes the table, and every packet comes in again.
 const TABLE: &str = "tribunal";
 
-/// The faults of the packets that this machine receives, by their source address: packets can be dropped, delayed, lost or
-/// changed. No nftables table is created before the first fault.
+/// The faults of the packets that this machine receives, by their source address: packets can be dropped,
+/// delayed, lost or changed. No nftables table is created before the first fault.
 #[derive(Debug)]
 pub struct PacketFaults {
     filter: Option<InputFilter>,
@@ -21,13 +21,14 @@ pub struct PacketFaults {
 }
 
 impl PacketFaults {
-    /// Creates the state without faults. `protected` are the addresses of the controller, whose packets are never affected.
+    /// Creates the state without faults. `protected` are the addresses of the controller, whose packets are
+    /// never affected.
     pub fn new(protected: Vec<IpAddr>) -> PacketFaults {
         PacketFaults { filter: None, silence: None, protected, addresses: BTreeSet::new() }
     }
 
-    /// Sets the faults of the packets from each of these addresses, in place of earlier ones. Those of other addresses
-    /// do not change. `seed` determines which packets random faults affect.
+    /// Sets the faults of the packets from each of these addresses, in place of earlier ones. Those of other
+    /// addresses do not change. `seed` determines which packets random faults affect.
     ///
     /// # Errors
     /// If one of the faults would affect the controller, or the kernel refuses.
@@ -47,7 +48,8 @@ impl PacketFaults {
             let these = conditions.iter().filter(|(_, condition)| which(condition));
             these.map(|(address, _)| *address).collect()
         };
-        let (cut, open) = (all(&|condition| condition.cut), all(&|condition| !condition.cut));
+        let cut = all(&|condition| condition.cut);
+        let open = all(&|condition| !condition.cut);
         let mut policies: Vec<Impairment> = Vec::new();
         for condition in conditions.values() {
             if !policies.contains(&condition.policy) {
@@ -66,8 +68,8 @@ impl PacketFaults {
         done.map_err(|why| why.to_string())
     }
 
-    /// Makes the node with the process `pid` as silent as a machine without power, towards `peers` and its clients. Other traffic
-    /// of this machine is not affected.
+    /// Makes the node with the process `pid` as silent as a machine without power, towards `peers` and its
+    /// clients. Other traffic of this machine is not affected.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -94,8 +96,8 @@ impl PacketFaults {
         self.addresses.clear();
     }
 
-    /// Returns how many incoming packets were received, dropped or changed, by source address. Only addresses that were
-    /// passed to [`PacketFaults::set`] are counted, from the first call on that set a fault.
+    /// Returns how many incoming packets were received, dropped or changed, by source address. Only addresses
+    /// that were passed to [`PacketFaults::set`] are counted, from the first call on that set a fault.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -122,8 +124,8 @@ pub fn can_cut() -> Result<(), String> {
     open(&format!("{TABLE}-cut"))?.check_cut().map_err(|why| why.to_string())
 }
 
-/// Checks whether packets can be delayed, lost or changed on this machine, by delaying a datagram that this process sends to
-/// itself.
+/// Checks whether packets can be delayed, lost or changed on this machine, by delaying a datagram that this
+/// process sends to itself.
 ///
 /// # Errors
 /// If they cannot: why, and what to do about it.
@@ -160,7 +162,8 @@ mod tests {
 
     #[test]
     fn the_controller_is_never_cut() {
-        let (controller, other): (IpAddr, IpAddr) = ([10, 55, 0, 254].into(), [10, 56, 0, 2].into());
+        let controller: IpAddr = [10, 55, 0, 254].into();
+        let other: IpAddr = [10, 56, 0, 2].into();
         let mut faults = PacketFaults::new(vec![controller]);
         let delay = Impairment { delay: Duration::from_millis(1), ..Impairment::default() };
         for harm in [

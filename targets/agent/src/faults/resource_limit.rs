@@ -1,8 +1,8 @@
 //! Limits on the processor time and memory of the node's processes, in a control group of their own.
 //!
-//! The group's name identifies the agent: its PID namespace, its pid and its start time. So a group is known to be a
-//! leftover when its agent has ended, and hosts that share a hierarchy of control groups, as containers do, do not
-//! remove each other's groups.
+//! The group's name identifies the agent: its PID namespace, its pid and its start time. So a group is known
+//! to be a leftover when its agent has ended, and hosts that share a hierarchy of control groups, as
+//! containers do, do not remove each other's groups.
 
 use linux::cgroup::{self, AppliedLimit, CgroupError, CgroupStats, Limit, SavedSettings};
 use linux::process::{self, Process, pid_namespace};
@@ -11,7 +11,8 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The prefix of the groups' names. Groups of a controller on this machine have a number after the first dash.
+/// The prefix of the groups' names. Groups of a controller on this machine have a number after the first
+/// dash.
 const PREFIX: &str = "tribunal-agent-";
 /// How long a thawed process may take to end if it was killed while it was frozen.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -20,20 +21,22 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 pub enum Group<'a> {
     /// A new one with this name.
     New(String),
-    /// That of the node's container. The function first gets its settings, to check them or to record how to restore them.
+    /// That of the node's container. The function first gets its settings, to check them or to record how to
+    /// restore them.
     Existing(&'a dyn Fn(&SavedSettings) -> Result<(), CgroupError>),
 }
 
-/// The current limit on the processor time or memory of the node's processes, or their freeze: none at first, and at most one
-/// at a time. It is removed with its control group when this is dropped.
+/// The current limit on the processor time or memory of the node's processes, or their freeze: none at first,
+/// and at most one at a time. It is removed with its control group when this is dropped.
 #[derive(Debug, Default)]
 pub struct ResourceLimit {
     limit: Option<AppliedLimit>,
 }
 
 impl ResourceLimit {
-    /// Applies this limit to the process `pid` and its process group, in place of an earlier limit of any resource. Returns the
-    /// kernel's statistics of the control group, with which later ones are compared to see the effect.
+    /// Applies this limit to the process `pid` and its process group, in place of an earlier limit of any
+    /// resource. Returns the kernel's statistics of the control group, with which later ones are compared to
+    /// see the effect.
     ///
     /// # Errors
     /// If the kernel refuses. Then there is no limit.
@@ -80,24 +83,30 @@ impl ResourceLimit {
     }
 }
 
-/// Checks whether limits on processor time and memory, and freezes, work on this machine. Each is tried on a process that is
-/// started for this purpose.
+/// Checks whether limits on processor time and memory, and freezes, work on this machine. Each is tried on a
+/// process that is started for this purpose.
 ///
 /// # Errors
 /// If not: why, and what to do about it.
 pub fn check_support() -> Result<(), String> {
     let name = name("probe")?;
     let limits = [Limit::Cpu { permille: 100 }, Limit::Memory { spare: 1 << 30 }, Limit::Freeze];
-    limits.into_iter().try_for_each(|limit| cgroup::check_support(&name, limit))
+    for limit in limits {
+        cgroup::check_support(&name, limit)?;
+    }
+    Ok(())
 }
 
-/// Removes the control groups of agents of this host that were killed. Their nodes were killed with them, but frozen
-/// processes end only when they are thawed, and this waits up to 2 s for them.
+/// Removes the control groups of agents of this host that were killed. Their nodes were killed with them, but
+/// frozen processes end only when they are thawed, and this waits up to 2 s for them.
 ///
 /// # Errors
 /// If one cannot be removed.
 pub fn remove_leftover_groups() -> Result<(), String> {
-    cgroup::find(PREFIX).iter().filter(|group| is_leftover(group)).try_for_each(|group| remove_group(group))
+    for group in cgroup::find(PREFIX).iter().filter(|group| is_leftover(group)) {
+        remove_group(group)?;
+    }
+    Ok(())
 }
 
 fn remove_group(group: &Path) -> Result<(), String> {
@@ -162,7 +171,8 @@ mod tests {
         while node_processes(child.id()).len() < 2 {
             sleep(Duration::from_millis(2));
         }
-        let (mut limit, group) = (ResourceLimit::default(), || Group::New(name("node").unwrap()));
+        let mut limit = ResourceLimit::default();
+        let group = || Group::New(name("node").unwrap());
         assert!(limit.apply(child.id(), Limit::Freeze, group()).unwrap().frozen);
         let path = cgroup::find(&name("node").unwrap()).remove(0);
         let members = fs::read_to_string(path.join("cgroup.procs")).unwrap();

@@ -1,8 +1,8 @@
 //! Checks from which of this machine's addresses connections to other nodes leave.
 //!
-//! A cut drops packets by their source address. A machine with several addresses sends from the one that the kernel
-//! prefers, unless a program binds its socket first. So a cut works for a program only if its connections leave from
-//! the address that the other nodes have for this machine.
+//! A cut drops packets by their source address. A machine with several addresses sends from the one that the
+//! kernel prefers, unless a program binds its socket first. So a cut works for a program only if its
+//! connections leave from the address that the other nodes have for this machine.
 
 use std::fs;
 use std::io;
@@ -21,7 +21,8 @@ type Connection = (SocketAddr, SocketAddr);
 /// The source address of the packets to one peer, as far as it is known.
 #[derive(Debug, PartialEq, Eq)]
 enum Source {
-    /// Connections leave from the expected address; or there are none, and the kernel would not choose another one.
+    /// Connections leave from the expected address; or there are none, and the kernel would not choose
+    /// another one.
     Right,
     /// Connections leave from this address instead of the expected one.
     Wrong(IpAddr),
@@ -29,9 +30,10 @@ enum Source {
     Unknown(IpAddr),
 }
 
-/// Checks that this machine's connections to `port` of these peers leave from the address `from`. The peers drop the packets
-/// of a cut link by that address. If there is no connection to a peer, and the kernel would choose another address for one,
-/// this waits up to 500 ms for a connection; without a running node (`node_runs` is false) it returns `Ok`.
+/// Checks that this machine's connections to `port` of these peers leave from the address `from`. The peers
+/// drop the packets of a cut link by that address. If there is no connection to a peer, and the kernel would
+/// choose another address for one, this waits up to 500 ms for a connection; without a running node
+/// (`node_runs` is false) it returns `Ok`.
 ///
 /// # Errors
 /// If connections leave from another address, or may do so; the text names that address.
@@ -71,8 +73,8 @@ pub fn check_source(from: IpAddr, peers: &[IpAddr], port: u16, node_runs: bool) 
     }
 }
 
-/// Determines the source address of the packets to the peer at `to`. `open` are the open connections of this machine;
-/// `preferred` returns the address that the kernel would choose for a new one.
+/// Determines the source address of the packets to the peer at `to`. `open` are the open connections of this
+/// machine; `preferred` returns the address that the kernel would choose for a new one.
 fn source(
     from: IpAddr,
     to: SocketAddr,
@@ -88,8 +90,8 @@ fn source(
     }
 }
 
-/// Returns the source address that the kernel gives to connections of a program that does not choose one. Nothing is
-/// sent.
+/// Returns the source address that the kernel gives to connections of a program that does not choose one.
+/// Nothing is sent.
 fn preferred(to: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).ok()?;
@@ -107,7 +109,8 @@ fn connections() -> io::Result<Vec<Connection>> {
 
 fn connection(line: &str) -> Option<Connection> {
     let mut fields = line.split_whitespace().skip(1);
-    let (local, remote) = (fields.next()?, fields.next()?);
+    let local = fields.next()?;
+    let remote = fields.next()?;
     IN_USE.contains(&fields.next()?).then_some((address(local)?, address(remote)?))
 }
 
@@ -157,7 +160,9 @@ mod tests {
 
     #[test]
     fn the_source_is_that_of_open_connections_or_the_kernels_choice() {
-        let (from, other, to) = (ip("10.0.0.1"), ip("10.0.0.9"), SocketAddr::new(ip("10.0.0.2"), PORT));
+        let from = ip("10.0.0.1");
+        let other = ip("10.0.0.9");
+        let to = SocketAddr::new(ip("10.0.0.2"), PORT);
         let open = |local: IpAddr| vec![(SocketAddr::new(local, 40000), to)];
         assert_eq!(source(from, to, &open(from), || Some(other)), Source::Right, "the socket was bound");
         assert_eq!(source(from, to, &open(other), || Some(from)), Source::Wrong(other));
@@ -171,7 +176,8 @@ mod tests {
 
     /// Returns a machine with two addresses on one interface, and another machine that is connected to it.
     fn machines() -> (Namespace, Namespace) {
-        let (here, there) = (Namespace::create().unwrap(), Namespace::create().unwrap());
+        let here = Namespace::create().unwrap();
+        let there = Namespace::create().unwrap();
         let lay = || {
             let mut links = Links::here().unwrap();
             links.create_bridge("b0", [2, 0, 0, 0, 0, 1]).unwrap();
@@ -182,7 +188,9 @@ mod tests {
             // The kernel prefers the address that was added first.
             links.add_address("b0", ip("10.99.0.9"), 24).unwrap();
             links.add_address("b0", ip("10.99.0.1"), 24).unwrap();
-            ["b0", "c0", "lo"].into_iter().for_each(|name| links.up(name).unwrap());
+            for name in ["b0", "c0", "lo"] {
+                links.up(name).unwrap();
+            }
         };
         here.inside(lay).unwrap();
         let answer = || {
@@ -198,7 +206,9 @@ mod tests {
     #[ignore = "real: needs root"]
     fn a_node_that_bypasses_a_cut_by_a_second_address_is_reported() {
         assert!(is_privileged(), "only root can create network namespaces");
-        let (known, other, peer) = (ip("10.99.0.1"), ip("10.99.0.9"), ip("10.99.0.2"));
+        let known = ip("10.99.0.1");
+        let other = ip("10.99.0.9");
+        let peer = ip("10.99.0.2");
         let (here, there) = machines();
         let listener = there.inside(|| TcpListener::bind((peer, PORT)).unwrap()).unwrap();
         let mut gate = InputFilter::open(&there, "tribunal-test").unwrap();

@@ -1,6 +1,7 @@
 //! Extended attributes (xattr(7)) of control groups, which exist as long as the group does.
 //!
-//! With them, a later process can restore the state of a group even if the process that changed it was killed.
+//! With them, a later process can restore the state of a group even if the process that changed it was
+//! killed.
 #![expect(unsafe_code, reason = "extended attributes have no interface in the standard library")]
 
 use super::error::CgroupError;
@@ -9,8 +10,8 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-/// Ordinary users may write `user` attributes, which control groups have since Linux 5.7; root may write `trusted`
-/// ones on every kernel.
+/// Ordinary users may write `user` attributes, which control groups have since Linux 5.7; root may write
+/// `trusted` ones on every kernel.
 const NAMESPACES: [&str; 2] = ["user", "trusted"];
 /// The longest value that the kernel accepts (`XATTR_SIZE_MAX`).
 const LONGEST: usize = 64 << 10;
@@ -21,8 +22,10 @@ const LONGEST: usize = 64 << 10;
 /// If the kernel does not support extended attributes of control groups, or this process may not write them.
 pub fn set(group: &Path, name: &str, value: &str) -> Result<(), CgroupError> {
     let set = |kind| {
-        let (path, name) = (text(group.as_os_str())?, text(OsStr::new(&format!("{kind}.{name}")))?);
-        let (bytes, length) = (value.as_ptr().cast(), value.len());
+        let path = text(group.as_os_str())?;
+        let name = text(OsStr::new(&format!("{kind}.{name}")))?;
+        let bytes = value.as_ptr().cast();
+        let length = value.len();
         // SAFETY: two strings that end with a zero; the pointer and the length are those of `value`.
         let done = unsafe { libc::setxattr(path.as_ptr(), name.as_ptr(), bytes, length, 0) };
         if done < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
@@ -32,24 +35,28 @@ pub fn set(group: &Path, name: &str, value: &str) -> Result<(), CgroupError> {
         .map_err(CgroupError::at("set an extended attribute of the cgroup", group))
 }
 
-/// Returns the extended attribute `name` of the control group at the path `group`; `None` if it has none of that name.
+/// Returns the extended attribute `name` of the control group at the path `group`; `None` if it has none of
+/// that name.
 pub fn get(group: &Path, name: &str) -> Option<String> {
     NAMESPACES.iter().find_map(|kind| {
-        let (path, name) = (text(group.as_os_str()).ok()?, text(OsStr::new(&format!("{kind}.{name}"))).ok()?);
+        let path = text(group.as_os_str()).ok()?;
+        let name = text(OsStr::new(&format!("{kind}.{name}"))).ok()?;
         let mut value = vec![0u8; LONGEST];
-        // SAFETY: two strings that end with a zero; the kernel writes at most `LONGEST` bytes into a buffer of that
-        // size.
+        // SAFETY: two strings that end with a zero; the kernel writes at most `LONGEST` bytes into a buffer
+        // of that size.
         let got = unsafe { libc::getxattr(path.as_ptr(), name.as_ptr(), value.as_mut_ptr().cast(), LONGEST) };
         value.truncate(usize::try_from(got).ok()?);
         String::from_utf8(value).ok()
     })
 }
 
-/// Removes the extended attribute `name` of the control group at the path `group`, if it has one of that name.
+/// Removes the extended attribute `name` of the control group at the path `group`, if it has one of that
+/// name.
 pub fn remove(group: &Path, name: &str) {
     for kind in NAMESPACES {
         if let (Ok(path), Ok(name)) = (text(group.as_os_str()), text(OsStr::new(&format!("{kind}.{name}")))) {
-            // SAFETY: two strings that end with a zero. It fails if there is no such attribute, which does no harm.
+            // SAFETY: two strings that end with a zero. It fails if there is no such attribute, which does no
+            // harm.
             unsafe { libc::removexattr(path.as_ptr(), name.as_ptr()) };
         }
     }

@@ -4,16 +4,19 @@ use super::hierarchy::{Controller, Hierarchy};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The files with the memory limits of a control group. Above `memory.high`, a process is not killed, but hardly runs.
+/// The files with the memory limits of a control group. Above `memory.high`, a process is not killed, but
+/// hardly runs.
 const LIMITS: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
 /// Version 1 shows the absence of a limit as a number above this one.
 const UNLIMITED: u64 = 1 << 60;
-/// The fields of `memory.stat` with memory that the kernel cannot take back without swapping: those of version 1, and of 2.
+/// The fields of `memory.stat` with memory that the kernel cannot take back without swapping: those of
+/// version 1, and of 2.
 const IN_USE: [&str; 8] =
     ["total_rss", "total_shmem", "anon", "shmem", "kernel_stack", "pagetables", "slab_unreclaimable", "sock"];
 
-/// Returns the number of bytes that this process can still use without swapping: what the machine has available, or what is left
-/// in one of its control groups if that is less. Returns `None` if the kernel does not report it.
+/// Returns the number of bytes that this process can still use without swapping: what the machine has
+/// available, or what is left in one of its control groups if that is less. Returns `None` if the kernel does
+/// not report it.
 pub fn available_memory() -> Option<u64> {
     let machine = available(&fs::read_to_string("/proc/meminfo").ok()?)?;
     Some(MemoryLimits::of_this_process().left().map_or(machine, |left| machine.min(left)))
@@ -45,8 +48,9 @@ impl MemoryLimits {
             let own = LIMITS
                 .iter()
                 .filter_map(|file| fs::read_to_string(group.join(file)).ok()?.trim().parse().ok());
-            // In a container, the groups above the mount point are hidden. Version 1 reports their limit nevertheless.
-            let hidden = (group == mount).then(|| sum(group, &["hierarchical_memory_limit"])).flatten();
+            // In a container, the groups above the mount point are hidden. Version 1 reports their limit
+            // nevertheless.
+            let hidden = if group == mount { sum(group, &["hierarchical_memory_limit"]) } else { None };
             Some((group.to_owned(), own.chain(hidden).min().filter(|limit| *limit < UNLIMITED)?))
         };
         MemoryLimits(
@@ -59,7 +63,8 @@ impl MemoryLimits {
         self.0.iter().map(|(_, limit)| *limit).min()
     }
 
-    /// Returns the number of bytes until one of the groups is full; `None` if there is no limit. The page cache counts as free.
+    /// Returns the number of bytes until one of the groups is full; `None` if there is no limit. The page
+    /// cache counts as free.
     pub fn left(&self) -> Option<u64> {
         self.0.iter().map(|(group, limit)| limit.saturating_sub(sum(group, &IN_USE).unwrap_or(0))).min()
     }

@@ -34,7 +34,8 @@ pub struct Hierarchy {
     pub unified: bool,
     /// The mount point.
     pub mount: PathBuf,
-    /// The control group that the mount point shows, as a path in the hierarchy; in a container it need not be `/`.
+    /// The control group that the mount point shows, as a path in the hierarchy; in a container it need not
+    /// be `/`.
     pub(super) root: String,
 }
 
@@ -56,8 +57,8 @@ impl Hierarchy {
         })
     }
 
-    /// Returns the path of the control group that contains the process `pid` in this hierarchy, which must be that of
-    /// `controller`.
+    /// Returns the path of the control group that contains the process `pid` in this hierarchy, which must be
+    /// that of `controller`.
     ///
     /// # Errors
     /// If there is no such process, or its group is not below the mount point.
@@ -79,8 +80,8 @@ impl Hierarchy {
 }
 
 /// Returns the hierarchy that has this controller; `None` if there is none. `mounts` is the text of
-/// `/proc/self/mountinfo`, and `has` checks whether the hierarchy of version 2 at a mount point has the controller.
-/// Hierarchies of version 1 come first: if one has the controller, that of version 2 lacks it.
+/// `/proc/self/mountinfo`, and `has` checks whether the hierarchy of version 2 at a mount point has the
+/// controller. Hierarchies of version 1 come first: if one has the controller, that of version 2 lacks it.
 pub(super) fn choose(mounts: &str, controller: Controller, has: impl Fn(&Path) -> bool) -> Option<Hierarchy> {
     let all: Vec<(String, Hierarchy)> = mounts.lines().filter_map(mounted).collect();
     let one = all.iter().find(|(options, hierarchy)| {
@@ -104,7 +105,8 @@ fn mounted(line: &str) -> Option<(String, Hierarchy)> {
         _ => return None,
     };
     let mut fields = mount.split(' ').skip(3);
-    let (root, mount) = (fields.next()?.to_owned(), PathBuf::from(fields.next()?));
+    let root = fields.next()?.to_owned();
+    let mount = PathBuf::from(fields.next()?);
     Some((filesystem.nth(1)?.to_owned(), Hierarchy { unified, mount, root }))
 }
 
@@ -117,12 +119,12 @@ fn group(lines: &str, unified: bool, controller: Controller) -> Option<String> {
             true => controllers.is_empty(),
             false => controllers.split(',').any(|name| name == controller.name()),
         };
-        ours.then(|| group.to_owned())
+        if ours { Some(group.to_owned()) } else { None }
     })
 }
 
-/// Returns the path of every control group with a name that begins with this prefix, in every mounted hierarchy: so the
-/// groups that a killed process has left can be found.
+/// Returns the path of every control group with a name that begins with this prefix, in every mounted
+/// hierarchy: so the groups that a killed process has left can be found.
 pub fn find(prefix: &str) -> Vec<PathBuf> {
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     find_below(mounts.lines().filter_map(mounted).map(|(_, hierarchy)| hierarchy.mount).collect(), prefix)
@@ -148,8 +150,8 @@ fn find_below(mut open: Vec<PathBuf>, prefix: &str) -> Vec<PathBuf> {
     found
 }
 
-/// Thaws the control group of the process `pid`, if it is frozen, so that the process can be killed: with version 1 of
-/// control groups, a frozen process cannot.
+/// Thaws the control group of the process `pid`, if it is frozen, so that the process can be killed: with
+/// version 1 of control groups, a frozen process cannot.
 ///
 /// # Errors
 /// If its group cannot be found or thawed.
@@ -157,8 +159,8 @@ pub fn thaw(pid: u32) -> Result<(), CgroupError> {
     thaw_all(&Hierarchy::with(Controller::Freezer)?.group_of(pid, Controller::Freezer)?)
 }
 
-/// Thaws all processes of the control group at this path, in version 1 or 2. The root group cannot be frozen and stays as
-/// it is.
+/// Thaws all processes of the control group at this path, in version 1 or 2. The root group cannot be frozen
+/// and stays as it is.
 pub(super) fn thaw_all(group: &Path) -> Result<(), CgroupError> {
     for (file, thawed) in [("freezer.state", "THAWED"), ("cgroup.freeze", "0")] {
         let file = group.join(file);
@@ -169,8 +171,8 @@ pub(super) fn thaw_all(group: &Path) -> Result<(), CgroupError> {
     Ok(())
 }
 
-/// Returns whether this is the path of the root control group of version 2, the only group there without a file
-/// `cgroup.type`. Also true for every group of version 1, because none has that file.
+/// Returns whether this is the path of the root control group of version 2, the only group there without a
+/// file `cgroup.type`. Also true for every group of version 1, because none has that file.
 pub(super) fn is_root(group: &Path) -> bool {
     !group.join("cgroup.type").exists()
 }

@@ -36,8 +36,8 @@ pub enum Limit {
     Freeze,
 }
 
-/// The kernel's statistics of a control group, which show whether a limit has an effect. Only the fields for the group's
-/// kind of limit are read; the others are zero or `false`.
+/// The kernel's statistics of a control group, which show whether a limit has an effect. Only the fields for
+/// the group's kind of limit are read; the others are zero or `false`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CgroupStats {
     /// The number of scheduling periods, of 100 ms or more, in which the group used up its processor time.
@@ -80,8 +80,8 @@ impl Limit {
 }
 
 impl AppliedLimit {
-    /// Applies a limit to the processes with these pids: moves them to a new control group called `name`, which has the
-    /// limit.
+    /// Applies a limit to the processes with these pids: moves them to a new control group called `name`,
+    /// which has the limit.
     ///
     /// # Errors
     /// If no such group can be created, or the processes cannot be moved. Then nothing has changed.
@@ -89,7 +89,8 @@ impl AppliedLimit {
         AppliedLimit::in_hierarchy(&Hierarchy::with(limit.controller())?, name, pids, limit)
     }
 
-    /// Applies a limit to the processes with these pids: moves them to a new control group called `name` in this hierarchy.
+    /// Applies a limit to the processes with these pids: moves them to a new control group called `name` in
+    /// this hierarchy.
     pub(super) fn in_hierarchy(
         hierarchy: &Hierarchy,
         name: &str,
@@ -106,13 +107,13 @@ impl AppliedLimit {
         Ok(limit)
     }
 
-    /// Applies a limit to the existing control group of the process `pid`, and so to every process in that group.
-    /// Before that, `note` gets the group's original settings, so that another process can restore them if this one
-    /// cannot.
+    /// Applies a limit to the existing control group of the process `pid`, and so to every process in that
+    /// group. Before that, `note` gets the group's original settings, so that another process can restore
+    /// them if this one cannot.
     ///
     /// # Errors
-    /// If the group cannot be found or written, is the root group, or also contains this process; and the errors of `note`.
-    /// Then nothing has changed.
+    /// If the group cannot be found or written, is the root group, or also contains this process; and the
+    /// errors of `note`. Then nothing has changed.
     pub fn in_existing_group(
         pid: u32,
         limit: Limit,
@@ -135,8 +136,8 @@ impl AppliedLimit {
         AppliedLimit { limit, hierarchy, group, owns_group, before, stats_before, released: false }
     }
 
-    /// Returns the current statistics, but with the counters from just before the limit was set. Later ones are no baseline: a process
-    /// can reach its limit at once, and be killed for it.
+    /// Returns the current statistics, but with the counters from just before the limit was set. Later ones
+    /// are no baseline: a process can reach its limit at once, and be killed for it.
     ///
     /// # Errors
     /// If the control group no longer exists.
@@ -151,8 +152,8 @@ impl AppliedLimit {
         self.limit
     }
 
-    /// Applies the limit to the processes with these pids as well: moves them to its control group. Processes that have
-    /// ended meanwhile are skipped.
+    /// Applies the limit to the processes with these pids as well: moves them to its control group. Processes
+    /// that have ended meanwhile are skipped.
     ///
     /// # Errors
     /// If they cannot be moved.
@@ -160,7 +161,8 @@ impl AppliedLimit {
         members::enter(&self.hierarchy, self.limit.controller(), &self.group, pids)
     }
 
-    /// Returns the kernel's current statistics of the control group, which show whether the limit has an effect.
+    /// Returns the kernel's current statistics of the control group, which show whether the limit has an
+    /// effect.
     ///
     /// # Errors
     /// If the control group no longer exists.
@@ -186,8 +188,8 @@ impl AppliedLimit {
         Ok(stats)
     }
 
-    /// Removes the limit: restores the original settings of its control group or, if the group was created for it, removes
-    /// the group. If the limit was removed already, nothing happens.
+    /// Removes the limit: restores the original settings of its control group or, if the group was created
+    /// for it, removes the group. If the limit was removed already, nothing happens.
     ///
     /// # Errors
     /// If the kernel refuses; then it can be tried again. A group that no longer exists is no error.
@@ -196,8 +198,8 @@ impl AppliedLimit {
             return Ok(());
         }
         let restored = self.before.restore().and_then(|()| self.wait_for_freezer(false));
-        // A group that was created for the limit is removed, so it does not matter whether its settings could be
-        // restored.
+        // A group that was created for the limit is removed, so it does not matter whether its settings could
+        // be restored.
         let done = if self.owns_group { members::remove_group(&self.group) } else { restored };
         let done = done.or_else(|why| if why.is_gone() { Ok(()) } else { Err(why) });
         self.released = done.is_ok();
@@ -245,8 +247,8 @@ impl AppliedLimit {
         })
     }
 
-    /// Waits until every process is frozen, or thawed. A process that waits for a disk is frozen when the disk has
-    /// answered.
+    /// Waits until every process is frozen, or thawed. A process that waits for a disk is frozen when the
+    /// disk has answered.
     fn wait_for_freezer(&self, frozen: bool) -> Result<(), CgroupError> {
         let deadline = Instant::now() + FREEZE_TIMEOUT;
         while self.limit == Limit::Freeze && self.stats()?.frozen != frozen && Instant::now() < deadline {
@@ -270,8 +272,8 @@ impl AppliedLimit {
     }
 }
 
-/// Calls `set` again if the kernel is busy. Version 1 of control groups reports that for a memory limit below the usage, which
-/// may have grown since it was read.
+/// Calls `set` again if the kernel is busy. Version 1 of control groups reports that for a memory limit below
+/// the usage, which may have grown since it was read.
 fn repeat_while_busy(mut set: impl FnMut() -> Result<(), CgroupError>) -> Result<(), CgroupError> {
     for _ in 1..ATTEMPTS {
         match set() {
@@ -322,7 +324,8 @@ mod tests {
     #[test]
     fn a_limit_that_could_not_be_removed_is_removed_by_the_next_attempt() {
         let place = tempfile::tempdir().unwrap();
-        let (group, file) = (place.path().to_owned(), place.path().join("cpu.max"));
+        let group = place.path().to_owned();
+        let file = place.path().join("cpu.max");
         fs::write(&file, "max").unwrap();
         let before = SavedSettings::of([file.clone()]).unwrap();
         let hierarchy = Hierarchy { unified: true, mount: group.clone(), root: "/".to_owned() };

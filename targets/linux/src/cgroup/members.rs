@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The extended attribute that names the original groups of the processes. Only groups of this program have it.
+/// The extended attribute that names the original groups of the processes. Only groups of this program have
+/// it.
 const ORIGINS: &str = "tribunal.origins";
 /// How long the last processes of a group may take to end, or to leave it.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,7 +27,8 @@ struct Origins {
 }
 
 impl Origins {
-    /// Parses the attribute: the first line is the group of most processes; each other line is a pid and its group.
+    /// Parses the attribute: the first line is the group of most processes; each other line is a pid and its
+    /// group.
     fn parse(note: &str) -> Origins {
         let mut lines = note.lines();
         let most = PathBuf::from(lines.next().unwrap_or_default());
@@ -52,8 +54,8 @@ impl Origins {
     }
 }
 
-/// Marks a new control group as one of this program, and records `from` as the group to which its processes are moved
-/// back when it is removed. `unified` is true for control groups of version 2.
+/// Marks a new control group as one of this program, and records `from` as the group to which its processes
+/// are moved back when it is removed. `unified` is true for control groups of version 2.
 ///
 /// # Errors
 /// If that cannot be recorded.
@@ -61,14 +63,15 @@ pub fn mark(group: &Path, from: &Path, unified: bool) -> Result<(), CgroupError>
     Origins { most: from.to_owned(), others: BTreeMap::new() }.keep(group, unified)
 }
 
-/// Returns whether this program, perhaps an earlier process of it, has created the control group at this path. For a group of
-/// version 1 this may be false even then, because not every kernel lets this program mark such a group.
+/// Returns whether this program, perhaps an earlier process of it, has created the control group at this
+/// path. For a group of version 1 this may be false even then, because not every kernel lets this program
+/// mark such a group.
 pub fn is_ours(group: &Path) -> bool {
     attributes::get(group, ORIGINS).is_some()
 }
 
-/// Moves the processes with these pids to `group`, a control group that this program has created for `controller`, and
-/// records their original groups. Processes that have ended meanwhile are skipped.
+/// Moves the processes with these pids to `group`, a control group that this program has created for
+/// `controller`, and records their original groups. Processes that have ended meanwhile are skipped.
 ///
 /// # Errors
 /// If one cannot be moved.
@@ -104,8 +107,8 @@ pub fn enter(
     Ok(())
 }
 
-/// Removes the control group at this path, which this program has created. Processes that are still in it are thawed and
-/// moved back to their original groups.
+/// Removes the control group at this path, which this program has created. Processes that are still in it are
+/// thawed and moved back to their original groups.
 ///
 /// # Errors
 /// If it cannot be removed.
@@ -120,12 +123,13 @@ pub fn remove_group(group: &Path) -> Result<(), CgroupError> {
 
 fn empty_and_remove(group: &Path) -> Result<(), CgroupError> {
     thaw_all(group)?;
-    let (origins, procs) = (Origins::of(group).unwrap_or_default(), group.join("cgroup.procs"));
+    let origins = Origins::of(group).unwrap_or_default();
+    let procs = group.join("cgroup.procs");
     let deadline = Instant::now() + REMOVAL_TIMEOUT;
     loop {
         let members = fs::read_to_string(&procs).map_err(CgroupError::at("read", &procs))?;
-        // Zero stands for a process outside of this PID namespace; if it were written back, it would mean this
-        // process.
+        // Zero stands for a process outside of this PID namespace; if it were written back, it would mean
+        // this process.
         for pid in members.lines().filter_map(|pid| pid.parse().ok()).filter(|pid| *pid != 0) {
             send_back(pid, &origins, group);
         }
@@ -139,8 +143,8 @@ fn empty_and_remove(group: &Path) -> Result<(), CgroupError> {
     }
 }
 
-/// Moves a process to the first of these groups that accepts it: its original group, that of most processes, one
-/// above the group. If none does, the group cannot be removed, and that is reported.
+/// Moves a process to the first of these groups that accepts it: its original group, that of most processes,
+/// one above the group. If none does, the group cannot be removed, and that is reported.
 fn send_back(pid: u32, origins: &Origins, group: &Path) {
     let own = origins.others.get(&pid).into_iter().chain([&origins.most]).map(PathBuf::as_path);
     let above = group.ancestors().skip(1).take_while(|above| above.join("cgroup.procs").exists());
@@ -153,8 +157,9 @@ fn put(pid: u32, group: &Path) -> io::Result<()> {
     io::Write::write_all(&mut procs, pid.to_string().as_bytes())
 }
 
-/// Returns whether this group may contain processes. In version 2 it may not if it enables controllers for its
-/// children: if that is only `cpu`, the kernel would accept the processes and turn the group into a threaded one.
+/// Returns whether this group may contain processes. In version 2 it may not if it enables controllers for
+/// its children: if that is only `cpu`, the kernel would accept the processes and turn the group into a
+/// threaded one.
 fn takes_processes(group: &Path) -> bool {
     let handed_down = fs::read_to_string(group.join("cgroup.subtree_control")).unwrap_or_default();
     handed_down.trim().is_empty() || is_root(group)
@@ -176,7 +181,8 @@ mod tests {
     #[test]
     fn processes_are_moved_only_to_groups_that_may_contain_them() {
         let place = tempfile::tempdir().unwrap();
-        let (leaf, slice) = (place.path().join("leaf"), place.path().join("slice"));
+        let leaf = place.path().join("leaf");
+        let slice = place.path().join("slice");
         for group in [&leaf, &slice] {
             fs::create_dir(group).unwrap();
             fs::write(group.join("cgroup.type"), "domain\n").unwrap();

@@ -1,11 +1,11 @@
 //! Chooses the parent of a new control group, so that groups of other programs are not changed.
 //!
-//! In version 1 any group will do. In version 2 a group has a controller only if its parent enables it for its
-//! children (`cgroup.subtree_control`), and a group that does so must not contain processes. The kernel enforces that
-//! for `memory`. For `cpu` it does not: it turns the group into a threaded one, so that its children cannot contain
-//! processes, and leaves it so. Therefore a group is created where the controller is enabled already; if there is no
-//! such parent, the controller is enabled in a group without processes, and disabled again with the last group of
-//! this program there.
+//! In version 1 any group will do. In version 2 a group has a controller only if its parent enables it for
+//! its children (`cgroup.subtree_control`), and a group that does so must not contain processes. The kernel
+//! enforces that for `memory`. For `cpu` it does not: it turns the group into a threaded one, so that its
+//! children cannot contain processes, and leaves it so. Therefore a group is created where the controller is
+//! enabled already; if there is no such parent, the controller is enabled in a group without processes, and
+//! disabled again with the last group of this program there.
 
 use super::attributes;
 use super::error::CgroupError;
@@ -16,11 +16,12 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The extended attribute that lists the controllers that this program has enabled for the children of a group.
+/// The extended attribute that lists the controllers that this program has enabled for the children of a
+/// group.
 const ENABLED: &str = "tribunal.enabled";
 
-/// Creates a control group called `name` that has this controller, below the group `from` or as near to it as possible,
-/// and returns its path.
+/// Creates a control group called `name` that has this controller, below the group `from` or as near to it as
+/// possible, and returns its path.
 ///
 /// # Errors
 /// If there is no possible parent. Then nothing has changed.
@@ -114,8 +115,8 @@ fn enable_for_children(controller: Controller, parent: &Path) -> Result<(), Cgro
     })
 }
 
-/// Disables the controllers that this program has enabled for the children of the control group `parent` and of its
-/// ancestors. A group that still contains a control group of this program is skipped.
+/// Disables the controllers that this program has enabled for the children of the control group `parent` and
+/// of its ancestors. A group that still contains a control group of this program is skipped.
 ///
 /// # Errors
 /// If the kernel refuses.
@@ -165,8 +166,8 @@ fn read(group: &Path, file: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Creates the files that a kernel would show for a group. Plain files accept every change, so this only tests
-    /// the choice.
+    /// Creates the files that a kernel would show for a group. Plain files accept every change, so this only
+    /// tests the choice.
     fn group(path: &Path, kind: &str, procs: &str, subtree_control: &str) {
         fs::create_dir_all(path).unwrap();
         for (file, text) in [
@@ -184,7 +185,8 @@ mod tests {
     fn in_version_2_no_controller_is_enabled_in_a_group_with_processes() {
         let place = tempfile::tempdir().unwrap();
         let mount = place.path().join("mount");
-        let (slice, session) = (mount.join("slice"), mount.join("slice/session"));
+        let slice = mount.join("slice");
+        let session = mount.join("slice/session");
         group(&mount, "domain", "", "memory");
         group(&slice, "domain", "", "");
         group(&session, "domain", "1\n2\n", "");
@@ -212,7 +214,8 @@ mod tests {
     #[test]
     fn an_error_names_every_possible_parent_and_its_reason() {
         let place = tempfile::tempdir().unwrap();
-        let (mount, session) = (place.path().join("mount"), place.path().join("mount/session"));
+        let mount = place.path().join("mount");
+        let session = place.path().join("mount/session");
         group(&mount, "domain threaded", "", "");
         group(&session, "domain", "1\n", "");
         let two = Hierarchy { unified: true, mount, root: "/".to_owned() };

@@ -18,8 +18,9 @@ const STILL: Duration = Duration::from_millis(10);
 /// How much memory the process uses at a time, in bytes.
 const MEMORY: usize = 2 << 20;
 
-/// Checks whether this limit works on this machine: a process that computes without end is moved to a new control group
-/// called `name`, and the limit must have an effect on it. For a limit on processor time that takes about 100 ms.
+/// Checks whether this limit works on this machine: a process that computes without end is moved to a new
+/// control group called `name`, and the limit must have an effect on it. For a limit on processor time that
+/// takes about 100 ms.
 ///
 /// # Errors
 /// If not: why, and what to do about it.
@@ -46,18 +47,20 @@ fn check(busy: &Busy, name: &str, limit: Limit) -> Result<(), CgroupError> {
     let mut applied = AppliedLimit::in_new_group(name, &[busy.pid()], limit)?;
     let effective = match limit {
         Limit::Cpu { .. } => {
-            let (before, begin) = (busy.time(), Instant::now());
+            let before = busy.time();
+            let begin = Instant::now();
             // At first it may use up the rest of the current period.
             let starved = || (busy.time() - before) * 2 < begin.elapsed();
             soon(|| Ok(applied.stats()?.throttled > 0 && starved()))?
         }
-        // Exceeding the memory limit would invoke the OOM killer, which writes to the kernel log. So this only checks
-        // that the memory of the process is charged to the group.
+        // Exceeding the memory limit would invoke the OOM killer, which writes to the kernel log. So this
+        // only checks that the memory of the process is charged to the group.
         Limit::Memory { .. } => soon(|| {
             let stats = applied.stats()?;
             Ok(stats.usage as usize >= MEMORY / 2 && stats.most < u64::MAX)
         })?,
-        // The kernel reports a process as frozen before it has left its processor and the last of its time is counted.
+        // The kernel reports a process as frozen before it has left its processor and the last of its time is
+        // counted.
         Limit::Freeze => soon(|| {
             let before = busy.time();
             sleep(STILL);
@@ -108,9 +111,10 @@ impl Busy {
 
     /// Returns how much processor time it has used.
     fn time(&self) -> Duration {
-        let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
-        // SAFETY: the kernel writes into two variables of this function. The process is running or not reaped: it has
-        // a clock.
+        let mut clock = 0;
+        let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: the kernel writes into two variables of this function. The process is running or not
+        // reaped: it has a clock.
         unsafe {
             libc::clock_getcpuclockid(self.0, &mut clock);
             libc::clock_gettime(clock, &mut time);
@@ -141,14 +145,15 @@ unsafe fn compute(parent: u32) -> ! {
         if libc::getppid().unsigned_abs() != parent {
             libc::_exit(1);
         }
-        // Other processes that wait until a pipe is closed must not wait for this one, which has copies of all
-        // descriptors.
+        // Other processes that wait until a pipe is closed must not wait for this one, which has copies of
+        // all descriptors.
         libc::syscall(libc::SYS_close_range, 0, u32::MAX, 0);
         // Signal handlers of the process that was forked must not run here.
         let mut all: libc::sigset_t = std::mem::zeroed();
         libc::sigfillset(&mut all);
         libc::sigprocmask(libc::SIG_BLOCK, &all, null_mut());
-        let (rights, kind) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
+        let rights = libc::PROT_READ | libc::PROT_WRITE;
+        let kind = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
         loop {
             let memory = libc::mmap(null_mut(), MEMORY, rights, kind, -1, 0);
             if memory == libc::MAP_FAILED {

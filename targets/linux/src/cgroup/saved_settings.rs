@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The original settings of a control group, to be restored after a limit: its files, with their contents before.
+/// The original settings of a control group, to be restored after a limit: its files, with their contents
+/// before.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedSettings(Vec<(PathBuf, String)>);
 

@@ -1,4 +1,5 @@
-//! Tests with limits on real processes. Where control groups cannot be created, each test reports that it is skipped.
+//! Tests with limits on real processes. Where control groups cannot be created, each test reports that it is
+//! skipped.
 
 use super::hierarchy::{Controller, Hierarchy};
 use super::*;
@@ -49,7 +50,8 @@ fn a_process_with_a_cpu_limit_is_throttled_until_the_limit_is_removed() {
     let busy = shell("while :; do :; done");
     let mut limit = AppliedLimit::in_new_group(&name("cpu"), &[busy.id()], CPU).unwrap();
     soon(|| limit.stats().unwrap().throttled >= 3);
-    let (before, begin) = (ticks(&busy), Instant::now());
+    let before = ticks(&busy);
+    let begin = Instant::now();
     std::thread::sleep(Duration::from_millis(1000));
     let share = (ticks(&busy) - before) as f64 / begin.elapsed().as_secs_f64() / 100.0;
     assert!(share < 0.15, "the limit is 5 % of a processor, but the process used {share}");
@@ -85,8 +87,8 @@ fn a_frozen_process_does_not_run_in_either_version() {
     require("freeze", Limit::Freeze);
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
     let mut hierarchies = vec![Hierarchy::with(Controller::Freezer).unwrap()];
-    // Beside a hierarchy of version 1 there is often one of version 2 with hardly any controllers, which can at least
-    // freeze.
+    // Beside a hierarchy of version 1 there is often one of version 2 with hardly any controllers, which can
+    // at least freeze.
     let only: Vec<&str> = mounts.lines().filter(|line| line.contains(" - cgroup2 ")).collect();
     hierarchies.extend(super::hierarchy::choose(&only.join("\n"), Controller::Freezer, |_| false));
     for hierarchy in hierarchies {
@@ -104,7 +106,8 @@ fn a_frozen_process_does_not_run_in_either_version() {
     }
 }
 
-/// The probes compete for the processors, so that some of their processes are reported as frozen while they still wait for one.
+/// The probes compete for the processors, so that some of their processes are reported as frozen while they
+/// still wait for one.
 #[test]
 #[ignore = "real: needs root and control groups"]
 fn the_freezer_is_found_to_work_on_a_busy_machine() {
@@ -122,7 +125,8 @@ fn an_existing_group_gets_its_settings_back() {
     let busy = shell("while :; do :; done");
     let mut theirs =
         AppliedLimit::in_new_group(&name("theirs"), &[busy.id()], Limit::Cpu { permille: 900 }).unwrap();
-    let (group, mut noted) = (find(&name("theirs")).remove(0), None);
+    let group = find(&name("theirs")).remove(0);
+    let mut noted = None;
     let has = |group: &std::path::Path| {
         let files = ["cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us"].map(|file| group.join(file));
         files.map(|file| fs::read_to_string(file).unwrap_or_default())

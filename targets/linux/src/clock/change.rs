@@ -5,12 +5,14 @@ use serde::{Deserialize, Serialize};
 /// The rate of the true clock, in parts per million.
 pub(super) const TRUE_RATE: u32 = 1_000_000;
 
-/// The difference between one clock of a process and the true one, that of the machine: how far it is ahead, and its rate.
+/// The difference between one clock of a process and the true one, that of the machine: how far it is ahead,
+/// and its rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shift {
     /// How far the process's clock is ahead of the true one, in nanoseconds; negative if it is behind.
     pub ahead_ns: i64,
-    /// The rate of the process's clock, in parts per million of the true rate: 1,000,000 is true, 0 is a stopped clock.
+    /// The rate of the process's clock, in parts per million of the true rate: 1,000,000 is true, 0 is a
+    /// stopped clock.
     pub rate_ppm: u32,
 }
 
@@ -27,8 +29,8 @@ impl Shift {
 pub struct ClockChange {
     /// How far the clock jumps.
     pub jump: Jump,
-    /// The rate of the clock after the jump, in parts per million of the true rate: 1,000,000 is true, 0 stops the
-    /// clock.
+    /// The rate of the clock after the jump, in parts per million of the true rate: 1,000,000 is true, 0
+    /// stops the clock.
     pub rate_ppm: u32,
 }
 

@@ -8,12 +8,13 @@ const FASTEST: u32 = 100 * TRUE_RATE;
 /// A hundred years: nanoseconds since 1970 must stay below 2^63.
 const FARTHEST: i64 = 100 * 365 * 86_400 * 1_000_000_000;
 
-/// How far one clock of a process is ahead of the true clock, as a function of the true time: it has one [`LinearOffset`]
-/// until a change takes effect, and another one from then on. So a change takes effect exactly at its time, no matter when it
-/// was written.
+/// How far one clock of a process is ahead of the true clock, as a function of the true time: it has one
+/// [`LinearOffset`] until a change takes effect, and another one from then on. So a change takes effect
+/// exactly at its time, no matter when it was written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ClockOffset {
-    /// When the last change takes effect, so that `after` replaces `before`: a time of the true clock, in nanoseconds.
+    /// When the last change takes effect, so that `after` replaces `before`: a time of the true clock, in
+    /// nanoseconds.
     pub at: i64,
     /// How far the clock is ahead before the last change takes effect.
     pub before: LinearOffset,
@@ -26,7 +27,8 @@ pub(crate) struct ClockOffset {
 pub(crate) struct LinearOffset {
     /// How far the clock is ahead at the time [`ClockOffset::at`], in nanoseconds; negative if it is behind.
     pub ahead: i64,
-    /// How much faster than the true clock this clock runs, in units of 2^-32 of the true rate; negative if it is slower.
+    /// How much faster than the true clock this clock runs, in units of 2^-32 of the true rate; negative if
+    /// it is slower.
     pub surplus: i64,
 }
 
@@ -56,8 +58,8 @@ impl ClockOffset {
         Shift { ahead_ns: self.ahead(now), rate_ppm: u32::try_from(rate).unwrap_or(u32::MAX) }
     }
 
-    /// Returns the same clock with a change at the true time `at`, in nanoseconds. `monotonic` says whether the clock is a
-    /// monotonic one, which may not be set back.
+    /// Returns the same clock with a change at the true time `at`, in nanoseconds. `monotonic` says whether
+    /// the clock is a monotonic one, which may not be set back.
     ///
     /// # Errors
     /// If the result is out of range, or the change would set back a monotonic clock.

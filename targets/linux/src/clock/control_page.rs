@@ -1,5 +1,5 @@
-//! The control page: the memory that determines the clocks of a process. This process writes it, and the stub, the code
-//! that replaces the clock functions of the other process, reads it.
+//! The control page: the memory that determines the clocks of a process. This process writes it, and the
+//! stub, the code that replaces the clock functions of the other process, reads it.
 //!
 //! ```text
 //! 0     a counter, incremented by every change; its lowest bit selects the valid table
@@ -8,9 +8,10 @@
 //! 1024  table 1
 //! ```
 //!
-//! A change is written to the table that is not valid, then the counter is incremented: a reader that sees the same
-//! counter before and after has read one consistent table. The counter is written as eight bytes that differ from the
-//! old ones by one, so that even if a reader saw it half-written, its lowest bit would select a complete table.
+//! A change is written to the table that is not valid, then the counter is incremented: a reader that sees
+//! the same counter before and after has read one consistent table. The counter is written as eight bytes
+//! that differ from the old ones by one, so that even if a reader saw it half-written, its lowest bit would
+//! select a complete table.
 
 use super::clock_offset::{ClockOffset, LinearOffset};
 use super::error::ClockError;
@@ -23,16 +24,17 @@ use std::time::Duration;
 pub const CLOCKS: usize = 12;
 /// A bit mask of the ids of the clocks that show the time of day: `REALTIME`, `REALTIME_COARSE`, `TAI`.
 pub const WALL: u32 = 1 << libc::CLOCK_REALTIME | 1 << libc::CLOCK_REALTIME_COARSE | 1 << libc::CLOCK_TAI;
-/// A bit mask of the ids of the monotonic clocks: `MONOTONIC`, `MONOTONIC_RAW`, `MONOTONIC_COARSE`, `BOOTTIME`.
+/// A bit mask of the ids of the monotonic clocks: `MONOTONIC`, `MONOTONIC_RAW`, `MONOTONIC_COARSE`,
+/// `BOOTTIME`.
 pub const MONOTONIC: u32 = 1 << libc::CLOCK_MONOTONIC
     | 1 << libc::CLOCK_MONOTONIC_RAW
     | 1 << libc::CLOCK_MONOTONIC_COARSE
     | 1 << libc::CLOCK_BOOTTIME;
-/// The offset in bytes, in the memory page that determines a process's clocks, of the times that they showed last: for each
-/// clock eight bytes with a number of nanoseconds.
+/// The offset in bytes, in the memory page that determines a process's clocks, of the times that they showed
+/// last: for each clock eight bytes with a number of nanoseconds.
 pub const SHOWN: usize = 64;
-/// The offset in bytes, in the memory page that determines a process's clocks, of the first of two tables, which say how far
-/// each clock is ahead. One table is valid while the other is written.
+/// The offset in bytes, in the memory page that determines a process's clocks, of the first of two tables,
+/// which say how far each clock is ahead. One table is valid while the other is written.
 pub const TABLES: usize = 256;
 /// The distance in bytes between the two tables in the memory page that determines a process's clocks.
 pub const TABLE: usize = 768;
@@ -46,7 +48,8 @@ const _: () = assert!(SHOWN + CLOCKS * 8 <= TABLES && CLOCKS * LINE <= TABLE && 
 /// How long after it was requested a change takes effect: it must have been written by then.
 const CHANGE_DELAY: Duration = Duration::from_millis(1);
 
-/// The control page of one process: the memory page that determines its clocks, which this process reads and writes.
+/// The control page of one process: the memory page that determines its clocks, which this process reads and
+/// writes.
 #[derive(Debug, Clone, Copy)]
 pub struct ControlPage {
     /// The pid of the process.
@@ -68,8 +71,8 @@ impl ControlPage {
         Ok(ClockShifts { wall: stands(libc::CLOCK_REALTIME), monotonic: stands(libc::CLOCK_MONOTONIC) })
     }
 
-    /// Changes the clocks of the process, those for the time of day by `wall` and the monotonic ones by `monotonic`, and
-    /// waits until the change has taken effect. The process is not stopped.
+    /// Changes the clocks of the process, those for the time of day by `wall` and the monotonic ones by
+    /// `monotonic`, and waits until the change has taken effect. The process is not stopped.
     ///
     /// # Errors
     /// If the change is impossible or the process has ended; then nothing has changed.
@@ -93,8 +96,9 @@ impl ControlPage {
         Ok(())
     }
 
-    /// Returns how often the clocks of the process were changed, and the time that each clock showed last: nanoseconds, as
-    /// eight bytes in the byte order of the machine; zero for a clock that the process has not read yet.
+    /// Returns how often the clocks of the process were changed, and the time that each clock showed last:
+    /// nanoseconds, as eight bytes in the byte order of the machine; zero for a clock that the process has
+    /// not read yet.
     ///
     /// # Errors
     /// If the process has ended.
@@ -127,7 +131,8 @@ impl ControlPage {
 
     /// Makes this table valid in place of the one for this value of the counter.
     fn store(&self, count: u64, table: &Table) -> Result<(), ClockError> {
-        let (next, failed) = (count.wrapping_add(1), ClockError::system(self.pid, "change its clocks"));
+        let next = count.wrapping_add(1);
+        let failed = ClockError::system(self.pid, "change its clocks");
         let bytes: Vec<u8> = table.iter().flat_map(words).flat_map(i64::to_ne_bytes).collect();
         memory::write(self.pid, self.address + place(next), &bytes).map_err(&failed)?;
 

@@ -1,7 +1,8 @@
 //! Waits for a time of day in processes whose wall clock is changed.
 //!
-//! The kernel would compare their deadline with the true time. A handler cannot change the arguments of a call, so it waits in place of
-//! the kernel. It cannot receive the wake-up of a futex, so it watches the futex's value.
+//! The kernel would compare their deadline with the true time. A handler cannot change the arguments of a
+//! call, so it waits in place of the kernel. It cannot receive the wake-up of a futex, so it watches the
+//! futex's value.
 
 use super::control_page::ControlPage;
 use super::{host, memory, skew};
@@ -11,14 +12,16 @@ use std::time::Duration;
 
 /// How often the values of futexes are read.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// After this time, in nanoseconds, the clock of a waiting thread is read again, since it may have jumped. A wait on a futex ends
-/// then, because a wake-up need not change the value. Callers expect such spurious wake-ups (futex(2)), and wait again.
+/// After this time, in nanoseconds, the clock of a waiting thread is read again, since it may have jumped. A
+/// wait on a futex ends then, because a wake-up need not change the value. Callers expect such spurious
+/// wake-ups (futex(2)), and wait again.
 const REVIEW_NS: i64 = 50_000_000;
 /// The largest number of threads whose control pages are remembered.
 const REMEMBERED: usize = 4096;
 const SECOND: i64 = 1_000_000_000;
 
-/// Returns the calls with a deadline on `CLOCK_REALTIME`. The C libraries build semaphores, condition variables and locks on the first.
+/// Returns the calls with a deadline on `CLOCK_REALTIME`. The C libraries build semaphores, condition
+/// variables and locks on the first.
 pub fn rules() -> [Rule; 2] {
     let bits = |argument, mask: i32, value: i32| Condition::Bits {
         argument,
@@ -55,7 +58,7 @@ struct Wait {
 impl Deadlines {
     /// Returns how soon [`Deadlines::poll`] must be called; `None` if nothing waits.
     pub fn poll_interval(&self) -> Option<Duration> {
-        (!self.waits.is_empty()).then_some(POLL_INTERVAL)
+        if !self.waits.is_empty() { Some(POLL_INTERVAL) } else { None }
     }
 
     /// Forgets the clock of a thread, which executes another program now.
@@ -63,7 +66,8 @@ impl Deadlines {
         self.pages.remove(&thread);
     }
 
-    /// Takes over a wait. It is left to the kernel if the thread has the true time, or its arguments are invalid.
+    /// Takes over a wait. It is left to the kernel if the thread has the true time, or its arguments are
+    /// invalid.
     pub fn begin(&mut self, call: Call) {
         let now = host::kernel_time();
         match self.true_end(&call, now) {
@@ -76,7 +80,8 @@ impl Deadlines {
     pub fn poll(&mut self) {
         let now = host::kernel_time();
         for wait in std::mem::take(&mut self.waits) {
-            let (call, is_futex) = (&wait.call, wait.call.number == libc::SYS_futex);
+            let call = &wait.call;
+            let is_futex = wait.call.number == libc::SYS_futex;
             if is_futex && has_changed(call) {
                 call.succeed();
             } else if now < wait.end.min(wait.review) {
@@ -91,7 +96,8 @@ impl Deadlines {
         }
     }
 
-    /// Returns the true time at which the clock of the caller will show its deadline; `None` if the kernel can be left to wait.
+    /// Returns the true time at which the clock of the caller will show its deadline; `None` if the kernel
+    /// can be left to wait.
     fn true_end(&mut self, call: &Call, now: i64) -> Option<i64> {
         let wall = self.page(call.thread)?.shifts().ok()?.wall;
         if wall.is_true() {

@@ -46,7 +46,8 @@ pub enum ClockError {
         /// The kernel's letter for the state of the thread: `D` means that it waits for a device.
         state: char,
     },
-    /// The requested change of a clock is impossible, for the reason in this text: a monotonic clock cannot jump back.
+    /// The requested change of a clock is impossible, for the reason in this text: a monotonic clock cannot
+    /// jump back.
     #[error("{0}")]
     InvalidChange(String),
     /// A system call failed.
@@ -63,7 +64,8 @@ pub enum ClockError {
 
 #[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
 impl ClockError {
-    /// Returns a function for `map_err` that makes the error "process `pid`: cannot `doing`", or that the process has ended.
+    /// Returns a function for `map_err` that makes the error "process `pid`: cannot `doing`", or that the
+    /// process has ended.
     pub(super) fn system(pid: i32, doing: &'static str) -> impl Fn(io::Error) -> ClockError {
         move |source| match source.raw_os_error() {
             Some(libc::ESRCH) => ClockError::Gone { pid, why: format!("it ended; could not {doing}") },

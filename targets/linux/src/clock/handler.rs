@@ -1,5 +1,6 @@
-//! Makes the changed clock of this process that of a whole node. It intercepts the system calls in which its descendants would meet the
-//! true time: waits for a time of day ([`Deadlines`]), and the start of a program ([`NewPrograms`]).
+//! Makes the changed clock of this process that of a whole node. It intercepts the system calls in which its
+//! descendants would meet the true time: waits for a time of day ([`Deadlines`]), and the start of a program
+//! ([`NewPrograms`]).
 
 use super::deadlines::{self, Deadlines};
 use super::host;
@@ -14,8 +15,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// The first release of Linux that lets an intercepted call proceed.
 const FIRST_KERNEL: [u32; 2] = [5, 5];
 
-/// Returns the handler that extends a change of this process's wall clock to the deadlines and the new programs of its descendants;
-/// `None` if the kernel is too old.
+/// Returns the handler that extends a change of this process's wall clock to the deadlines and the new
+/// programs of its descendants; `None` if the kernel is too old.
 pub fn clock_handler() -> Option<Box<dyn Handler>> {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").ok()?;
     let version: Vec<u32> = release.split(['.', '-']).map_while(|part| part.trim().parse().ok()).collect();
@@ -63,7 +64,8 @@ fn is_clock_true() -> bool {
 }
 
 fn serve(calls: &Receiver<Call>) {
-    let (mut deadlines, mut programs) = (Deadlines::default(), NewPrograms::default());
+    let mut deadlines = Deadlines::default();
+    let mut programs = NewPrograms::default();
     loop {
         let interval = deadlines.poll_interval().or(programs.poll_interval()).unwrap_or(Duration::MAX);
         match calls.recv_timeout(interval) {

@@ -6,11 +6,12 @@ pub fn kernel_time() -> i64 {
     read(libc::CLOCK_REALTIME)
 }
 
-/// Returns the true time on the clock of this machine with this id (`CLOCK_…`), in nanoseconds; zero for a clock that this
-/// kernel lacks.
+/// Returns the true time on the clock of this machine with this id (`CLOCK_…`), in nanoseconds; zero for a
+/// clock that this kernel lacks.
 pub fn read(clock: libc::clockid_t) -> i64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // The system call itself, because the clocks that the C library reads may have been changed in this process.
+    // The system call itself, because the clocks that the C library reads may have been changed in this
+    // process.
     // SAFETY: `time` is a timespec of this function, which the kernel fills. On failure it stays zero.
     unsafe { libc::syscall(libc::SYS_clock_gettime, clock, &raw mut time) };
     time.tv_sec * 1_000_000_000 + time.tv_nsec

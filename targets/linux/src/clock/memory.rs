@@ -12,8 +12,8 @@ use std::os::unix::fs::FileExt;
 pub fn read(pid: i32, address: u64, bytes: &mut [u8]) -> io::Result<()> {
     let ours = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
     let theirs = libc::iovec { iov_base: address as *mut libc::c_void, iov_len: bytes.len() };
-    // SAFETY: `ours` is a slice that this process may write; the other address is only used in the other process,
-    // where the kernel checks it.
+    // SAFETY: `ours` is a slice that this process may write; the other address is only used in the other
+    // process, where the kernel checks it.
     let count = unsafe { libc::process_vm_readv(pid, &raw const ours, 1, &raw const theirs, 1, 0) };
     match whole(count, bytes.len()) {
         // Docker 20.10 forbids this system call in containers, but not the file.
@@ -31,8 +31,8 @@ pub fn read(pid: i32, address: u64, bytes: &mut [u8]) -> io::Result<()> {
 pub fn write(pid: i32, address: u64, bytes: &[u8]) -> io::Result<()> {
     let ours = libc::iovec { iov_base: bytes.as_ptr().cast_mut().cast(), iov_len: bytes.len() };
     let theirs = libc::iovec { iov_base: address as *mut libc::c_void, iov_len: bytes.len() };
-    // SAFETY: the kernel only reads `ours`; the other address is only used in the other process, where the kernel
-    // checks that it may be written.
+    // SAFETY: the kernel only reads `ours`; the other address is only used in the other process, where the
+    // kernel checks that it may be written.
     let count = unsafe { libc::process_vm_writev(pid, &raw const ours, 1, &raw const theirs, 1, 0) };
     whole(count, bytes.len())
 }

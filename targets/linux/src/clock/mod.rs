@@ -1,36 +1,37 @@
 //! # Clock faults for a single process
 //!
-//! A program reads the time through the vDSO, a small library that the kernel maps into every process (vdso(7)). A
-//! [`Skew`] stops a process for a moment (ptrace), overwrites the beginning of the functions in the process's own
-//! copy of that library (`clock_gettime`, `gettimeofday`, `time`) with a jump to a stub, and lets the process go on.
-//! From then on the stub reads the time from the kernel and adds an offset from a page of memory, which is changed
-//! from outside while the process runs. The clocks of the machine and of every other process stay as they are.
-//! Children that the process forks later share its page and therefore its clocks; a program that it executes begins
-//! with true clocks.
+//! A program reads the time through the vDSO, a small library that the kernel maps into every process
+//! (vdso(7)). A [`Skew`] stops a process for a moment (ptrace), overwrites the beginning of the functions in
+//! the process's own copy of that library (`clock_gettime`, `gettimeofday`, `time`) with a jump to a stub,
+//! and lets the process go on. From then on the stub reads the time from the kernel and adds an offset from a
+//! page of memory, which is changed from outside while the process runs. The clocks of the machine and of
+//! every other process stay as they are. Children that the process forks later share its page and therefore
+//! its clocks; a program that it executes begins with true clocks.
 //!
 //! Limits:
-//! * System calls that bypass the vDSO, and programs that read the processor's time stamp counter themselves, get the
-//!   true time.
-//! * The kernel's own timers do not change. A sleep takes as long as ever, and a deadline given as a point in time is
-//!   compared with the true clock: with the monotonic clock five seconds ahead, a wait on a condition variable "until
-//!   one second from now" takes six.
+//! * System calls that bypass the vDSO, and programs that read the processor's time stamp counter themselves,
+//!   get the true time.
+//! * The kernel's own timers do not change. A sleep takes as long as ever, and a deadline given as a point in
+//!   time is compared with the true clock: with the monotonic clock five seconds ahead, a wait on a condition
+//!   variable "until one second from now" takes six.
 //! * The time stamps of files do not change.
 //!
-//! The process that starts a node lifts two of these limits for its descendants, by intercepting their system calls: programs that they
-//! execute get its clocks, and their waits for a time of day end by their own clock.
+//! The process that starts a node lifts two of these limits for its descendants, by intercepting their system
+//! calls: programs that they execute get its clocks, and their waits for a time of day end by their own
+//! clock.
 //!
 //! While the stub is installed, reading a clock costs a system call, about half a microsecond.
 //!
-//! The stub is machine code for x86-64 and ARM64. On other processors this module compiles, and [`check_support`] returns the
-//! reason why clock faults are unavailable.
+//! The stub is machine code for x86-64 and ARM64. On other processors this module compiles, and
+//! [`check_support`] returns the reason why clock faults are unavailable.
 
 mod change;
 mod error;
 mod host;
 mod observer;
 
-// The following modules change machine code. They are not compiled for other processors, where `unsupported` returns
-// errors.
+// The following modules change machine code. They are not compiled for other processors, where `unsupported`
+// returns errors.
 #[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
 mod clock_offset;
 #[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]

@@ -1,4 +1,5 @@
-//! Gives programs that start during a clock fault the clocks of this process. A new program gets a new vDSO, with the true time.
+//! Gives programs that start during a clock fault the clocks of this process. A new program gets a new vDSO,
+//! with the true time.
 
 use super::control_page::ControlPage;
 use super::skew::{self, Heir};
@@ -7,8 +8,9 @@ use crate::seccomp::{Call, Condition, Rule};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The system call by which a new program sets up its first thread, before it reads a clock. execve(2) itself is not intercepted,
-/// because a signal could then make it fail with `EINTR`; a new program has no signal handlers yet.
+/// The system call by which a new program sets up its first thread, before it reads a clock. execve(2) itself
+/// is not intercepted, because a signal could then make it fail with `EINTR`; a new program has no signal
+/// handlers yet.
 #[cfg(target_arch = "x86_64")]
 pub const FIRST_CALL: libc::c_long = libc::SYS_arch_prctl;
 #[cfg(target_arch = "aarch64")]
@@ -31,19 +33,21 @@ pub fn rule() -> Rule {
 #[derive(Default)]
 pub struct NewPrograms {
     heirs: Vec<Heir>,
-    /// The threads whose call was interrupted in order to change their clocks. They repeat it, even if the change has failed.
+    /// The threads whose call was interrupted in order to change their clocks. They repeat it, even if the
+    /// change has failed.
     interrupted: BTreeSet<i32>,
 }
 
 impl NewPrograms {
     /// Returns how soon [`NewPrograms::poll`] must be called; `None` if there are no such programs.
     pub fn poll_interval(&self) -> Option<Duration> {
-        (!self.heirs.is_empty()).then_some(POLL_INTERVAL)
+        if !self.heirs.is_empty() { Some(POLL_INTERVAL) } else { None }
     }
 
     /// Changes the clocks of the program that makes this call, and lets it start.
     pub fn start(&mut self, call: &Call) {
-        // Other threads wait for the children of this process, and would take the stop of a traced one for its exit.
+        // Other threads wait for the children of this process, and would take the stop of a traced one for
+        // its exit.
         let is_child = process::parent(call.thread.cast_unsigned()) == Some(std::process::id());
         if !is_child && self.interrupted.insert(call.thread) {
             self.heirs.extend(own_page().and_then(|page| Heir::of(page, call.thread).ok()));
@@ -54,7 +58,8 @@ impl NewPrograms {
         }
     }
 
-    /// Passes later changes on, such as the repair. The process that injects the fault may not know these programs.
+    /// Passes later changes on, such as the repair. The process that injects the fault may not know these
+    /// programs.
     pub fn poll(&mut self) {
         self.heirs.retain_mut(|heir| heir.follow().is_ok());
     }

@@ -13,9 +13,10 @@ pub struct Times {
     pub monotonic_ns: i64,
 }
 
-/// Reads what the clocks of another process show, without disturbing it, as evidence that a clock fault has an effect.
-/// Changed clocks are reported only after the process has read one: otherwise the change may not affect it. A reading by
-/// a descendant counts too, because a launcher only waits for the server that it has started.
+/// Reads what the clocks of another process show, without disturbing it, as evidence that a clock fault has
+/// an effect. Changed clocks are reported only after the process has read one: otherwise the change may not
+/// affect it. A reading by a descendant counts too, because a launcher only waits for the server that it has
+/// started.
 #[derive(Debug)]
 pub struct ClockObserver {
     pid: i32,
@@ -48,8 +49,8 @@ impl ClockObserver {
         self.pid
     }
 
-    /// Returns what the clocks of the process show now. `None` if they were changed and neither the process nor a
-    /// descendant has read one since, or if it has ended.
+    /// Returns what the clocks of the process show now. `None` if they were changed and neither the process
+    /// nor a descendant has read one since, or if it has ended.
     pub fn times(&mut self) -> Option<Times> {
         // In a world, all processes of a machine have the same clocks.
         let [wall, monotonic] = if crate::world_mark::is_inside() { [0, 0] } else { self.ahead()? };
@@ -89,7 +90,8 @@ impl ClockObserver {
         ahead
     }
 
-    /// Returns how far the clocks with the control page at this address are ahead, if one was read since their last change.
+    /// Returns how far the clocks with the control page at this address are ahead, if one was read since
+    /// their last change.
     #[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
     fn ahead_if_read(&mut self, address: u64) -> Option<[i64; 2]> {
         let control = ControlPage { pid: self.pid, address };

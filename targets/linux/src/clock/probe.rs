@@ -7,7 +7,8 @@ use std::fs;
 /// The number of the capability CAP_SYS_PTRACE.
 const SYS_PTRACE: u32 = 19;
 
-/// Checks whether clock faults work here: whether this process can change the clocks of processes that it has started.
+/// Checks whether clock faults work here: whether this process can change the clocks of processes that it has
+/// started.
 ///
 /// # Errors
 /// If clock faults do not work: why, and what to do about it.
@@ -19,7 +20,8 @@ pub fn check_support() -> Result<(), String> {
     if error.raw_os_error() != Some(libc::ESRCH) {
         return Err(format!("ptrace is forbidden here ({error}){}", filtered()));
     }
-    let (mut byte, here) = ([0], 7u8);
+    let mut byte = [0];
+    let here = 7u8;
     let own = i32::try_from(std::process::id()).unwrap_or(0);
     memory::read(own, (&raw const here).addr() as u64, &mut byte).map_err(|error| {
         format!("the memory of other processes cannot be read here ({error}){}", filtered())
@@ -27,7 +29,8 @@ pub fn check_support() -> Result<(), String> {
     skew::check_vdso().map_err(|why| format!("clock faults do not work with the vDSO of this kernel: {why}"))
 }
 
-/// Returns why the Yama security module forbids even the tracing of children, if it does, and what to do about it.
+/// Returns why the Yama security module forbids even the tracing of children, if it does, and what to do
+/// about it.
 fn forbidden(scope: u32, capable: bool) -> Option<&'static str> {
     match (scope, capable) {
         (3, _) => Some("ptrace is forbidden until the next boot (kernel.yama.ptrace_scope is 3)"),
@@ -39,7 +42,8 @@ fn forbidden(scope: u32, capable: bool) -> Option<&'static str> {
     }
 }
 
-/// Returns why the kernel does not let this process trace the thread with the id `thread`, and what to do about it.
+/// Returns why the kernel does not let this process trace the thread with the id `thread`, and what to do
+/// about it.
 pub fn refusal(thread: i32) -> String {
     if let Err(why) = check_support() {
         return why;
@@ -77,7 +81,8 @@ fn reason(status: &str, scope: u32, capable: bool) -> String {
     why.to_owned()
 }
 
-/// Returns what to do if this process is in a sandbox that filters system calls, as containers are; otherwise nothing.
+/// Returns what to do if this process is in a sandbox that filters system calls, as containers are; otherwise
+/// nothing.
 fn filtered() -> &'static str {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mode = status.lines().find_map(|line| line.strip_prefix("Seccomp:")).unwrap_or_default();
@@ -101,10 +106,11 @@ fn capable() -> bool {
     mask.is_some_and(|mask| mask >> SYS_PTRACE & 1 == 1)
 }
 
-/// Returns the error of an attempt to interrupt this process, which it does not trace. That is `ESRCH`, unless ptrace
-/// as such is forbidden.
+/// Returns the error of an attempt to interrupt this process, which it does not trace. That is `ESRCH`,
+/// unless ptrace as such is forbidden.
 fn ptrace_untraced() -> std::io::Error {
-    let (own, nothing) = (std::process::id(), std::ptr::null_mut::<libc::c_void>());
+    let own = std::process::id();
+    let nothing = std::ptr::null_mut::<libc::c_void>();
     // SAFETY: this request reads and writes no memory of this process.
     let result = unsafe { libc::ptrace(libc::PTRACE_INTERRUPT, own, nothing, nothing) };
     if result == 0 { std::io::Error::other("it traced itself") } else { std::io::Error::last_os_error() }

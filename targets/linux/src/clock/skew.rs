@@ -9,14 +9,16 @@ use super::{ClockChange, ClockShifts, Restored, memory, probe, stub};
 use std::fs;
 use std::time::Duration;
 
-/// How many instructions a thread may need to leave a function of the vDSO. Those that read the time are shorter.
+/// How many instructions a thread may need to leave a function of the vDSO. Those that read the time are
+/// shorter.
 const STEPS: usize = 2000;
 
 /// The clocks of one running process, which can be changed until this is dropped; then they are restored.
 ///
-/// During [`attach`](Skew::attach), [`restore`](Skew::restore) and the drop, the process is traced. If it is a child
-/// of this process, no other thread may wait for it meanwhile, except for its exit and without reaping it (`waitid`
-/// with `WEXITED | WNOWAIT`, and checking what was returned): `wait` would return when it is merely traced.
+/// During [`attach`](Skew::attach), [`restore`](Skew::restore) and the drop, the process is traced. If it is
+/// a child of this process, no other thread may wait for it meanwhile, except for its exit and without
+/// reaping it (`waitid` with `WEXITED | WNOWAIT`, and checking what was returned): `wait` would return when
+/// it is merely traced.
 #[derive(Debug)]
 pub struct Skew {
     control: ControlPage,
@@ -34,13 +36,14 @@ struct Patch {
 }
 
 impl Skew {
-    /// Prepares the running process `pid` for changes of its clocks: installs a stub, code that replaces the functions by
-    /// which the process reads clocks. They stay true until they are [changed](Skew::change). All threads of the process
-    /// are stopped for a moment. If an earlier `Skew`, perhaps of a program that was killed, has left changed clocks
-    /// behind, they are taken over as they are.
+    /// Prepares the running process `pid` for changes of its clocks: installs a stub, code that replaces the
+    /// functions by which the process reads clocks. They stay true until they are [changed](Skew::change).
+    /// All threads of the process are stopped for a moment. If an earlier `Skew`, perhaps of a program that
+    /// was killed, has left changed clocks behind, they are taken over as they are.
     ///
     /// # Errors
-    /// If the process has ended or may not be traced, or if its vDSO is not as expected. Then it goes on as before.
+    /// If the process has ended or may not be traced, or if its vDSO is not as expected. Then it goes on as
+    /// before.
     pub fn attach(pid: i32) -> Result<Skew, ClockError> {
         probe::check_support().map_err(ClockError::Unsupported)?;
         if u32::try_from(pid) == Ok(std::process::id()) {
@@ -64,13 +67,13 @@ impl Skew {
         self.stopped_for
     }
 
-    /// Changes the clocks of the process, those for the time of day by `wall` and the monotonic ones by `monotonic`, and
-    /// waits the few milliseconds until all of them have changed. The process is not stopped, and a change of the rate
-    /// causes no jump.
+    /// Changes the clocks of the process, those for the time of day by `wall` and the monotonic ones by
+    /// `monotonic`, and waits the few milliseconds until all of them have changed. The process is not
+    /// stopped, and a change of the rate causes no jump.
     ///
     /// # Errors
-    /// If the change is impossible (a monotonic clock cannot jump back), or the process has ended. Then nothing has
-    /// changed.
+    /// If the change is impossible (a monotonic clock cannot jump back), or the process has ended. Then
+    /// nothing has changed.
     pub fn change(&self, wall: ClockChange, monotonic: ClockChange) -> Result<(), ClockError> {
         self.must_be_in_place()?;
         self.control.change(wall, monotonic)
@@ -85,8 +88,9 @@ impl Skew {
         self.control.shifts()
     }
 
-    /// Restores the true clocks of the process, and returns what remains changed: a monotonic clock that is ahead stays
-    /// ahead, because it may not jump back. The same applies to children that the process forked meanwhile.
+    /// Restores the true clocks of the process, and returns what remains changed: a monotonic clock that is
+    /// ahead stays ahead, because it may not jump back. The same applies to children that the process forked
+    /// meanwhile.
     ///
     /// # Errors
     /// If the process has ended, or may no longer be traced.
@@ -97,10 +101,12 @@ impl Skew {
             return Ok(Restored::Ahead(ahead));
         }
         if ahead < 0 {
-            // Forked children keep the stub. Without this, their clock would stay behind that of their parent.
+            // Forked children keep the stub. Without this, their clock would stay behind that of their
+            // parent.
             self.change(ClockChange::TRUE, ClockChange::TRUE)?;
         }
-        let (pid, patches) = (self.pid(), &self.patches);
+        let pid = self.pid();
+        let patches = &self.patches;
         stopped_process::while_stopped(pid, |stopped| {
             must_be_in_place(pid, patches)?;
             patches.iter().try_for_each(|patch| overwrite_code(stopped, pid, patch.entry, &patch.original))
@@ -117,7 +123,8 @@ impl Skew {
 impl Drop for Skew {
     fn drop(&mut self) {
         if !self.restored {
-            // If it has ended there is nothing to restore, and if it cannot be stopped its clocks are true by now.
+            // If it has ended there is nothing to restore, and if it cannot be stopped its clocks are true by
+            // now.
             let _restored = self.restore();
         }
     }
@@ -159,8 +166,8 @@ impl Heir {
     }
 }
 
-/// Checks that the process is in the same time namespace: otherwise its monotonic clocks have an offset, and this
-/// process's readings could not be compared with them.
+/// Checks that the process is in the same time namespace: otherwise its monotonic clocks have an offset, and
+/// this process's readings could not be compared with them.
 fn must_share_time_namespace(pid: i32) -> Result<(), ClockError> {
     let namespace = |of: &str| fs::read_link(format!("/proc/{of}/ns/time")).ok();
     match (namespace("self"), namespace(&pid.to_string())) {
@@ -172,8 +179,8 @@ fn must_share_time_namespace(pid: i32) -> Result<(), ClockError> {
     }
 }
 
-/// Checks that this is still the process that was changed, running the same program. Its pid may have been reused by
-/// now; the jumps, to an address that the kernel chose at random, identify it.
+/// Checks that this is still the process that was changed, running the same program. Its pid may have been
+/// reused by now; the jumps, to an address that the kernel chose at random, identify it.
 fn must_be_in_place(pid: i32, patches: &[Patch]) -> Result<(), ClockError> {
     for patch in patches {
         let mut code = [0; JUMP];
@@ -190,12 +197,12 @@ fn must_be_in_place(pid: i32, patches: &[Patch]) -> Result<(), ClockError> {
     Ok(())
 }
 
-/// Returns the address of the memory that determines the clocks of a process (its control page); `None` if the
-/// functions by which it reads clocks were not replaced.
+/// Returns the address of the memory that determines the clocks of a process (its control page); `None` if
+/// the functions by which it reads clocks were not replaced.
 ///
 /// # Errors
-/// If the process has ended, this process may not read its memory, or another version of this program has replaced the
-/// functions.
+/// If the process has ended, this process may not read its memory, or another version of this program has
+/// replaced the functions.
 pub fn find_control(pid: i32) -> Result<Option<u64>, ClockError> {
     let unexpected_code = |why: String| ClockError::UnexpectedCode { pid, why };
     let entry = Vdso::of(pid)?.entry::<JUMP>(FUNCTIONS[0]).map_err(unexpected_code)?;
@@ -206,8 +213,8 @@ pub fn find_control(pid: i32) -> Result<Option<u64>, ClockError> {
 /// Where each of [`FUNCTIONS`] can be replaced, and its code there; `None` for one that this kernel lacks.
 type Entries = [Option<(u64, [u8; JUMP])>; FUNCTIONS.len()];
 
-/// Finds the places to replace. All functions have to be replaced or none: a program that reads one true and one
-/// wrong clock would show a fault that cannot occur on a real machine.
+/// Finds the places to replace. All functions have to be replaced or none: a program that reads one true and
+/// one wrong clock would show a fault that cannot occur on a real machine.
 fn entries(vdso: &Vdso) -> Result<Entries, String> {
     let mut entries = [None; FUNCTIONS.len()];
     for (entry, name) in entries.iter_mut().zip(FUNCTIONS) {
@@ -224,8 +231,8 @@ fn entries(vdso: &Vdso) -> Result<Entries, String> {
     }
 }
 
-/// Checks whether the functions that read clocks are long enough in this kernel's vDSO to be replaced by jumps. This
-/// looks at the copy in the calling process.
+/// Checks whether the functions that read clocks are long enough in this kernel's vDSO to be replaced by
+/// jumps. This looks at the copy in the calling process.
 ///
 /// # Errors
 /// If not: why.
@@ -247,7 +254,8 @@ fn replace_functions(stopped: &mut StoppedProcess, pid: i32) -> Result<Skew, Clo
     };
     let mut patches = Vec::new();
     for (index, (entry, code)) in functions.iter().enumerate().filter_map(|(i, f)| Some((i, (*f)?))) {
-        let (original, jump) = (originals[index], processor::jump(page + processor::offsets()[index]));
+        let original = originals[index];
+        let jump = processor::jump(page + processor::offsets()[index]);
         if code != original && code != jump {
             return Err(unexpected_code(format!("another program has changed {}", FUNCTIONS[index])));
         }

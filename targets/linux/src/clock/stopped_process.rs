@@ -1,7 +1,7 @@
 //! A traced process, which stands still while it is changed.
 //!
-//! The kernel ties a tracee to the thread that traces it: a [`StoppedProcess`] has its own thread, and when that ends, for
-//! whatever reason, the kernel detaches every tracee.
+//! The kernel ties a tracee to the thread that traces it: a [`StoppedProcess`] has its own thread, and when
+//! that ends, for whatever reason, the kernel detaches every tracee.
 #![expect(unsafe_code, reason = "ptrace(2), waitid(2), tgkill(2)")]
 
 use super::error::ClockError;
@@ -17,8 +17,9 @@ use std::time::{Duration, Instant};
 
 /// How long a thread may take to stop. A thread that waits for a device may not stop at all.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long it may take to stop again after it was resumed to work for this program, for example under a limit of its processor
-/// time. Only a stopped thread can get its own registers back; without them it crashes.
+/// How long it may take to stop again after it was resumed to work for this program, for example under a
+/// limit of its processor time. Only a stopped thread can get its own registers back; without them it
+/// crashes.
 const WORK_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long another process may trace a thread before that counts as a refusal.
 const OTHER_TRACER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,8 +37,8 @@ const EVENT_STOP: c_int = 128;
 /// The signal of a stop before or after a system call.
 const SYSCALL_STOP: c_int = libc::SIGTRAP | 0x80;
 
-/// A process in which every thread is stopped by ptrace(2), so that its code can be changed. It goes on when this is
-/// dropped.
+/// A process in which every thread is stopped by ptrace(2), so that its code can be changed. It goes on when
+/// this is dropped.
 pub struct StoppedProcess {
     pid: i32,
     threads: Vec<Thread>,
@@ -45,7 +46,8 @@ pub struct StoppedProcess {
 
 struct Thread {
     id: i32,
-    /// Signals that arrived while the thread worked for this program. They are sent again when it is detached.
+    /// Signals that arrived while the thread worked for this program. They are sent again when it is
+    /// detached.
     deferred: Vec<c_int>,
 }
 
@@ -57,8 +59,8 @@ enum Stop {
     Signal(c_int),
 }
 
-/// Stops every thread of the process `pid`, runs `work`, which may change the process, and lets the process go on. Returns
-/// the result of `work`, and how long the process was stopped.
+/// Stops every thread of the process `pid`, runs `work`, which may change the process, and lets the process
+/// go on. Returns the result of `work`, and how long the process was stopped.
 ///
 /// # Errors
 /// If the process cannot be stopped, and the errors of `work`. Either way the process goes on.
@@ -85,8 +87,8 @@ pub fn while_stopped<T: Send>(
 }
 
 impl StoppedProcess {
-    /// Stops every thread. While some still run they may create new ones, so this repeats until there are no new
-    /// threads; twice, because the kernel's list may skip one when another ends at that moment.
+    /// Stops every thread. While some still run they may create new ones, so this repeats until there are no
+    /// new threads; twice, because the kernel's list may skip one when another ends at that moment.
     fn stop(&mut self) -> Result<(), ClockError> {
         let mut quiet = 0;
         while quiet < 2 {
@@ -117,8 +119,10 @@ impl StoppedProcess {
         let options = usize::try_from(libc::PTRACE_O_TRACESYSGOOD).expect("a small number");
         let seize = || request(libc::PTRACE_SEIZE, id, 0, options);
 
-        // The node's supervisor traces a new program for a moment. A thread that has ended may still be traced by us.
-        let (begun, mut seized) = (Instant::now(), seize());
+        // The node's supervisor traces a new program for a moment. A thread that has ended may still be
+        // traced by us.
+        let begun = Instant::now();
+        let mut seized = seize();
         while seized.is_err() && begun.elapsed() < OTHER_TRACER_TIMEOUT {
             let is_traced = probe::is_traced(id) && !has_ended(state(id));
             thread::sleep(Duration::from_millis(1));
@@ -139,7 +143,8 @@ impl StoppedProcess {
         }
     }
 
-    /// Waits until a seized thread has stopped, and delivers its pending signals; false if one of them kills it.
+    /// Waits until a seized thread has stopped, and delivers its pending signals; false if one of them kills
+    /// it.
     fn wait_until_stopped(&self, id: i32) -> Result<bool, ClockError> {
         loop {
             let signal = match self.wait(id, STOP_TIMEOUT)? {
@@ -175,7 +180,8 @@ impl StoppedProcess {
                         return Ok(None);
                     }
                     if begun.elapsed() > limit {
-                        let (pid, limit_ms) = (self.pid, limit.as_millis());
+                        let pid = self.pid;
+                        let limit_ms = limit.as_millis();
                         let state = state.unwrap_or('?');
                         return Err(ClockError::Stuck { pid, thread: id, limit_ms, state });
                     }
@@ -186,8 +192,8 @@ impl StoppedProcess {
         unreachable!("the counter never ends before the deadline")
     }
 
-    /// Makes the stopped process execute the system call with this number, and returns the result of the call. `at` is the
-    /// address of a [`SYSTEM_CALL`] instruction in its code.
+    /// Makes the stopped process execute the system call with this number, and returns the result of the
+    /// call. `at` is the address of a [`SYSTEM_CALL`] instruction in its code.
     ///
     /// # Errors
     /// If the call fails, or the process ends.
@@ -195,7 +201,8 @@ impl StoppedProcess {
         let failed = ClockError::system(self.pid, "make it execute a system call");
         let index = self.worker()?;
         let id = self.threads[index].id;
-        let (before, mask) = (registers(id).map_err(&failed)?, signal_mask(id).map_err(&failed)?);
+        let before = registers(id).map_err(&failed)?;
+        let mask = signal_mask(id).map_err(&failed)?;
         let mut here = before;
         processor::prepare_system_call(&mut here, at, number, arguments);
         // No signal handler may run meanwhile: Go, for one, signals its own threads all the time.
@@ -207,7 +214,8 @@ impl StoppedProcess {
         set_registers(id, &before).map_err(&failed)?;
         set_signal_mask(id, mask).map_err(&failed)?;
         let after = after?;
-        let (stopped, expected) = (processor::address(&after), at + SYSTEM_CALL.len() as u64);
+        let stopped = processor::address(&after);
+        let expected = at + SYSTEM_CALL.len() as u64;
         if stopped != expected {
             return Err(failed(io::Error::other(format!(
                 "the process stopped at the instruction {stopped:#x} instead of {expected:#x}"
@@ -222,8 +230,8 @@ impl StoppedProcess {
         }
     }
 
-    /// Chooses the thread that works for this program, preferably one that was in a system call: another could be
-    /// within a restartable sequence (rseq), which would be aborted.
+    /// Chooses the thread that works for this program, preferably one that was in a system call: another
+    /// could be within a restartable sequence (rseq), which would be aborted.
     fn worker(&self) -> Result<usize, ClockError> {
         let in_a_call = |thread: &Thread| {
             registers(thread.id).is_ok_and(|registers| processor::is_in_system_call(self.pid, &registers))
@@ -247,8 +255,8 @@ impl StoppedProcess {
         }
     }
 
-    /// Makes every thread that is in the middle of the code at these addresses leave it, so that the code can be replaced:
-    /// by single steps, at most `steps` for each thread. Returns whether all have left it.
+    /// Makes every thread that is in the middle of the code at these addresses leave it, so that the code can
+    /// be replaced: by single steps, at most `steps` for each thread. Returns whether all have left it.
     ///
     /// # Errors
     /// If the process ends.
@@ -274,15 +282,16 @@ impl StoppedProcess {
         let failed = ClockError::system(self.pid, "single-step it");
         let id = self.threads[index].id;
         let mask = signal_mask(id).map_err(&failed)?;
-        // A step ends with the signal SIGTRAP. If that were blocked, the kernel would reset its handler to the
-        // default.
+        // A step ends with the signal SIGTRAP. If that were blocked, the kernel would reset its handler to
+        // the default.
         set_signal_mask(id, !(1 << (libc::SIGTRAP - 1))).map_err(&failed)?;
         let stepped = self.resume(index, libc::PTRACE_SINGLESTEP, Stop::Signal(libc::SIGTRAP));
         let unmasked = set_signal_mask(id, mask).map_err(&failed);
         stepped.and(unmasked)
     }
 
-    /// Writes `bytes` to this address in the memory of the process, even where the process itself may not write.
+    /// Writes `bytes` to this address in the memory of the process, even where the process itself may not
+    /// write.
     ///
     /// # Errors
     /// If there is no such memory, or the process ends.
@@ -297,7 +306,8 @@ impl StoppedProcess {
         around[offset..][..bytes.len()].copy_from_slice(bytes);
         let id = self.threads[self.worker()?].id;
         for (at, word) in (begin..).step_by(8).zip(around.as_chunks().0) {
-            let (at, word) = (usize::try_from(at).expect("64 bits"), usize::from_ne_bytes(*word));
+            let at = usize::try_from(at).expect("64 bits");
+            let word = usize::from_ne_bytes(*word);
             request(libc::PTRACE_POKEDATA, id, at, word).map_err(&failed)?;
         }
         Ok(())
@@ -334,8 +344,8 @@ fn has_ended(state: Option<char>) -> bool {
 
 /// Makes a ptrace request. Its arguments are numbers, or addresses in the other process.
 fn request(request: c_uint, id: i32, address: usize, data: usize) -> io::Result<()> {
-    // SAFETY: none of the requests made through here reads or writes memory of ours: the address, if there is one,
-    // is one of the tracee's, and the data is a number.
+    // SAFETY: none of the requests made through here reads or writes memory of ours: the address, if there is
+    // one, is one of the tracee's, and the data is a number.
     checked(unsafe { libc::ptrace(request, id, address as *mut c_void, data as *mut c_void) })
 }
 
@@ -347,8 +357,8 @@ fn registers(id: i32) -> io::Result<user_regs_struct> {
 
 fn set_registers(id: i32, registers: &user_regs_struct) -> io::Result<()> {
     register_set(libc::PTRACE_SETREGSET, id, GENERAL_REGISTERS, &mut { *registers })?;
-    // The thread is not in a system call any more, which the kernel would repeat or finish with these registers. On x86-64 one
-    // of them says so.
+    // The thread is not in a system call any more, which the kernel would repeat or finish with these
+    // registers. On x86-64 one of them says so.
     #[cfg(target_arch = "aarch64")]
     register_set(libc::PTRACE_SETREGSET, id, SYSTEM_CALL_NUMBER, &mut -1)?;
     Ok(())
@@ -357,8 +367,8 @@ fn set_registers(id: i32, registers: &user_regs_struct) -> io::Result<()> {
 /// Reads or writes a set of registers of a stopped thread; `place` has their layout.
 fn register_set<T>(how: c_uint, id: i32, set: usize, place: &mut T) -> io::Result<()> {
     let mut part = libc::iovec { iov_base: std::ptr::from_mut(place).cast(), iov_len: size_of::<T>() };
-    // SAFETY: the kernel reads or writes at most the bytes that `part` describes, which are those of `place`: integers, for
-    // which all values are valid.
+    // SAFETY: the kernel reads or writes at most the bytes that `part` describes, which are those of `place`:
+    // integers, for which all values are valid.
     checked(unsafe { libc::ptrace(how, id, set, &raw mut part) })
 }
 
@@ -401,8 +411,10 @@ mod tests {
     #[ignore = "real: traces a process"]
     fn a_process_that_executes_a_system_call_slowly_goes_on_unharmed() {
         let mut child = Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (mut input, output) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
-        let (mut lines, pid) = (output.lines(), child.id().cast_signed());
+        let mut input = child.stdin.take().unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap());
+        let mut lines = output.lines();
+        let pid = child.id().cast_signed();
         let mut echo = || writeln!(input, "alive").ok().and_then(|()| lines.next()?.ok());
         assert_eq!(echo().as_deref(), Some("alive"));
         let at = Vdso::of(pid).unwrap().find(&SYSTEM_CALL).unwrap();

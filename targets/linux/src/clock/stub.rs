@@ -9,8 +9,9 @@
 //! 72    the code
 //! ```
 //!
-//! The code follows the C calling convention, needs no more stack than the vDSO does, makes nothing but system calls,
-//! and takes no lock. So it may be interrupted anywhere, also by a signal handler that reads the time itself.
+//! The code follows the C calling convention, needs no more stack than the vDSO does, makes nothing but
+//! system calls, and takes no lock. So it may be interrupted anywhere, also by a signal handler that reads
+//! the time itself.
 
 use super::processor::{self, FUNCTIONS, JUMP};
 
@@ -22,9 +23,9 @@ const CODE: usize = SAVED + FUNCTIONS.len() * SAVED_EACH;
 
 const _: () = assert!(CODE == 72, "the assembly code has room for exactly this");
 
-/// Returns the memory page with the stub, the code to copy into a process in order to change its clocks. `control` is the
-/// address of the page that determines them (the control page), and `replaced` the beginning of each of [`FUNCTIONS`],
-/// which a jump will overwrite; `None` for a function that this kernel lacks.
+/// Returns the memory page with the stub, the code to copy into a process in order to change its clocks.
+/// `control` is the address of the page that determines them (the control page), and `replaced` the beginning
+/// of each of [`FUNCTIONS`], which a jump will overwrite; `None` for a function that this kernel lacks.
 pub fn page(control: u64, replaced: &[Option<[u8; JUMP]>; FUNCTIONS.len()]) -> Vec<u8> {
     let mut page = processor::stub().to_vec();
     page[CONTROL..][..8].copy_from_slice(&control.to_ne_bytes());
@@ -36,9 +37,9 @@ pub fn page(control: u64, replaced: &[Option<[u8; JUMP]>; FUNCTIONS.len()]) -> V
     page
 }
 
-/// Parses the memory page with the stub, the code that changes the clocks of a process: returns the address of the page
-/// that determines them (the control page), and the code that the jumps to the stub replaced. `None` if this version of
-/// the program has not written it.
+/// Parses the memory page with the stub, the code that changes the clocks of a process: returns the address
+/// of the page that determines them (the control page), and the code that the jumps to the stub replaced.
+/// `None` if this version of the program has not written it.
 pub fn parse(page: &[u8]) -> Option<(u64, [[u8; JUMP]; FUNCTIONS.len()])> {
     let ours = processor::stub();
     if page.len() != ours.len() || page[..CONTROL] != ours[..CONTROL] || page[CODE..] != ours[CODE..] {
@@ -52,7 +53,8 @@ pub fn parse(page: &[u8]) -> Option<(u64, [[u8; JUMP]; FUNCTIONS.len()])> {
     Some((control, replaced))
 }
 
-/// Returns the size in bytes of the stub, the code and data that are copied into a process to change its clocks.
+/// Returns the size in bytes of the stub, the code and data that are copied into a process to change its
+/// clocks.
 pub fn size() -> usize {
     processor::stub().len()
 }

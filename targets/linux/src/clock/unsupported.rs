@@ -1,12 +1,12 @@
-//! Processors other than x86-64 and ARM64, on which clocks of processes cannot be changed: every operation fails with the
-//! reason.
+//! Processors other than x86-64 and ARM64, on which clocks of processes cannot be changed: every operation
+//! fails with the reason.
 
 use super::{ClockChange, ClockError, ClockShifts, Restored};
 use std::convert::Infallible;
 use std::time::Duration;
 
-/// Checks whether the clocks of processes can be changed. That needs an x86-64 or ARM64 processor, and this function is
-/// compiled for all others, so it always fails.
+/// Checks whether the clocks of processes can be changed. That needs an x86-64 or ARM64 processor, and this
+/// function is compiled for all others, so it always fails.
 ///
 /// # Errors
 /// Always: why, and what to do about it.
@@ -27,13 +27,15 @@ fn reason() -> String {
     )
 }
 
-/// The clocks of one running process. Only on x86-64 and ARM64 processors can they be changed; on others, for which this
-/// is compiled, there is never a value of this type. Its methods exist so that callers compile everywhere.
+/// The clocks of one running process. Only on x86-64 and ARM64 processors can they be changed; on others, for
+/// which this is compiled, there is never a value of this type. Its methods exist so that callers compile
+/// everywhere.
 #[derive(Debug)]
 pub struct Skew(Infallible);
 
 impl Skew {
-    /// Prepares a process for changes of its clocks on x86-64 and ARM64 processors; on this one it always fails.
+    /// Prepares a process for changes of its clocks on x86-64 and ARM64 processors; on this one it always
+    /// fails.
     ///
     /// # Errors
     /// Always, with the text of [`check_support`].
@@ -51,7 +53,8 @@ impl Skew {
         match self.0 {}
     }
 
-    /// Changes the clocks of the process, those for the time of day by `wall` and the monotonic ones by `monotonic`.
+    /// Changes the clocks of the process, those for the time of day by `wall` and the monotonic ones by
+    /// `monotonic`.
     ///
     /// # Errors
     /// None: there is no value for which this could be called.

@@ -7,7 +7,8 @@ use object::read::elf::{FileHeader, SectionHeader, Sym};
 use std::fs;
 use std::ops::Range;
 
-/// A copy of the vDSO of one process: the library by which it reads clocks, and which the kernel maps into its memory.
+/// A copy of the vDSO of one process: the library by which it reads clocks, and which the kernel maps into
+/// its memory.
 pub struct Vdso {
     /// The address of the vDSO in that process.
     pub base: u64,
@@ -15,7 +16,8 @@ pub struct Vdso {
     image: Vec<u8>,
 }
 
-/// Compilers align functions to multiples of this, so no other function begins in the bytes before the next multiple.
+/// Compilers align functions to multiples of this, so no other function begins in the bytes before the next
+/// multiple.
 const ALIGNMENT: usize = 16;
 
 /// A function, by its offsets in the image.
@@ -42,8 +44,8 @@ impl Vdso {
             Ok(maps)
         };
         let listed = |maps: &str| maps.lines().find(|line| line.ends_with("[vdso]")).map(str::to_owned);
-        // The kernel returns the list page by page, and for a process that is killed meanwhile only the first pages.
-        // A process that has lost its memory by then has an empty list when it is read again.
+        // The kernel returns the list page by page, and for a process that is killed meanwhile only the first
+        // pages. A process that has lost its memory by then has an empty list when it is read again.
         let line = match listed(&read()?) {
             Some(line) => Some(line),
             None => listed(&read()?),
@@ -63,9 +65,9 @@ impl Vdso {
         self.base..self.base + self.image.len() as u64
     }
 
-    /// Returns the address at which the function `name` can be replaced by `N` bytes, and the bytes that are there now: at
-    /// its beginning or, if all that it does is to jump to another function (as on Ubuntu 22.04), at the beginning of
-    /// that one. `None` if there is no such function.
+    /// Returns the address at which the function `name` can be replaced by `N` bytes, and the bytes that are
+    /// there now: at its beginning or, if all that it does is to jump to another function (as on Ubuntu
+    /// 22.04), at the beginning of that one. `None` if there is no such function.
     ///
     /// # Errors
     /// The reason, if there is no room for so many bytes.
@@ -94,7 +96,8 @@ impl Vdso {
         ))
     }
 
-    /// Returns the first address at which the vDSO contains this instruction; `None` if it does not contain it.
+    /// Returns the first address at which the vDSO contains this instruction; `None` if it does not contain
+    /// it.
     pub fn find(&self, instruction: &[u8]) -> Option<u64> {
         // On ARM64, instructions are aligned to their length; on x86-64 they can begin anywhere.
         let alignment = if cfg!(target_arch = "aarch64") { instruction.len() } else { 1 };
@@ -139,7 +142,8 @@ mod tests {
         Vdso::of(i32::try_from(std::process::id()).unwrap()).unwrap()
     }
 
-    /// Returns an image with one function of this code at this offset, as a kernel's compiler could have made it.
+    /// Returns an image with one function of this code at this offset, as a kernel's compiler could have made
+    /// it.
     fn image(offset: usize, code: &[u8]) -> Vdso {
         const HEADERS: usize = 0x100;
         const SYMBOLS: usize = 0x240;

@@ -1,15 +1,16 @@
 //! What has happened on a disk since a sync began that has not ended.
 //!
-//! Programs see these changes at once, but the rules of durability get them only afterwards. So a sync ends on the disk as it
-//! was at its beginning, and covers nothing later. Releasing changes early is always correct, because a real sync may cover
-//! more than it must.
+//! Programs see these changes at once, but the rules of durability get them only afterwards. So a sync ends
+//! on the disk as it was at its beginning, and covers nothing later. Releasing changes early is always
+//! correct, because a real sync may cover more than it must.
 
 use super::durability::{COMMIT_INTERVAL, Event};
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
-/// How many effects are held back at most. Each read goes through them, and a removed file keeps a descriptor meanwhile.
+/// How many effects are held back at most. Each read goes through them, and a removed file keeps a descriptor
+/// meanwhile.
 const CAPACITY: usize = 256;
 
 /// What a request does to a file.
@@ -67,9 +68,13 @@ impl Backlog {
         Barrier(barrier)
     }
 
-    /// Returns the first request behind a barrier; `None` if it belongs to another backlog, such as that before a power cut.
+    /// Returns the first request behind a barrier; `None` if it belongs to another backlog, such as that
+    /// before a power cut.
     pub fn position(&self, Barrier(request): &Barrier) -> Option<u64> {
-        self.barriers.iter().any(|own| own.as_ptr() == Arc::as_ptr(request)).then_some(**request)
+        if !self.barriers.iter().any(|own| own.as_ptr() == Arc::as_ptr(request)) {
+            return None;
+        }
+        Some(**request)
     }
 
     /// Holds an entry back, or returns it if it need not wait.
@@ -81,7 +86,8 @@ impl Backlog {
         None
     }
 
-    /// Returns the first request that must still be held back. A slow sync does not postpone the timers of the rules.
+    /// Returns the first request that must still be held back. A slow sync does not postpone the timers of
+    /// the rules.
     pub fn first_held(&mut self, now: Duration) -> u64 {
         self.barriers.retain(|barrier| barrier.strong_count() > 0);
         let Some(barrier) = self.barriers.iter().find_map(Weak::upgrade) else { return u64::MAX };
@@ -132,7 +138,9 @@ impl Backlog {
 
     /// Replaces the time of the writes to a file that are held back.
     pub fn set_changed(&mut self, number: u64, time: SystemTime) {
-        self.entries.iter_mut().filter(|entry| entry.number == number).for_each(|entry| entry.changed = time);
+        for entry in self.entries.iter_mut().filter(|entry| entry.number == number) {
+            entry.changed = time;
+        }
     }
 
     /// Updates `buffer`, the result of reading `length` bytes at `from` in a file without the backlog.

@@ -24,15 +24,16 @@ pub fn flip_bit(path: &Path, seed: u64) -> Result<FlippedBit, DiskError> {
     flip_bit_within(path, u64::MAX, seed)
 }
 
-/// Flips one bit in the first `bytes` bytes of a file, or anywhere in a shorter file, and returns which one. The position is
-/// random, and `seed` determines it.
+/// Flips one bit in the first `bytes` bytes of a file, or anywhere in a shorter file, and returns which one.
+/// The position is random, and `seed` determines it.
 ///
 /// # Errors
 /// If the file is empty or cannot be changed, or `bytes` is 0.
 pub fn flip_bit_within(path: &Path, bytes: u64, seed: u64) -> Result<FlippedBit, DiskError> {
     let flip = || {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
-        let (length, mut rng) = (file.metadata()?.len().min(bytes), Rng::new(seed));
+        let length = file.metadata()?.len().min(bytes);
+        let mut rng = Rng::new(seed);
         if length == 0 {
             return Err(io::Error::other("it is empty"));
         }
@@ -45,7 +46,8 @@ pub fn flip_bit_within(path: &Path, bytes: u64, seed: u64) -> Result<FlippedBit,
     flip().map_err(DiskError::at("flip a bit of", path))
 }
 
-/// Cuts `bytes` bytes from the end of a file, or all of them if the file is shorter. Returns how many were cut.
+/// Cuts `bytes` bytes from the end of a file, or all of them if the file is shorter. Returns how many were
+/// cut.
 ///
 /// # Errors
 /// If it cannot be changed.
@@ -68,11 +70,12 @@ pub fn snapshot(directory: &Path, to: &Path) -> Result<(), DiskError> {
     copy(directory, to).map_err(DiskError::at("copy", directory))
 }
 
-/// Replaces the content of `directory` by that of the snapshot `from`. The directory itself stays, because it may be a
-/// mount point.
+/// Replaces the content of `directory` by that of the snapshot `from`. The directory itself stays, because it
+/// may be a mount point.
 ///
 /// # Errors
-/// If there is no snapshot, or something cannot be removed or copied; then the directory contains a mixture of both.
+/// If there is no snapshot, or something cannot be removed or copied; then the directory contains a mixture
+/// of both.
 pub fn restore(from: &Path, directory: &Path) -> Result<(), DiskError> {
     fs::read_dir(from).map_err(DiskError::at("read the snapshot", from))?;
     empty(directory).map_err(DiskError::at("empty", directory))?;
@@ -91,7 +94,9 @@ fn empty(directory: &Path) -> io::Result<()> {
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (source, target, original) = (entry.path(), to.join(entry.file_name()), entry.metadata()?);
+        let source = entry.path();
+        let target = to.join(entry.file_name());
+        let original = entry.metadata()?;
         if original.is_dir() {
             fs::create_dir(&target)?;
             copy(&source, &target)?;
@@ -109,7 +114,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     File::open(to)?.sync_all()
 }
 
-/// Copies a file, also on the thread of a simulation, whose timer interrupts system calls. [`fs::copy`] would give up then.
+/// Copies a file, also on the thread of a simulation, whose timer interrupts system calls. [`fs::copy`] would
+/// give up then.
 fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     let mut source = File::open(from)?;
     let mut target = File::options().write(true).create_new(true).mode(0o600).open(to)?;
@@ -121,8 +127,8 @@ fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// Gives a copy the owner, the group and the permissions of the original. A program that runs as another user could not
-/// use its data otherwise.
+/// Gives a copy the owner, the group and the permissions of the original. A program that runs as another user
+/// could not use its data otherwise.
 fn copy_owner_and_permissions(original: &Metadata, copy: &Path) -> io::Result<()> {
     let now = fs::symlink_metadata(copy)?;
     // Only root may change the owner, and other users need not.
@@ -172,7 +178,8 @@ mod tests {
     #[test]
     fn a_directory_is_restored_to_what_it_was() {
         let place = tempfile::tempdir().unwrap();
-        let (data, kept) = (place.path().join("data"), place.path().join("kept"));
+        let data = place.path().join("data");
+        let kept = place.path().join("kept");
         fs::create_dir_all(data.join("deep/er")).unwrap();
         fs::write(data.join("deep/er/file"), "old").unwrap();
         symlink("deep/er/file", data.join("link")).unwrap();
@@ -194,7 +201,8 @@ mod tests {
     fn a_restored_directory_belongs_to_the_same_users_as_before() {
         const USER: u32 = 65534;
         let place = tempfile::tempdir().unwrap();
-        let (data, kept) = (place.path().join("data"), place.path().join("kept"));
+        let data = place.path().join("data");
+        let kept = place.path().join("kept");
         fs::create_dir_all(data.join("deep")).unwrap();
         fs::write(data.join("deep/file"), "text").unwrap();
         symlink("deep/file", data.join("link")).unwrap();

@@ -1,4 +1,5 @@
-//! The rules of what becomes durable when. They do no I/O and read no clock, so any implementation of a disk can follow them.
+//! The rules of what becomes durable when. They do no I/O and read no clock, so any implementation of a disk
+//! can follow them.
 
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +19,8 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum DiskModel {
-    /// What ext4 keeps with its default options: data after 30 s, names and lengths after 5 s, and the content of a file
-    /// that has replaced another.
+    /// What ext4 keeps with its default options: data after 30 s, names and lengths after 5 s, and the
+    /// content of a file that has replaced another.
     #[default]
     Ext4,
     /// Nothing, however old it is, as POSIX allows.
@@ -70,7 +71,8 @@ pub enum Event {
 /// What a program has requested to be durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SyncScope {
-    /// The data of a file that is not longer than before and has no new blocks: fdatasync(2) after overwrites.
+    /// The data of a file that is not longer than before and has no new blocks: fdatasync(2) after
+    /// overwrites.
     Data(u64),
     /// A file with its attributes.
     File(u64),
@@ -103,7 +105,8 @@ pub enum Step {
     NamesOf(u64),
 }
 
-/// Decides what becomes durable on one disk. Files are named by numbers, and times count from any fixed moment.
+/// Decides what becomes durable on one disk. Files are named by numbers, and times count from any fixed
+/// moment.
 #[derive(Debug, Default)]
 pub struct Durability {
     model: DiskModel,
@@ -144,8 +147,8 @@ impl Durability {
         self.running.is_none()
     }
 
-    /// Returns how many unsynced bytes the disk keeps in memory. Beyond that it syncs everything, as a kernel does that runs
-    /// short of memory.
+    /// Returns how many unsynced bytes the disk keeps in memory. Beyond that it syncs everything, as a kernel
+    /// does that runs short of memory.
     pub fn dirty_limit(&self) -> u64 {
         match self.model {
             DiskModel::Ext4 => 256 << 20,
@@ -277,7 +280,9 @@ mod tests {
 
     fn after(model: DiskModel, events: &[Event]) -> Durability {
         let mut rules = Durability::new(model);
-        events.iter().for_each(|event| rules.record(7, *event, Duration::ZERO));
+        for event in events.iter() {
+            rules.record(7, *event, Duration::ZERO);
+        }
         rules
     }
 

@@ -125,8 +125,8 @@ impl Bench {
 
 /// Returns the files that real ext4 has after a program and a power cut.
 fn on_ext4(program: &str, place: &Path) -> String {
-    // The journal is committed only on request. Without `dioread_lock`, a commit races with the write-back of a replaced
-    // file, and sometimes leaves zeros. The loop device ends with the mount namespace.
+    // The journal is committed only on request. Without `dioread_lock`, a commit races with the write-back of
+    // a replaced file, and sometimes leaves zeros. The loop device ends with the mount namespace.
     let script = "rm -f image; truncate -s 16M image; mkfs.ext4 -qF -b 4096 image; mkdir -p mounted
         mount -o loop,commit=600,dioread_lock image mounted; mkdir mounted/data; (cd mounted/data; python3 -Sc \"$0\"); umount mounted
         mount -o loop image mounted; cd mounted/data; python3 -Sc \"$1\"";
@@ -139,12 +139,14 @@ fn on_ext4(program: &str, place: &Path) -> String {
 #[test]
 #[ignore = "soak: needs root, FUSE, loop devices and a machine on which nothing else calls sync"]
 fn soak_a_power_cut_leaves_what_real_ext4_leaves() {
-    let (place, mut differences) = (TempDir::new().unwrap(), String::new());
+    let place = TempDir::new().unwrap();
+    let mut differences = String::new();
     for program in PROGRAMS {
         let bench = Bench::new();
         bench.run(&format!("{BEFORE}\n{program}"));
         bench.disk.cut_power(None).unwrap();
-        let (model, real) = (bench.run(LIST), on_ext4(program, place.path()));
+        let model = bench.run(LIST);
+        let real = on_ext4(program, place.path());
         if model != real {
             differences += &format!("{program}\nmodel:\n{model}ext4:\n{real}\n");
         }
@@ -169,7 +171,8 @@ fn names_are_durable_after_five_seconds_and_data_after_thirty() {
 #[ignore = "real: needs root and FUSE"]
 fn a_sync_of_everything_reaches_only_the_disk_of_its_caller() {
     for call in ["os.sync()", "syncfs()", "subprocess.run(['env', '-i', 'sync'], check=True)"] {
-        let (bench, other) = (Bench::new(), Bench::new());
+        let bench = Bench::new();
+        let other = Bench::new();
         fs::write(other.data.join("early"), "text").unwrap();
         bench.run(&format!("write('early', 'text'); {call}; write('late', 'text')"));
         assert!(
@@ -183,8 +186,10 @@ fn a_sync_of_everything_reaches_only_the_disk_of_its_caller() {
 #[test]
 #[ignore = "real: needs root and FUSE"]
 fn a_replaced_file_has_its_old_or_its_new_content_after_torn_writes() {
-    let (bench, mut seen) = (Bench::new(), std::collections::BTreeSet::new());
-    let (old, new) = ("o".repeat(9000), "n".repeat(9000));
+    let bench = Bench::new();
+    let mut seen = std::collections::BTreeSet::new();
+    let old = "o".repeat(9000);
+    let new = "n".repeat(9000);
     for seed in 0..40 {
         fs::write(bench.data.join("state"), &old).unwrap();
         bench.disk.write_back().unwrap();
@@ -211,6 +216,8 @@ fn a_disk_has_few_descriptors_however_many_files_it_has() {
     };
     assert!(open() < 50, "{}", open());
 
-    (0..1000).for_each(|number| fs::remove_dir_all(bench.data.join(format!("{number}"))).unwrap());
+    for number in 0..1000 {
+        fs::remove_dir_all(bench.data.join(format!("{number}"))).unwrap();
+    }
     super::tests::wait_until(|| open() < 50);
 }

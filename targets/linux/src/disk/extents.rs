@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// Pieces of a file that were written and exist only in memory, because they were not synced. They never overlap or touch:
-/// consecutive writes are joined to one piece.
+/// Pieces of a file that were written and exist only in memory, because they were not synced. They never
+/// overlap or touch: consecutive writes are joined to one piece.
 #[derive(Debug, Default, Clone)]
 pub struct Extents {
     pieces: BTreeMap<u64, Vec<u8>>,
@@ -17,7 +17,8 @@ impl Extents {
             return;
         }
         if let Some((start, piece)) = self.pieces.range_mut(..=offset).next_back() {
-            let (start, at) = (*start, (offset - start) as usize);
+            let at = (offset - start) as usize;
+            let start = *start;
             // The two common cases, without copying the piece: appending to it, and overwriting its inside.
             if at == piece.len() {
                 self.clear(offset, end);
@@ -51,7 +52,8 @@ impl Extents {
             if stop <= offset {
                 break;
             }
-            let (from, to) = (offset.max(*start), end.min(stop));
+            let from = offset.max(*start);
+            let to = end.min(stop);
             let source = &piece[(from - start) as usize..(to - start) as usize];
             buffer[(from - offset) as usize..(to - offset) as usize].copy_from_slice(source);
         }
@@ -112,7 +114,8 @@ mod tests {
     fn extents_behave_like_a_plain_array() {
         for seed in 0..300 {
             let mut rng = Rng::new(seed);
-            let (mut extents, mut plain) = (Extents::default(), vec![None; 64]);
+            let mut extents = Extents::default();
+            let mut plain = vec![None; 64];
             for _ in 0..40 {
                 let offset = rng.below(56) as usize;
                 if rng.below(8) == 0 {
@@ -121,7 +124,9 @@ mod tests {
                 } else {
                     let data: Vec<u8> = (0..rng.below(8)).map(|_| rng.bits() as u8).collect();
                     extents.put(offset as u64, &data);
-                    data.iter().enumerate().for_each(|(at, byte)| plain[offset + at] = Some(*byte));
+                    for (at, byte) in data.iter().enumerate() {
+                        plain[offset + at] = Some(*byte);
+                    }
                 }
                 let mut seen = vec![0; 64];
                 extents.overlay(0, &mut seen);

@@ -11,17 +11,19 @@ use std::time::Duration;
 /// The faults of a simulated disk. The default has none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskFaults {
-    /// Every read fails with EIO. Reads that the kernel serves from its page cache do not reach the disk and succeed.
+    /// Every read fails with EIO. Reads that the kernel serves from its page cache do not reach the disk and
+    /// succeed.
     pub fail_reads: bool,
     /// Every write fails with EIO, and so does every request that creates a file or changes its length.
     pub fail_writes: bool,
-    /// Every sync fails with EIO. The data stays unsynced, and the next sync tries again; Linux's own file systems
-    /// would mark it as clean, which is worse.
+    /// Every sync fails with EIO. The data stays unsynced, and the next sync tries again; Linux's own file
+    /// systems would mark it as clean, which is worse.
     pub fail_syncs: bool,
-    /// No space is left: nothing can be created and no file can grow (ENOSPC). Existing data can be overwritten.
+    /// No space is left: nothing can be created and no file can grow (ENOSPC). Existing data can be
+    /// overwritten.
     pub full: bool,
-    /// The additional duration of each sync. Until the sync ends, it makes nothing durable. Other requests do not wait
-    /// for it.
+    /// The additional duration of each sync. Until the sync ends, it makes nothing durable. Other requests do
+    /// not wait for it.
     pub sync_delay: Duration,
 }
 
@@ -44,7 +46,11 @@ impl From<DiskFault> for DiskFaults {
 impl DiskFaults {
     /// Returns the error number with which a write fails, if it does. It `grows` if it needs more space.
     pub(super) fn error_of_write(self, grows: bool) -> Option<i32> {
-        if self.fail_writes { Some(libc::EIO) } else { (self.full && grows).then_some(libc::ENOSPC) }
+        if self.fail_writes {
+            Some(libc::EIO)
+        } else {
+            if self.full && grows { Some(libc::ENOSPC) } else { None }
+        }
     }
 }
 
@@ -127,7 +133,8 @@ pub struct PowerCut {
 }
 
 impl DiskCounters {
-    /// Describes what a fault has done since the counters were `before`; `None` if it has affected no request.
+    /// Describes what a fault has done since the counters were `before`; `None` if it has affected no
+    /// request.
     #[doc(hidden)]
     pub fn effect_since(&self, before: &DiskCounters) -> Option<Evidence> {
         match (
@@ -142,11 +149,15 @@ impl DiskCounters {
 }
 
 impl PowerCut {
-    /// Returns the seed with which a power cut tears unsynced writes; `None` if it loses them all. Without `unsynced`, either is
-    /// equally likely.
+    /// Returns the seed with which a power cut tears unsynced writes; `None` if it loses them all. Without
+    /// `unsynced`, either is equally likely.
     pub fn draw_tear(unsynced: Option<Unsynced>, rng: &mut Rng) -> Option<u64> {
-        let (clean, seed) = (rng.coin(0.5), rng.bits());
-        unsynced.map_or(!clean, |unsynced| unsynced == Unsynced::Torn).then_some(seed)
+        let clean = rng.coin(0.5);
+        let seed = rng.bits();
+        if !unsynced.map_or(!clean, |unsynced| unsynced == Unsynced::Torn) {
+            return None;
+        }
+        Some(seed)
     }
 
     /// Records that a change of this age is lost at a path.
@@ -171,7 +182,8 @@ impl PowerCut {
 
     /// Describes it for a history.
     pub fn evidence(&self, torn: bool) -> Evidence {
-        let (cut, how) = (self, if torn { "torn: " } else { "" });
+        let cut = self;
+        let how = if torn { "torn: " } else { "" };
         fact!(
             "power-cut",
             "{how}{cut}",

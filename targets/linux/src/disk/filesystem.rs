@@ -23,15 +23,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use std::{fs, io, thread};
 
-/// How the names of the extended attributes begin that a lossy disk has. Others would change who may do what in the backing
-/// directory.
+/// How the names of the extended attributes begin that a lossy disk has. Others would change who may do what
+/// in the backing directory.
 const USER_ATTRIBUTES: &[u8] = b"user.";
 
-/// How long the kernel may cache names and attributes. Every change goes through this file system, and a power cut
-/// invalidates the caches.
+/// How long the kernel may cache names and attributes. Every change goes through this file system, and a
+/// power cut invalidates the caches.
 const CACHE_TIME: Duration = Duration::from_secs(10);
 
-/// The FUSE file system of a lossy disk, which can lose unsynced data: it passes each request of the kernel to a [`Volume`].
+/// The FUSE file system of a lossy disk, which can lose unsynced data: it passes each request of the kernel
+/// to a [`Volume`].
 pub struct LossyFilesystem {
     volume: Arc<Volume>,
     mappings: Arc<Mappings>,
@@ -58,7 +59,8 @@ impl LossyFilesystem {
         can_fail: bool,
         reply: impl FnOnce(Result<(), Errno>) + Send + 'static,
     ) {
-        let (volume, mappings) = (Arc::clone(&self.volume), Arc::clone(&self.mappings));
+        let volume = Arc::clone(&self.volume);
+        let mappings = Arc::clone(&self.mappings);
         let sync = SyncRequest { scope, can_fail, caller: request.pid(), power_cuts: volume.power_cuts() };
         let waits = scope == SyncScope::Everything || volume.delays_syncs();
         let work = move || {
@@ -107,8 +109,8 @@ macro_rules! answer {
 /// Returns attributes as the kernel expects them.
 fn converted(Attributes { number, durable, size, links, changed }: Attributes) -> FileAttr {
     let time = |seconds: i64, nanoseconds: i64| {
-        let (whole, part) =
-            (Duration::from_secs(seconds.unsigned_abs()), Duration::from_nanos(nanoseconds.unsigned_abs()));
+        let whole = Duration::from_secs(seconds.unsigned_abs());
+        let part = Duration::from_nanos(nanoseconds.unsigned_abs());
         if seconds >= 0 { UNIX_EPOCH + whole + part } else { UNIX_EPOCH - whole + part }
     };
     FileAttr {
@@ -226,14 +228,15 @@ impl Filesystem for LossyFilesystem {
         device: u32,
         reply: ReplyEntry,
     ) {
-        let (new, make) =
-            (new_file_attributes(request, mode), |path: &Path| kernel::make_node(path, mode, device));
+        let new = new_file_attributes(request, mode);
+        let make = |path: &Path| kernel::make_node(path, mode, device);
         let made = answer!(self, request, self.volume.make(parent.0, name, new, make), reply);
         reply.entry(&CACHE_TIME, &converted(made), Generation(0));
     }
 
     fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
-        let (new, make) = (new_file_attributes(request, mode), |path: &Path| fs::create_dir(path));
+        let new = new_file_attributes(request, mode);
+        let make = |path: &Path| fs::create_dir(path);
         let made = answer!(self, request, self.volume.make(parent.0, name, new, make), reply);
         reply.entry(&CACHE_TIME, &converted(made), Generation(0));
     }
@@ -249,7 +252,8 @@ impl Filesystem for LossyFilesystem {
     }
 
     fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
-        let (new, make) = (new_file_attributes(request, 0o777), |path: &Path| symlink(target, path));
+        let new = new_file_attributes(request, 0o777);
+        let make = |path: &Path| symlink(target, path);
         let made = answer!(self, request, self.volume.make(parent.0, name, new, make), reply);
         reply.entry(&CACHE_TIME, &converted(made), Generation(0));
     }
@@ -299,8 +303,8 @@ impl Filesystem for LossyFilesystem {
         flags: i32,
         reply: ReplyCreate,
     ) {
-        let (new, make) =
-            (new_file_attributes(request, mode), |path: &Path| kernel::make_node(path, libc::S_IFREG, 0));
+        let new = new_file_attributes(request, mode);
+        let make = |path: &Path| kernel::make_node(path, libc::S_IFREG, 0);
         let made = match self.volume.make(parent.0, name, new, make) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && flags & libc::O_EXCL == 0 => {
                 self.volume.look_up(parent.0, name)
@@ -464,7 +468,8 @@ impl Filesystem for LossyFilesystem {
             libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_ZERO_RANGE => true,
             _ => return reply.error(Errno::EOPNOTSUPP),
         };
-        let (range, extends) = (offset..offset.saturating_add(length), mode & libc::FALLOC_FL_KEEP_SIZE == 0);
+        let range = offset..offset.saturating_add(length);
+        let extends = mode & libc::FALLOC_FL_KEEP_SIZE == 0;
         answer!(self, request, self.volume.allocate(number.0, range, zeroes, extends), reply);
         reply.ok();
     }

@@ -8,8 +8,8 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// A handle of a file or directory, which remains valid when the file is renamed, removed or hidden by a mount. While
-/// it exists, the inode number is not reused.
+/// A handle of a file or directory, which remains valid when the file is renamed, removed or hidden by a
+/// mount. While it exists, the inode number is not reused.
 #[derive(Debug)]
 pub struct Handle {
     held: File,

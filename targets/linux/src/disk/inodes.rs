@@ -1,4 +1,5 @@
-//! The inodes of a lossy disk, which can lose unsynced data: the files and directories that the kernel has looked up.
+//! The inodes of a lossy disk, which can lose unsynced data: the files and directories that the kernel has
+//! looked up.
 //!
 //! Files are found by their paths, because a disk may have more files than a process has descriptors.
 
@@ -37,7 +38,8 @@ pub struct Inode {
     pub mappers: u64,
 }
 
-/// All inodes, by their numbers in the backing directory, over which the disk is mounted; the root by [`ROOT`].
+/// All inodes, by their numbers in the backing directory, over which the disk is mounted; the root by
+/// [`ROOT`].
 #[derive(Debug)]
 pub struct Inodes {
     all: BTreeMap<u64, Inode>,
@@ -55,7 +57,8 @@ pub struct Inodes {
 }
 
 impl Inodes {
-    /// Returns the inodes of a disk that was just mounted over the directory `root`: only that of `root` itself.
+    /// Returns the inodes of a disk that was just mounted over the directory `root`: only that of `root`
+    /// itself.
     ///
     /// # Errors
     /// If `root` is not a directory, or cannot be opened.
@@ -65,9 +68,12 @@ impl Inodes {
         if !metadata.is_dir() {
             return Err(io::ErrorKind::NotADirectory.into());
         }
-        let (number, device, mount) = (metadata.ino(), metadata.dev(), backing.mount_id()?);
+        let number = metadata.ino();
+        let device = metadata.dev();
+        let mount = backing.mount_id()?;
         let root = Inode { paths: vec![PathBuf::new()], lookups: 1, ..Inode::default() };
-        let (all, open) = (BTreeMap::from([(ROOT, root)]), BTreeMap::new());
+        let all = BTreeMap::from([(ROOT, root)]);
+        let open = BTreeMap::new();
         Ok(Inodes { all, open, backing, root: number, device, mount, keeps_times: true })
     }
 
@@ -139,8 +145,8 @@ impl Inodes {
         Ok(DirectoryEntry { number: parent, name: name.to_owned(), relative, path })
     }
 
-    /// Returns the inode number of the file at `place`. Unlike [`Inodes::look_up`], this does not count a reference of the
-    /// kernel.
+    /// Returns the inode number of the file at `place`. Unlike [`Inodes::look_up`], this does not count a
+    /// reference of the kernel.
     ///
     /// # Errors
     /// If there is no such entry, or another file system is mounted there.
@@ -153,8 +159,8 @@ impl Inodes {
         Ok(match metadata.dev() == self.device {
             true if metadata.ino() == self.root => ROOT,
             true => metadata.ino(),
-            // In an overlay file system, files may have another device number, and then their inode numbers may
-            // collide.
+            // In an overlay file system, files may have another device number, and then their inode numbers
+            // may collide.
             false => metadata.ino() ^ metadata.dev().rotate_left(32) ^ 1 << 63,
         })
     }
@@ -173,8 +179,8 @@ impl Inodes {
         Ok(number)
     }
 
-    /// Records that the file with this number has lost the name `place`. `handle` refers to it. Returns whether no other
-    /// name of it is known.
+    /// Records that the file with this number has lost the name `place`. `handle` refers to it. Returns
+    /// whether no other name of it is known.
     pub fn unlink(&mut self, number: u64, place: &DirectoryEntry, handle: Handle) -> bool {
         let Some(inode) = self.all.get_mut(&number) else { return false };
         inode.paths.retain(|path| *path != place.relative);
@@ -206,7 +212,8 @@ impl Inodes {
         }
     }
 
-    /// Forgets the names at and below these entries, which a power cut has changed. The kernel looks them up again.
+    /// Forgets the names at and below these entries, which a power cut has changed. The kernel looks them up
+    /// again.
     pub fn forget_names(&mut self, changed: &[DirectoryEntry]) {
         let changed: std::collections::BTreeSet<&Path> =
             changed.iter().map(|place| &*place.relative).collect();
@@ -217,7 +224,8 @@ impl Inodes {
         self.open.clear();
     }
 
-    /// Drops `times` references of the kernel to the inode with this number. Returns whether it is no longer needed.
+    /// Drops `times` references of the kernel to the inode with this number. Returns whether it is no longer
+    /// needed.
     pub fn forget(&mut self, number: u64, times: u64) -> bool {
         let Some(inode) = self.all.get_mut(&number).filter(|_| number != ROOT) else { return false };
         inode.lookups = inode.lookups.saturating_sub(times);
@@ -233,8 +241,8 @@ impl Inodes {
         self.all.iter().map(|(number, inode)| (*number, inode))
     }
 
-    /// Returns the unsynced changes of the file with this number, so that the caller can add one. That was made at this
-    /// `time` of day, and `at` this time of the rules.
+    /// Returns the unsynced changes of the file with this number, so that the caller can add one. That was
+    /// made at this `time` of day, and `at` this time of the rules.
     ///
     /// # Errors
     /// If the file system fails.
@@ -246,7 +254,8 @@ impl Inodes {
         Ok(unsynced)
     }
 
-    /// Lets `write` move unsynced changes of the file with this number to the backing directory, if it has any.
+    /// Lets `write` move unsynced changes of the file with this number to the backing directory, if it has
+    /// any.
     ///
     /// # Errors
     /// If the file system fails; then they remain unsynced.
@@ -258,14 +267,15 @@ impl Inodes {
         if self.all.get(&number).is_none_or(|inode| inode.unsynced.is_none()) {
             return Ok(());
         }
-        let (file, keeps_times) = (self.open(number)?, self.keeps_times);
+        let file = self.open(number)?;
+        let keeps_times = self.keeps_times;
         let inode = self.get(number)?;
         let Some(unsynced) = &mut inode.unsynced else { return Ok(()) };
 
         write(unsynced, &file)?;
         if unsynced.is_empty() {
             // Only the owner may, and the time is a detail.
-            let _foreign = keeps_times.then(|| file.set_modified(unsynced.changed));
+            let _foreign = if keeps_times { Some(file.set_modified(unsynced.changed)) } else { None };
             inode.unsynced = None;
             self.forget(number, 0);
         }
@@ -279,7 +289,8 @@ impl Inode {
         self.paths.first().map(PathBuf::as_path)
     }
 
-    /// Returns whether it is still in use: by the kernel, or because it has unsynced changes and still has a name.
+    /// Returns whether it is still in use: by the kernel, or because it has unsynced changes and still has a
+    /// name.
     fn is_needed(&self) -> bool {
         self.lookups > 0 || self.unsynced.is_some() && !self.paths.is_empty()
     }

@@ -18,7 +18,8 @@ pub enum Unmount {
     IfIdle,
     /// Detach it from the directory tree at once, and remove it when it is no longer used (`MNT_DETACH`).
     Lazy,
-    /// Unmount it even if it is busy, and let every process that waits for an answer of it get an error (`MNT_FORCE`).
+    /// Unmount it even if it is busy, and let every process that waits for an answer of it get an error
+    /// (`MNT_FORCE`).
     Force,
 }
 
@@ -40,14 +41,16 @@ pub fn unmount(path: &Path, how: Unmount) -> io::Result<()> {
     }
 }
 
-/// Creates a hard link `new` to the file at `old`. Unlike the standard library's function, it follows symbolic links,
-/// such as those in /proc/self/fd.
+/// Creates a hard link `new` to the file at `old`. Unlike the standard library's function, it follows
+/// symbolic links, such as those in /proc/self/fd.
 ///
 /// # Errors
 /// If the file system refuses.
 pub fn link(old: &Path, new: &Path) -> io::Result<()> {
-    let (old, new) = (CString::new(old.as_os_str().as_bytes())?, CString::new(new.as_os_str().as_bytes())?);
-    let (here, flags) = (libc::AT_FDCWD, libc::AT_SYMLINK_FOLLOW);
+    let old = CString::new(old.as_os_str().as_bytes())?;
+    let new = CString::new(new.as_os_str().as_bytes())?;
+    let here = libc::AT_FDCWD;
+    let flags = libc::AT_SYMLINK_FOLLOW;
     // SAFETY: both paths are strings that end with zero and outlive the call.
     checked(unsafe { libc::linkat(here, old.as_ptr(), here, new.as_ptr(), flags) })
 }
@@ -71,7 +74,9 @@ pub fn space(path: &Path) -> io::Result<libc::statvfs> {
 /// If the kernel does not report it: it is older than 5.8.
 pub fn mount_id_of(file: &File) -> io::Result<u64> {
     let mut found = MaybeUninit::uninit();
-    let (fd, flags, wanted) = (file.as_raw_fd(), libc::AT_EMPTY_PATH, libc::STATX_MNT_ID);
+    let fd = file.as_raw_fd();
+    let flags = libc::AT_EMPTY_PATH;
+    let wanted = libc::STATX_MNT_ID;
     // SAFETY: the path is an empty string that ends with zero; the kernel writes a whole statx or fails.
     checked(unsafe { libc::statx(fd, c"".as_ptr(), flags, wanted, found.as_mut_ptr()) })?;
     // SAFETY: the call succeeded, so it was written.
@@ -87,7 +92,9 @@ pub fn mount_id_of(file: &File) -> io::Result<u64> {
 /// # Errors
 /// If the file system refuses.
 pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
-    let (one, other, here) = (text(one)?, text(other)?, libc::AT_FDCWD);
+    let one = text(one)?;
+    let other = text(other)?;
+    let here = libc::AT_FDCWD;
     // SAFETY: both paths are strings that end with zero and outlive the call.
     let result = unsafe {
         libc::syscall(libc::SYS_renameat2, here, one.as_ptr(), here, other.as_ptr(), libc::RENAME_EXCHANGE)
@@ -119,7 +126,8 @@ pub fn set_times(path: &Path, accessed: Option<SystemTime>, written: Option<Syst
         };
         libc::timespec { tv_sec: nanos.div_euclid(SECOND) as _, tv_nsec: nanos.rem_euclid(SECOND) as _ }
     };
-    let (path, times) = (text(path)?, [accessed, written].map(convert));
+    let path = text(path)?;
+    let times = [accessed, written].map(convert);
     // SAFETY: the path is a string that ends with zero, and there are two times.
     checked(unsafe { libc::utimensat(libc::AT_FDCWD, path.as_ptr(), times.as_ptr(), 0) })
 }
@@ -152,7 +160,8 @@ pub fn next_data(file: &File, offset: u64) -> Option<u64> {
 /// # Errors
 /// If the file does not have it.
 pub fn attribute(path: &Path, name: &OsStr) -> io::Result<Vec<u8>> {
-    let (path, name) = (text(path)?, text(name)?);
+    let path = text(path)?;
+    let name = text(name)?;
     // SAFETY: path and name are strings that end with zero, and the buffer has this size.
     filled(|buffer, size| unsafe { libc::getxattr(path.as_ptr(), name.as_ptr(), buffer.cast(), size) })
 }
@@ -172,7 +181,8 @@ pub fn attribute_names(path: &Path) -> io::Result<Vec<u8>> {
 /// # Errors
 /// If the file system refuses.
 pub fn set_attribute(path: &Path, name: &OsStr, value: &[u8], flags: i32) -> io::Result<()> {
-    let (path, name) = (text(path)?, text(name)?);
+    let path = text(path)?;
+    let name = text(name)?;
     // SAFETY: path and name are strings that end with zero, and the value has this length.
     checked(unsafe {
         libc::setxattr(path.as_ptr(), name.as_ptr(), value.as_ptr().cast(), value.len(), flags)
@@ -184,7 +194,8 @@ pub fn set_attribute(path: &Path, name: &OsStr, value: &[u8], flags: i32) -> io:
 /// # Errors
 /// If the file does not have it.
 pub fn remove_attribute(path: &Path, name: &OsStr) -> io::Result<()> {
-    let (path, name) = (text(path)?, text(name)?);
+    let path = text(path)?;
+    let name = text(name)?;
     // SAFETY: path and name are strings that end with zero.
     checked(unsafe { libc::removexattr(path.as_ptr(), name.as_ptr()) })
 }

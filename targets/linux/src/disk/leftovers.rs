@@ -1,8 +1,8 @@
-//! Finding and removing mounts of lossy disks that no process serves any more. A lossy disk is a FUSE file system that
-//! can lose unsynced data.
+//! Finding and removing mounts of lossy disks that no process serves any more. A lossy disk is a FUSE file
+//! system that can lose unsynced data.
 //!
-//! The source of a mount names the process that serves it, so this never accesses the mount itself: if that process
-//! is stopped, an access would never return.
+//! The source of a mount names the process that serves it, so this never accesses the mount itself: if that
+//! process is stopped, an access would never return.
 
 use super::error::DiskError;
 use super::kernel::{self, Unmount};
@@ -14,12 +14,12 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The prefix of the sources of this program's mounts in `/proc/self/mountinfo`, which distinguishes them from all
-/// others.
+/// The prefix of the sources of this program's mounts in `/proc/self/mountinfo`, which distinguishes them
+/// from all others.
 const SOURCE: &str = "tribunal";
 
-/// Returns the mount source, a name that `/proc/self/mountinfo` lists, for a lossy disk that this process serves. It
-/// identifies this process, so that the mount can be removed if the process is killed.
+/// Returns the mount source, a name that `/proc/self/mountinfo` lists, for a lossy disk that this process
+/// serves. It identifies this process, so that the mount can be removed if the process is killed.
 ///
 /// # Errors
 /// If there is no `/proc`.
@@ -30,8 +30,9 @@ pub fn source() -> io::Result<String> {
     Ok(format!("{SOURCE}-{}-{pid}-{birth}", pid_namespace()))
 }
 
-/// Returns the mount points of lossy disks (simulated disks that can lose unsynced data) whose process was killed, in this
-/// mount namespace. An access to one fails with "transport endpoint is not connected"; [`force_unmount`] unmounts it.
+/// Returns the mount points of lossy disks (simulated disks that can lose unsynced data) whose process was
+/// killed, in this mount namespace. An access to one fails with "transport endpoint is not connected";
+/// [`force_unmount`] unmounts it.
 ///
 /// # Errors
 /// If the list of mounts cannot be read.
@@ -40,8 +41,8 @@ pub fn leftovers() -> Result<Vec<PathBuf>, DiskError> {
     Ok(ended.map(|mount| mount.at).collect())
 }
 
-/// Unmounts the [`leftovers`] as far as this user may, and returns the mount points of the others. One that a disk in use is
-/// mounted over stays.
+/// Unmounts the [`leftovers`] as far as this user may, and returns the mount points of the others. One that a
+/// disk in use is mounted over stays.
 ///
 /// # Errors
 /// If the list of mounts cannot be read.
@@ -57,9 +58,9 @@ pub fn remove_leftovers() -> Result<Vec<PathBuf>, DiskError> {
     if ended.is_empty() { Ok(Vec::new()) } else { leftovers() }
 }
 
-/// Unmounts the lossy disk (a simulated disk that can lose unsynced data) at this path, even if it is in use. Every process
-/// that still waits for an answer of the disk gets an error: one may be the process that served it, which was killed
-/// while it used its own disk and cannot end before.
+/// Unmounts the lossy disk (a simulated disk that can lose unsynced data) at this path, even if it is in use.
+/// Every process that still waits for an answer of the disk gets an error: one may be the process that served
+/// it, which was killed while it used its own disk and cannot end before.
 ///
 /// # Errors
 /// If no lossy disk is mounted there, or it cannot be unmounted.
@@ -92,8 +93,9 @@ fn unmount_with_fusermount(path: &Path) -> io::Result<()> {
     if output.status.success() { Ok(()) } else { Err(io::Error::other(why())) }
 }
 
-/// Returns whether the process `pid` sees the lossy disk (a simulated disk that can lose unsynced data) that this process
-/// sees at `path`: it may be in a mount namespace without that mount. Also true if this process sees no lossy disk there.
+/// Returns whether the process `pid` sees the lossy disk (a simulated disk that can lose unsynced data) that
+/// this process sees at `path`: it may be in a mount namespace without that mount. Also true if this process
+/// sees no lossy disk there.
 ///
 /// # Errors
 /// If a list of mounts cannot be read.
@@ -112,8 +114,8 @@ struct Mount {
 }
 
 impl Mount {
-    /// Returns whether the process that serves it has ended. In another PID namespace that is unknown, and the
-    /// process may still run.
+    /// Returns whether the process that serves it has ended. In another PID namespace that is unknown, and
+    /// the process may still run.
     fn is_unserved(&self) -> bool {
         self.pid_namespace == pid_namespace() && self.server.is_gone()
     }
@@ -124,7 +126,9 @@ impl Mount {
         let source = filesystem.strip_prefix("fuse ")?.split(' ').next()?;
         let mut server = source.strip_prefix(SOURCE)?.strip_prefix('-')?.splitn(3, '-');
         let mut number = || server.next()?.parse::<u64>().ok();
-        let (pid_namespace, pid, birth) = (number()?, u32::try_from(number()?).ok()?, number()?);
+        let pid_namespace = number()?;
+        let pid = u32::try_from(number()?).ok()?;
+        let birth = number()?;
         Some(Mount { at: unescaped(mount.split(' ').nth(4)?), pid_namespace, server: Process { pid, birth } })
     }
 }
@@ -145,7 +149,8 @@ fn mounts(list: &Path) -> Result<Vec<Mount>, DiskError> {
 
 /// The kernel writes spaces, tabs, newlines and backslashes as three octal digits.
 fn unescaped(text: &str) -> PathBuf {
-    let (mut bytes, mut rest) = (Vec::new(), text.as_bytes());
+    let mut bytes = Vec::new();
+    let mut rest = text.as_bytes();
     while let Some((first, others)) = rest.split_first() {
         let code = others.get(..3).and_then(|digits| std::str::from_utf8(digits).ok());
         let code = code.and_then(|digits| u8::from_str_radix(digits, 8).ok());

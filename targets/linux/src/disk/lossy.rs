@@ -24,8 +24,9 @@ const THREADS: usize = 4;
 /// How long to retry if a disk that is to be unmounted is busy.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A simulated disk: a mounted directory that, on command, loses whatever was not synced, as in a power cut. It is
-/// unmounted on drop; then everything that was written to it is in the backing directory, over which it was mounted.
+/// A simulated disk: a mounted directory that, on command, loses whatever was not synced, as in a power cut.
+/// It is unmounted on drop; then everything that was written to it is in the backing directory, over which it
+/// was mounted.
 pub struct LossyDisk {
     at: PathBuf,
     volume: Arc<Volume>,
@@ -39,9 +40,10 @@ pub struct LossyDisk {
 }
 
 impl LossyDisk {
-    /// Mounts the directory `backing` at the directory `at`, which may be the same, in the mount namespace of the
-    /// calling thread. If necessary, a directory beside `backing` is created for removed files that a power cut could
-    /// restore. `names` selects whether a power cut also reverts creations, renames and removals of files.
+    /// Mounts the directory `backing` at the directory `at`, which may be the same, in the mount namespace of
+    /// the calling thread. If necessary, a directory beside `backing` is created for removed files that a
+    /// power cut could restore. `names` selects whether a power cut also reverts creations, renames and
+    /// removals of files.
     ///
     /// # Errors
     /// If it cannot be mounted; [`super::check_support_at`] returns what to do about it.
@@ -56,8 +58,8 @@ impl LossyDisk {
             MountOption::DefaultPermissions,
             MountOption::NoAtime,
         ];
-        // Nodes may run as another user. Only root may always allow access by other users, and without root the nodes
-        // run as the same user.
+        // Nodes may run as another user. Only root may always allow access by other users, and without root
+        // the nodes run as the same user.
         config.acl = if is_root() { SessionACL::All } else { SessionACL::Owner };
         (config.n_threads, config.clone_fd) = (Some(THREADS), true);
         let mappings = Arc::new(Mappings::new(Arc::clone(&volume)));
@@ -84,8 +86,8 @@ impl LossyDisk {
         self.volume.set_model(model).map_err(DiskError::at("write the unsynced data of", &self.at))
     }
 
-    /// Begins a power cut if `is_off`, or else calls it off. Until [`LossyDisk::cut_power`], nothing becomes durable, and no
-    /// sync returns to a process that is not being killed.
+    /// Begins a power cut if `is_off`, or else calls it off. Until [`LossyDisk::cut_power`], nothing becomes
+    /// durable, and no sync returns to a process that is not being killed.
     ///
     /// # Errors
     /// If the backing directory cannot be changed.
@@ -94,7 +96,8 @@ impl LossyDisk {
         self.volume.set_off(is_off).map_err(DiskError::at("simulate a power cut of", &self.at))
     }
 
-    /// Returns the first error that the disk itself has had, such as a lack of space in the backing directory.
+    /// Returns the first error that the disk itself has had, such as a lack of space in the backing
+    /// directory.
     #[doc(hidden)]
     pub fn failure(&self) -> Option<String> {
         self.volume.state().failure.as_ref().map(|(_, why)| why.clone())
@@ -111,8 +114,8 @@ impl LossyDisk {
         &self.at
     }
 
-    /// Simulates a power cut: everything that was not synced is lost. Returns what that was. The processes that used the disk
-    /// must have been killed.
+    /// Simulates a power cut: everything that was not synced is lost. Returns what that was. The processes
+    /// that used the disk must have been killed.
     ///
     /// # Errors
     /// If the backing directory cannot be changed.
@@ -120,9 +123,10 @@ impl LossyDisk {
         self.cut_power(None).map(|cut| cut.losses)
     }
 
-    /// Simulates a power cut during a write-back, with torn writes: a random part of the unsynced data survives, in sectors,
-    /// and so do the creations, renames and removals of files up to a random one. `seed` is the random seed. Returns what
-    /// was lost. The processes that used the disk must have been killed.
+    /// Simulates a power cut during a write-back, with torn writes: a random part of the unsynced data
+    /// survives, in sectors, and so do the creations, renames and removals of files up to a random one.
+    /// `seed` is the random seed. Returns what was lost. The processes that used the disk must have been
+    /// killed.
     ///
     /// # Errors
     /// If the backing directory cannot be changed.
@@ -130,14 +134,16 @@ impl LossyDisk {
         self.cut_power(Some(seed)).map(|cut| cut.losses)
     }
 
-    /// Does what [`LossyDisk::lose_unsynced`] does or, with a seed, [`LossyDisk::tear`], and also returns the names of the files.
+    /// Does what [`LossyDisk::lose_unsynced`] does or, with a seed, [`LossyDisk::tear`], and also returns the
+    /// names of the files.
     ///
     /// # Errors
     /// If the backing directory cannot be changed.
     #[doc(hidden)]
     pub fn cut_power(&self, tear: Option<u64>) -> Result<PowerCut, DiskError> {
         self.set_off(true)?;
-        // Data written through a memory mapping is only in the kernel's page cache until the cache is written back.
+        // Data written through a memory mapping is only in the kernel's page cache until the cache is written
+        // back.
         self.invalidate_cache()?;
         let lost = self.volume.lose(tear.map(Rng::new));
         let (lost, renamed) = lost.map_err(DiskError::at("simulate a power cut of", &self.at))?;
@@ -157,7 +163,10 @@ impl LossyDisk {
     /// Writes back the kernel's cache of this disk and empties it.
     fn invalidate_cache(&self) -> Result<(), DiskError> {
         let mut numbers = self.volume.numbers(false).into_iter();
-        numbers.try_for_each(|number| self.cache_result(self.notifier.inval_inode(INodeNo(number), 0, 0)))
+        for number in numbers {
+            self.cache_result(self.notifier.inval_inode(INodeNo(number), 0, 0))?;
+        }
+        Ok(())
     }
 
     fn cache_result(&self, result: io::Result<()>) -> Result<(), DiskError> {
@@ -176,8 +185,8 @@ impl LossyDisk {
         Ok(())
     }
 
-    /// Calls `change` while the disk has no faults, and returns the result. For changes of files by the test itself: faults
-    /// are meant for the tested system, which must not be running.
+    /// Calls `change` while the disk has no faults, and returns the result. For changes of files by the test
+    /// itself: faults are meant for the tested system, which must not be running.
     pub fn without_faults<T>(&self, change: impl FnOnce() -> T) -> T {
         let faults = self.volume.set_faults(DiskFaults::default());
         let result = change();
@@ -203,12 +212,13 @@ impl LossyDisk {
         self.volume.state().write_back().map_err(DiskError::at("write the unsynced data of", &self.at))
     }
 
-    /// Unmounts the disk and writes all unsynced changes to the backing directory. If the disk is in use it disappears
-    /// from the directory tree at once, and still serves the processes that have files open. If all that was done already,
-    /// nothing happens.
+    /// Unmounts the disk and writes all unsynced changes to the backing directory. If the disk is in use it
+    /// disappears from the directory tree at once, and still serves the processes that have files open. If
+    /// all that was done already, nothing happens.
     ///
     /// # Errors
-    /// If the disk cannot be unmounted, or the backing directory cannot be changed; then it can be tried again.
+    /// If the disk cannot be unmounted, or the backing directory cannot be changed; then it can be tried
+    /// again.
     pub fn unmount(&mut self) -> Result<(), DiskError> {
         if self.ended {
             return Ok(());
@@ -255,8 +265,8 @@ impl LossyDisk {
     }
 }
 
-/// Waits until the file system gets no more requests. Processes in a copy of this mount namespace may still use it;
-/// this does not wait for them.
+/// Waits until the file system gets no more requests. Processes in a copy of this mount namespace may still
+/// use it; this does not wait for them.
 fn ended(session: BackgroundSession) -> io::Result<()> {
     let deadline = Instant::now() + UNMOUNT_TIMEOUT;
     while !session.guard.is_finished() {
@@ -266,8 +276,8 @@ fn ended(session: BackgroundSession) -> io::Result<()> {
         thread::sleep(Duration::from_millis(1));
     }
     match session.join() {
-        // A thread that is reading a request at the moment of the unmount gets this error instead of the usual
-        // ENODEV.
+        // A thread that is reading a request at the moment of the unmount gets this error instead of the
+        // usual ENODEV.
         Err(error) if error.raw_os_error() == Some(libc::ECONNABORTED) => Ok(()),
         other => other,
     }

@@ -1,4 +1,5 @@
-//! Collects what programs have written through mappings of files. It is only in the kernel's page cache until that is emptied.
+//! Collects what programs have written through mappings of files. It is only in the kernel's page cache until
+//! that is emptied.
 
 use super::volume::Volume;
 use fuser::{INodeNo, Notifier};
@@ -39,7 +40,8 @@ impl Mappings {
         Ok(running)
     }
 
-    /// Lets the kernel write the changed pages to the disk, and waits for that. A thread that serves requests must not call it.
+    /// Lets the kernel write the changed pages to the disk, and waits for that. A thread that serves requests
+    /// must not call it.
     pub fn collect(&self) {
         let Some(notifier) = self.notifier.get() else { return };
         // A page whose write fails would be dropped, although the program is never told.

@@ -13,27 +13,30 @@ use std::time::Duration;
 pub enum NameDurability {
     /// They survive: every change of a name is durable at once. No real file system guarantees that.
     Kept,
-    /// They are undone, as on a journaling file system (XFS; ext4 keeps at least as much): changes reach the disk in the
-    /// order in which they were made, and syncing a directory or a file makes every change durable up to the last one
-    /// that concerns it.
+    /// They are undone, as on a journaling file system (XFS; ext4 keeps at least as much): changes reach the
+    /// disk in the order in which they were made, and syncing a directory or a file makes every change
+    /// durable up to the last one that concerns it.
     Journaled,
 }
 
 /// An entry of a directory: where a file has or had a name.
 #[derive(Debug, Clone)]
 pub struct DirectoryEntry {
-    /// The inode number by which the kernel refers to the directory: `ROOT` for the one at which the disk is mounted.
+    /// The inode number by which the kernel refers to the directory: `ROOT` for the one at which the disk is
+    /// mounted.
     pub number: u64,
     /// The name of the entry.
     pub name: OsString,
-    /// Its path below the disk. Changes are undone in reverse order, so later renames of directories do not matter.
+    /// Its path below the disk. Changes are undone in reverse order, so later renames of directories do not
+    /// matter.
     pub relative: PathBuf,
     /// Its path in the backing directory.
     pub path: PathBuf,
 }
 
-/// The unsynced creations, renames and removals of files, in the order in which they were made, so that a power cut can
-/// undo them. Until the removal of a file is durable, the file is kept in a separate directory, the attic.
+/// The unsynced creations, renames and removals of files, in the order in which they were made, so that a
+/// power cut can undo them. Until the removal of a file is durable, the file is kept in a separate directory,
+/// the attic.
 #[derive(Debug)]
 pub struct Journal {
     names: NameDurability,
@@ -73,9 +76,9 @@ enum ChangeKind {
 }
 
 impl Journal {
-    /// Returns an empty journal. `names` says whether changes can be undone at all. `attic` is the path of the directory for
-    /// removed files. It must be on the same file system as the files, and is created when it is needed. Files that a
-    /// killed process left there had been removed, and are deleted.
+    /// Returns an empty journal. `names` says whether changes can be undone at all. `attic` is the path of
+    /// the directory for removed files. It must be on the same file system as the files, and is created when
+    /// it is needed. Files that a killed process left there had been removed, and are deleted.
     ///
     /// # Errors
     /// If the file system fails.
@@ -122,8 +125,8 @@ impl Journal {
         self.note(child, ChangeKind::Made { place })
     }
 
-    /// Removes the entry at `place`, which has the inode number `child`. If it is a directory, the caller must have
-    /// checked that it is empty.
+    /// Removes the entry at `place`, which has the inode number `child`. If it is a directory, the caller
+    /// must have checked that it is empty.
     ///
     /// # Errors
     /// If the file system fails.
@@ -132,8 +135,8 @@ impl Journal {
         self.note(child, ChangeKind::Removed { place, stored })
     }
 
-    /// Renames the entry `from`, which has the inode number `child`, to `to`. `replaces` is the inode number of the
-    /// entry at `to`, if there is one.
+    /// Renames the entry `from`, which has the inode number `child`, to `to`. `replaces` is the inode number
+    /// of the entry at `to`, if there is one.
     ///
     /// # Errors
     /// If the file system refuses.
@@ -161,8 +164,8 @@ impl Journal {
         self.note(child, ChangeKind::Exchanged { from, to })
     }
 
-    /// Makes durable every change up to the last of the first `count` that concerns the file or directory with this inode
-    /// number.
+    /// Makes durable every change up to the last of the first `count` that concerns the file or directory
+    /// with this inode number.
     ///
     /// # Errors
     /// If the file system fails.
@@ -197,8 +200,8 @@ impl Journal {
         }
     }
 
-    /// Undoes every change that is not durable, the last one first, as a power cut does. Returns the directory entries that
-    /// this has changed, each with the time of its change.
+    /// Undoes every change that is not durable, the last one first, as a power cut does. Returns the
+    /// directory entries that this has changed, each with the time of its change.
     ///
     /// # Errors
     /// If the file system fails.
@@ -280,8 +283,8 @@ pub fn is_empty(directory: &Path) -> io::Result<bool> {
     Ok(fs::read_dir(directory)?.next().is_none())
 }
 
-/// Returns the path of the attic, the directory for removed files, of a disk over `directory`: beside it, so that both
-/// are on the same file system.
+/// Returns the path of the attic, the directory for removed files, of a disk over `directory`: beside it, so
+/// that both are on the same file system.
 pub fn attic_of(directory: &Path) -> PathBuf {
     let mut name = directory.file_name().unwrap_or(OsStr::new("root")).to_owned();
     name.push(".removed");

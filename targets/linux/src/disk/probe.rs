@@ -15,8 +15,8 @@ const PROFILE: &str = "/etc/apparmor.d/fusermount3";
 /// How the name of the directory of a probe begins. The PID and a number follow.
 const PREFIX: &str = ".tribunal-disk-probe-";
 
-/// Checks whether lossy disks (simulated disks that can lose unsynced data) can be mounted in the directory for temporary
-/// files, by mounting one.
+/// Checks whether lossy disks (simulated disks that can lose unsynced data) can be mounted in the directory
+/// for temporary files, by mounting one.
 ///
 /// # Errors
 /// If not: why, and what to do about it.
@@ -24,8 +24,9 @@ pub fn check_support() -> Result<(), String> {
     check_support_at(&std::env::temp_dir())
 }
 
-/// Checks whether lossy disks (simulated disks that can lose unsynced data) can be mounted in this directory or, if it does
-/// not exist yet, in the nearest one above, by mounting one: AppArmor may allow it in some directories only.
+/// Checks whether lossy disks (simulated disks that can lose unsynced data) can be mounted in this directory
+/// or, if it does not exist yet, in the nearest one above, by mounting one: AppArmor may allow it in some
+/// directories only.
 ///
 /// # Errors
 /// If not: why, and what to do about it.
@@ -59,7 +60,8 @@ pub(super) fn is_probe(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PREFIX))
 }
 
-/// Removes the empty directories that the killed process `pid` has left in `directory` when it checked the support for lossy disks.
+/// Removes the empty directories that the killed process `pid` has left in `directory` when it checked the
+/// support for lossy disks.
 pub fn remove_probes(directory: &Path, pid: u32) {
     let prefix = format!("{PREFIX}{pid}-");
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
@@ -93,8 +95,8 @@ fn advice(error: &DiskError, root: bool, confined: bool) -> Option<String> {
     }
 }
 
-/// Returns whether AppArmor may forbid `fusermount3` what its user may do. Only root can read which profiles are
-/// enforced.
+/// Returns whether AppArmor may forbid `fusermount3` what its user may do. Only root can read which profiles
+/// are enforced.
 fn is_confined() -> bool {
     let enabled = fs::read_to_string("/sys/module/apparmor/parameters/enabled").unwrap_or_default();
     enabled.starts_with('Y') && Path::new(PROFILE).exists()

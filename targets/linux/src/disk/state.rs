@@ -1,4 +1,5 @@
-//! The files of a lossy disk with their unsynced changes: makes durable what the rules say, and loses the rest in a power cut.
+//! The files of a lossy disk with their unsynced changes: makes durable what the rules say, and loses the
+//! rest in a power cut.
 
 use super::backlog::{Backlog, Barrier, Effect, Entry, Moment};
 use super::durability::{DiskModel, Durability, Event, Step, SyncScope};
@@ -32,7 +33,8 @@ pub struct State {
     pub counters: DiskCounters,
     /// How many power cuts there were: a sync that began before the last one has no effect.
     pub power_cuts: u64,
-    /// Whether a power cut has begun. Nothing becomes durable then, although the node may still run for a moment.
+    /// Whether a power cut has begun. Nothing becomes durable then, although the node may still run for a
+    /// moment.
     pub is_off: bool,
     /// Whether the node reports its calls of sync(2) and syncfs(2).
     pub sees_syncs: bool,
@@ -126,7 +128,8 @@ impl State {
         self.release(u64::MAX)
     }
 
-    /// Makes durable what has become old enough. Doing so before every request and power cut has the effect of a timer.
+    /// Makes durable what has become old enough. Doing so before every request and power cut has the effect
+    /// of a timer.
     fn catch_up(&mut self) -> io::Result<()> {
         let time = self.now();
         self.moment = Moment { request: self.moment.request + 1, names: self.names.made(), time };
@@ -153,13 +156,15 @@ impl State {
         Ok(BegunSync { scope, barrier: self.backlog.raise(self.moment.request), file })
     }
 
-    /// Makes durable what a sync covers, which may need more than it names. After a power cut it does nothing.
+    /// Makes durable what a sync covers, which may need more than it names. After a power cut it does
+    /// nothing.
     pub fn finish_sync(&mut self, BegunSync { scope, barrier, file }: BegunSync) -> io::Result<()> {
         let Some(request) = self.backlog.position(&barrier) else { return Ok(()) };
         self.release(request)?;
 
         let Ok(inode) = self.inodes.get(scope.file().unwrap_or(ROOT)) else {
-            // The file was deleted meanwhile, and its data is gone. So a power cut must not bring its name back.
+            // The file was deleted meanwhile, and its data is gone. So a power cut must not bring its name
+            // back.
             let steps = self.rules.commit().into_iter().chain([Step::Names]).collect();
             return self.take(steps);
         };
@@ -175,7 +180,8 @@ impl State {
         Ok(self.backlog.size(number, self.inodes.size(number)?))
     }
 
-    /// Takes all steps that are possible, and returns the first error. No step may fail, so it has no error number.
+    /// Takes all steps that are possible, and returns the first error. No step may fail, so it has no error
+    /// number.
     fn take(&mut self, steps: Vec<Step>) -> io::Result<()> {
         let mut result = Ok(());
         for step in steps {
@@ -198,8 +204,8 @@ impl State {
         released.and(self.take(files)).and(self.names.close())
     }
 
-    /// Adds a write to the unsynced changes of a file, and keeps the memory for those of all files within its limit.
-    /// If it `is_direct`, it is durable as far as it overwrites durable data.
+    /// Adds a write to the unsynced changes of a file, and keeps the memory for those of all files within its
+    /// limit. If it `is_direct`, it is durable as far as it overwrites durable data.
     pub fn write(
         &mut self,
         number: u64,
@@ -223,14 +229,15 @@ impl State {
         if bytes > self.rules.dirty_limit() { self.sync(SyncScope::Everything) } else { Ok(()) }
     }
 
-    /// Returns the unsynced changes of all files that have a name, with their numbers, apart from the backlog.
+    /// Returns the unsynced changes of all files that have a name, with their numbers, apart from the
+    /// backlog.
     pub fn unsynced(&self) -> impl Iterator<Item = (u64, &Unsynced)> {
         let named = self.inodes.iter().filter(|(_, inode)| inode.path().is_some());
         named.filter_map(|(number, inode)| Some((number, inode.unsynced.as_ref()?)))
     }
 
-    /// Loses the unsynced changes, or, with `rng`, a random part of them. Returns what was lost, and the directory entries
-    /// that have changed.
+    /// Loses the unsynced changes, or, with `rng`, a random part of them. Returns what was lost, and the
+    /// directory entries that have changed.
     pub fn cut_power(&mut self, mut rng: Option<Rng>) -> io::Result<(PowerCut, Vec<DirectoryEntry>)> {
         self.release_all()?;
         self.backlog = Backlog::default();
@@ -247,13 +254,15 @@ impl State {
         }
         self.rules = Durability::new(model);
 
-        // In the order of their paths, because the same seed must tear the same files, whichever numbers they have.
+        // In the order of their paths, because the same seed must tear the same files, whichever numbers they
+        // have.
         let mut numbers: Vec<u64> = self.unsynced().map(|(number, _)| number).collect();
         numbers.sort_by_cached_key(|number| self.inodes.get(*number).ok()?.path().map(Path::to_owned));
 
         let mut files = Vec::new();
         for number in numbers {
-            let (file, inode) = (self.inodes.open(number)?, self.inodes.get(number)?);
+            let file = self.inodes.open(number)?;
+            let inode = self.inodes.get(number)?;
             let Some(unsynced) = inode.unsynced.take() else { continue };
             let kept = match (&mut rng, model) {
                 (None, _) => 0,
@@ -301,8 +310,8 @@ impl State {
         io::Error::from_raw_os_error(error)
     }
 
-    /// Calls `action`. An error of it that neither a fault nor the request explains is recorded as a failure of the disk
-    /// itself, and returned without an error number.
+    /// Calls `action`. An error of it that neither a fault nor the request explains is recorded as a failure
+    /// of the disk itself, and returned without an error number.
     pub fn guarded<T>(&mut self, action: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
         let injected = self.counters.errors;
         self.catch_up().and_then(|()| action(self)).map_err(|error| {

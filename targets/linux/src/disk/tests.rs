@@ -143,8 +143,8 @@ fn a_mapping_keeps_what_was_synced_by_msync_and_nothing_else() {
     }
     let bench = Bench::new(NameDurability::Kept);
     drop(bench.write_synced("mapped", &[1; 8192]));
-    // In another process: unmapping waits for the process that serves the file, and meanwhile blocks each of its
-    // threads that needs memory.
+    // In another process: unmapping waits for the process that serves the file, and meanwhile blocks each of
+    // its threads that needs memory.
     let mapped =
         in_subprocess("a_mapping_keeps_what_was_synced_by_msync_and_nothing_else", &bench.path("mapped"))
             .wait()
@@ -172,7 +172,8 @@ fn in_subprocess(test: &str, object: &Path) -> Child {
 #[expect(unsafe_code, reason = "the standard library maps no files")]
 fn write_mapped(path: &Path) {
     let file = OpenOptions::new().read(true).write(true).open(path).unwrap();
-    let (access, shared) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_SHARED);
+    let access = libc::PROT_READ | libc::PROT_WRITE;
+    let shared = libc::MAP_SHARED;
     // SAFETY: a new mapping of a whole file, at a place that the kernel chooses.
     let mapping = unsafe { libc::mmap(std::ptr::null_mut(), 8192, access, shared, file.as_raw_fd(), 0) };
     assert_ne!(mapping, libc::MAP_FAILED);
@@ -192,9 +193,12 @@ fn write_mapped(path: &Path) {
 #[ignore = "real: needs root and FUSE"]
 fn torn_writes_leave_synced_bytes_alone() {
     let bench = Bench::new(NameDurability::Kept);
-    let (mut nothing, mut all, mut some) = (0, 0, 0);
+    let mut nothing = 0;
+    let mut all = 0;
+    let mut some = 0;
     for seed in 0..200 {
-        let (name, mut rng) = (format!("file {seed}"), Rng::new(seed));
+        let name = format!("file {seed}");
+        let mut rng = Rng::new(seed);
         let old: Vec<u8> = (0..1 + rng.below(20_000)).map(|_| 1 + rng.below(100) as u8).collect();
         let file = bench.write_synced(&name, &old);
         let mut new = old.clone();
@@ -319,7 +323,8 @@ fn a_slow_sync_delays_no_other_request_and_a_power_cut_ends_it() {
     let file = bench.write_synced("file", b"old");
     let delay_syncs =
         |sync_delay| bench.disk().set_faults(DiskFaults { sync_delay, ..DiskFaults::default() }).unwrap();
-    let (delay, begun) = (Duration::from_millis(200), Instant::now());
+    let delay = Duration::from_millis(200);
+    let begun = Instant::now();
     delay_syncs(delay);
     file.write_all_at(b"new", 0).unwrap();
     file.sync_data().unwrap();
@@ -441,13 +446,16 @@ fn ordinary_file_operations_work() {
     drop(unlinked);
     let many = bench.path("many");
     fs::create_dir(&many).unwrap();
-    (0..500).for_each(|number| fs::write(many.join(format!("file {number}")), [1]).unwrap());
+    for number in 0..500 {
+        fs::write(many.join(format!("file {number}")), [1]).unwrap();
+    }
     assert_eq!(fs::read_dir(&many).unwrap().count(), 500);
     fs::remove_dir_all(&many).unwrap();
     fs::remove_dir_all(bench.path("a")).unwrap();
     assert_eq!(bench.names(), Vec::<String>::new());
     fs::write(bench.path("kept"), b"kept").unwrap();
-    let (data, place) = (bench.data(), bench.place.path().to_owned());
+    let data = bench.data();
+    let place = bench.place.path().to_owned();
     let Bench { disk, place: _place } = bench;
     disk.unwrap().unmount().unwrap();
     assert_eq!(fs::read(data.join("kept")).unwrap(), b"kept", "an unmount loses nothing");

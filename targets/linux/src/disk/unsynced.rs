@@ -20,14 +20,16 @@ pub struct Unsynced {
     pub size: u64,
     /// The time of the last of these changes.
     pub changed: SystemTime,
-    /// The synced file is valid only up to here: since the last sync it was truncated to this length at least once.
-    /// If it grew again, it contains zeros from here on.
+    /// The synced file is valid only up to here: since the last sync it was truncated to this length at least
+    /// once. If it grew again, it contains zeros from here on.
     valid_until: u64,
     /// Whether the synced file still has data after `valid_until`.
     is_truncated: bool,
-    /// The length that the next commit of the journal of ext4 records. Appended data counts only when it has its blocks.
+    /// The length that the next commit of the journal of ext4 records. Appended data counts only when it has
+    /// its blocks.
     journaled: u64,
-    /// How far appends have filled the last page of the synced file. If that has a block, the commit records this length.
+    /// How far appends have filled the last page of the synced file. If that has a block, the commit records
+    /// this length.
     filled: u64,
     written: Extents,
 }
@@ -98,8 +100,8 @@ impl Unsynced {
         self.size != self.valid_until || self.written.iter().any(fills_hole)
     }
 
-    /// Returns `length` bytes of the file with these changes, from `offset` on; fewer only at its end. `synced` is the file
-    /// without them.
+    /// Returns `length` bytes of the file with these changes, from `offset` on; fewer only at its end.
+    /// `synced` is the file without them.
     ///
     /// # Errors
     /// If the synced file cannot be read.
@@ -111,13 +113,16 @@ impl Unsynced {
         Ok(buffer)
     }
 
-    /// Writes the changes to the file `synced`, which does not have them yet. After an error it can be called again.
+    /// Writes the changes to the file `synced`, which does not have them yet. After an error it can be called
+    /// again.
     ///
     /// # Errors
     /// If the synced file cannot be written.
     pub fn write_back(&mut self, synced: &File) -> io::Result<()> {
         self.truncate(synced)?;
-        self.written.iter().try_for_each(|(offset, piece)| synced.write_all_at(piece, offset))?;
+        for (offset, piece) in self.written.iter() {
+            synced.write_all_at(piece, offset)?;
+        }
         if let Some((offset, piece)) = self.written.iter().last() {
             self.valid_until = self.valid_until.max(offset + piece.len() as u64);
         }
@@ -125,7 +130,8 @@ impl Unsynced {
         self.commit_length(synced)
     }
 
-    /// Gives the file `synced` the length that the journal has for it. Where its data is not written yet, it has zeros.
+    /// Gives the file `synced` the length that the journal has for it. Where its data is not written yet, it
+    /// has zeros.
     ///
     /// # Errors
     /// If the synced file cannot be written.
@@ -141,7 +147,8 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Moves the write of `data` at `offset` from the changes to the file `synced`, as far as it overwrites data there.
+    /// Moves the write of `data` at `offset` from the changes to the file `synced`, as far as it overwrites
+    /// data there.
     ///
     /// # Errors
     /// If the synced file cannot be written.
@@ -162,8 +169,9 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Writes what ext4 may contain after a power cut during a write-back: any sectors of what was overwritten and, if the
-    /// journal was `committed`, the first pages of what was appended. Returns how many of the written bytes are on the disk.
+    /// Writes what ext4 may contain after a power cut during a write-back: any sectors of what was
+    /// overwritten and, if the journal was `committed`, the first pages of what was appended. Returns how
+    /// many of the written bytes are on the disk.
     ///
     /// # Errors
     /// If the synced file cannot be written.
@@ -178,7 +186,8 @@ impl Unsynced {
         // With `data=ordered`, the pages that make a file longer are written before its length.
         let complete_from = if length > old { old / PAGE * PAGE } else { length };
 
-        let (fate, mut kept) = (SurvivingSectors::draw(old, rng), 0);
+        let fate = SurvivingSectors::draw(old, rng);
+        let mut kept = 0;
         for (at, sector) in self.written.iter().flat_map(|(offset, piece)| sectors(offset, piece)) {
             if at < length && (at >= complete_from || fate.keeps(at)) {
                 let sector = &sector[..(length - at).min(sector.len() as u64) as usize];
@@ -192,16 +201,16 @@ impl Unsynced {
         Ok(kept)
     }
 
-    /// Writes what the disk may contain after a power cut during a write-back: any part of the written data, in
-    /// sectors, in any order, with or without the truncation, with or without the new length. Data that was synced
-    /// and not written since survives. Returns how many of the written bytes are on the disk.
+    /// Writes what the disk may contain after a power cut during a write-back: any part of the written data,
+    /// in sectors, in any order, with or without the truncation, with or without the new length. Data that
+    /// was synced and not written since survives. Returns how many of the written bytes are on the disk.
     ///
     /// # Errors
     /// If the synced file cannot be written.
     pub fn tear(&self, synced: &File, rng: &mut Rng) -> io::Result<u64> {
         let shortened = synced.metadata()?.len() > self.valid_until;
-        // The journal of a file system keeps its order: without the truncation there is no later length either, and
-        // nothing can be where the truncated part still is.
+        // The journal of a file system keeps its order: without the truncation there is no later length
+        // either, and nothing can be where the truncated part still is.
         let reached = !shortened || rng.coin(0.5);
         if shortened && reached {
             synced.set_len(self.valid_until)?;
@@ -232,7 +241,8 @@ enum SurvivingSectors {
     Kept,
     /// The sectors before this offset in the file, in bytes, reach the disk.
     Prefix(u64),
-    /// Some pages reach the disk, and some sectors of other pages. They are chosen at random, with this random seed.
+    /// Some pages reach the disk, and some sectors of other pages. They are chosen at random, with this
+    /// random seed.
     Torn(u64),
 }
 
@@ -344,7 +354,8 @@ mod tests {
                     unsynced.commit_length(&file).unwrap();
                 }
                 assert!(unsynced.read(&file, 0, 9000).unwrap() == plain, "seed {seed}");
-                let (offset, length) = (rng.below(6000), rng.below(700) as usize);
+                let offset = rng.below(6000);
+                let length = rng.below(700) as usize;
                 let from = plain.len().min(offset as usize);
                 let part = &plain[from..plain.len().min(from + length)];
                 assert!(unsynced.read(&file, offset, length).unwrap() == part, "seed {seed}");
@@ -356,11 +367,14 @@ mod tests {
 
     #[test]
     fn a_torn_write_leaves_every_byte_old_or_new() {
-        let (mut nothing, mut all, mut some) = (0, 0, 0);
+        let mut nothing = 0;
+        let mut all = 0;
+        let mut some = 0;
         for seed in 0..400 {
             let mut rng = Rng::new(seed);
             let old: Vec<u8> = (0..rng.below(5000)).map(|_| rng.bits() as u8 & 127).collect();
-            let (file, mut new) = (synced_file(&old), old.clone());
+            let file = synced_file(&old);
+            let mut new = old.clone();
             let mut unsynced = Unsynced::new(old.len() as u64);
             for _ in 0..rng.below(4) + 1 {
                 disturb(&mut unsynced, &mut new, &mut rng);
@@ -368,7 +382,8 @@ mod tests {
             let kept = unsynced.tear(&file, &mut rng).unwrap();
             let found = content(&file);
             for (at, byte) in found.iter().enumerate() {
-                let (was, is) = (old.get(at), new.get(at));
+                let was = old.get(at);
+                let is = new.get(at);
                 let hole = *byte == 0 && at as u64 >= unsynced.valid_until;
                 assert!(was == Some(byte) || is == Some(byte) || hole, "seed {seed}, byte {at}");
             }
@@ -390,7 +405,8 @@ mod tests {
     fn a_torn_append_on_ext4_leaves_a_beginning_of_it() {
         let mut lengths = std::collections::BTreeSet::new();
         for seed in 0..100 {
-            let (file, mut unsynced) = (synced_file(&[1; 1000]), Unsynced::new(1000));
+            let file = synced_file(&[1; 1000]);
+            let mut unsynced = Unsynced::new(1000);
             unsynced.write(1000, &[2; 9000]);
             let committed = seed % 4 != 0;
             let kept = unsynced.tear_in_order(&file, committed, &mut Rng::new(seed)).unwrap();

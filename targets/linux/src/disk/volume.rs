@@ -26,8 +26,9 @@ const MAX_LENGTH: u64 = (1 << 44) - 4096;
 /// How long a request that must not be answered waits for its process to be killed.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A lossy disk without its mount. What is durable is in the backing directory, over which the disk is mounted. The
-/// arguments `number` and `parent` are inode numbers. An error without an error number is a failure of the disk itself.
+/// A lossy disk without its mount. What is durable is in the backing directory, over which the disk is
+/// mounted. The arguments `number` and `parent` are inode numbers. An error without an error number is a
+/// failure of the disk itself.
 #[derive(Debug)]
 pub struct Volume {
     state: Mutex<State>,
@@ -96,7 +97,8 @@ pub enum Occupied {
 pub struct SyncRequest {
     /// What is to be durable.
     pub scope: SyncScope,
-    /// Whether the program would learn of a failure. sync(2) has no errors, so the fault that fails syncs spares it.
+    /// Whether the program would learn of a failure. sync(2) has no errors, so the fault that fails syncs
+    /// spares it.
     pub can_fail: bool,
     /// The id of the thread that waits for it.
     pub caller: u32,
@@ -108,12 +110,12 @@ pub struct SyncRequest {
 pub type Listing = Vec<(u64, Option<fs::FileType>, OsString)>;
 
 impl Volume {
-    /// Returns a disk over the directory `root` that follows [`DiskModel::Posix`]. `names` selects whether a power cut also
-    /// reverts creations, renames and removals of files.
+    /// Returns a disk over the directory `root` that follows [`DiskModel::Posix`]. `names` selects whether a
+    /// power cut also reverts creations, renames and removals of files.
     ///
     /// # Errors
-    /// If `root` is not a directory or cannot be opened, or if removed files that a killed process left beside it cannot be
-    /// deleted.
+    /// If `root` is not a directory or cannot be opened, or if removed files that a killed process left
+    /// beside it cannot be deleted.
     pub fn new(root: &Path, names: NameDurability) -> io::Result<Volume> {
         Ok(Volume {
             state: Mutex::new(State::new(root, names)?),
@@ -131,8 +133,8 @@ impl Volume {
         self.state().guarded(request)
     }
 
-    /// Returns the attributes of the entry called `name` in the directory `parent`, and counts a new reference of the
-    /// kernel to it.
+    /// Returns the attributes of the entry called `name` in the directory `parent`, and counts a new
+    /// reference of the kernel to it.
     pub fn look_up(&self, parent: u64, name: &OsStr) -> io::Result<Attributes> {
         self.serve(|state| {
             let place = state.inodes.place(parent, name)?;
@@ -151,8 +153,8 @@ impl Volume {
         self.serve(|state| attributes(state, number))
     }
 
-    /// Changes attributes of the file with this inode number, and returns them all. A power cut undoes a change of the length;
-    /// other attributes are durable at once.
+    /// Changes attributes of the file with this inode number, and returns them all. A power cut undoes a
+    /// change of the length; other attributes are durable at once.
     pub fn change(&self, number: u64, changes: AttributeChanges) -> io::Result<Attributes> {
         self.serve(|state| {
             if let Some(size) = changes.size {
@@ -172,7 +174,9 @@ impl Volume {
                 kernel::set_times(&handle.path(), changes.accessed, changes.written)?;
             }
             if let Some(written) = changes.written {
-                state.inodes.get(number)?.unsynced.iter_mut().for_each(|unsynced| unsynced.changed = written);
+                for unsynced in state.inodes.get(number)?.unsynced.iter_mut() {
+                    unsynced.changed = written;
+                }
                 state.backlog.set_changed(number, written);
             }
 
@@ -181,8 +185,8 @@ impl Volume {
         })
     }
 
-    /// Calls `access` with a path of the file with this inode number, to read its extended attributes or, if it `changes`
-    /// them, to write them. They are durable at once.
+    /// Calls `access` with a path of the file with this inode number, to read its extended attributes or, if
+    /// it `changes` them, to write them. They are durable at once.
     pub fn extended_attributes<T>(
         &self,
         number: u64,
@@ -205,7 +209,8 @@ impl Volume {
         self.serve(|state| state.inodes.handle(number)?.target())
     }
 
-    /// Records that the file with this inode number was opened. If it `is_mappable`, a program can write to it through memory.
+    /// Records that the file with this inode number was opened. If it `is_mappable`, a program can write to
+    /// it through memory.
     pub fn open(&self, number: u64, is_mappable: bool) -> io::Result<()> {
         self.serve(|state| state.inodes.get(number).map(|inode| inode.mappers += u64::from(is_mappable)))
     }
@@ -244,7 +249,8 @@ impl Volume {
         })
     }
 
-    /// Lets `make` create a file of any type, called `name`, in the directory `parent`, and returns its attributes.
+    /// Lets `make` create a file of any type, called `name`, in the directory `parent`, and returns its
+    /// attributes.
     pub fn make(
         &self,
         parent: u64,
@@ -273,8 +279,8 @@ impl Volume {
         })
     }
 
-    /// Creates a hard link to the file with this inode number, called `name`, in the directory `parent`, and returns the
-    /// attributes of the file.
+    /// Creates a hard link to the file with this inode number, called `name`, in the directory `parent`, and
+    /// returns the attributes of the file.
     pub fn link(&self, number: u64, parent: u64, name: &OsStr) -> io::Result<Attributes> {
         self.serve(|state| {
             state.writable(true)?;
@@ -301,7 +307,8 @@ impl Volume {
     /// Renames an entry. `from` and `to` are the inode number of a directory and a name in it.
     pub fn rename(&self, from: (u64, &OsStr), to: (u64, &OsStr), occupied: Occupied) -> io::Result<()> {
         self.serve(|state| {
-            let (from, to) = (state.inodes.place(from.0, from.1)?, state.inodes.place(to.0, to.1)?);
+            let from = state.inodes.place(from.0, from.1)?;
+            let to = state.inodes.place(to.0, to.1)?;
             let number = state.inodes.find(&from)?;
             let other = match state.inodes.find(&to) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound && occupied != Occupied::Exchange => {
@@ -366,8 +373,8 @@ impl Volume {
         })
     }
 
-    /// Does what fallocate(2) does to a range of the file with this inode number: if it `zeroes`, the data there is erased, and
-    /// if it `extends`, the file grows to the end of the range.
+    /// Does what fallocate(2) does to a range of the file with this inode number: if it `zeroes`, the data
+    /// there is erased, and if it `extends`, the file grows to the end of the range.
     pub fn allocate(
         &self,
         number: u64,
@@ -400,7 +407,8 @@ impl Volume {
         state.is_off || !state.faults.sync_delay.is_zero()
     }
 
-    /// Returns how many power cuts were simulated so far. A sync compares this number to detect a power cut since it began.
+    /// Returns how many power cuts were simulated so far. A sync compares this number to detect a power cut
+    /// since it began.
     pub fn power_cuts(&self) -> u64 {
         self.state().power_cuts
     }
@@ -411,8 +419,8 @@ impl Volume {
         let begun = state.guarded(|state| state.begin_sync(request.scope))?;
         let file = Arc::clone(&begun.file);
 
-        let (delay, has_power) =
-            (state.faults.sync_delay, |state: &State| state.power_cuts == request.power_cuts);
+        let delay = state.faults.sync_delay;
+        let has_power = |state: &State| state.power_cuts == request.power_cuts;
         if !delay.is_zero() {
             state.counters.delayed_syncs += 1;
             let is_slow =
@@ -437,15 +445,16 @@ impl Volume {
             state.finish_sync(begun)
         })?;
 
-        // Without the lock, so that other requests go on. It takes as long as a sync of the machine's own disk.
+        // Without the lock, so that other requests go on. It takes as long as a sync of the machine's own
+        // disk.
         drop(state);
         let synced =
             if matches!(request.scope, SyncScope::Data(_)) { file.sync_data() } else { file.sync_all() };
         synced.or_else(|error| self.serve(|_| Err(io::Error::other(error))))
     }
 
-    /// Keeps an answer from the thread `caller` while `condition` holds, until that thread is killed. A process that waits for
-    /// an answer cannot exit, so this cannot wait for the exit.
+    /// Keeps an answer from the thread `caller` while `condition` holds, until that thread is killed. A
+    /// process that waits for an answer cannot exit, so this cannot wait for the exit.
     fn hold<'v>(
         &'v self,
         mut state: MutexGuard<'v, State>,
@@ -460,8 +469,8 @@ impl Volume {
         state
     }
 
-    /// Keeps a failure of the disk itself from the thread `caller`, which is no part of this process, until the run has ended
-    /// because of it. So the node cannot be blamed for its reaction.
+    /// Keeps a failure of the disk itself from the thread `caller`, which is no part of this process, until
+    /// the run has ended because of it. So the node cannot be blamed for its reaction.
     pub fn hold_failure(&self, caller: u32) {
         let state = self.state();
         let is_own = Path::new(&format!("/proc/self/task/{caller}")).exists();
@@ -485,8 +494,8 @@ impl Volume {
         set
     }
 
-    /// Simulates a power cut: loses the unsynced changes, or, with `rng`, a random part of them. Returns what was lost, and
-    /// the directory entries that have changed.
+    /// Simulates a power cut: loses the unsynced changes, or, with `rng`, a random part of them. Returns what
+    /// was lost, and the directory entries that have changed.
     pub fn lose(&self, rng: Option<Rng>) -> io::Result<(PowerCut, Vec<DirectoryEntry>)> {
         let had_files = self.holds_files();
         let lost = self.serve(|state| state.cut_power(rng).map_err(io::Error::other));
@@ -523,8 +532,8 @@ impl Volume {
         }
     }
 
-    /// Returns the numbers of all inodes that the kernel may have cached, or `only_mappable` ones, so that the caller can
-    /// empty its cache.
+    /// Returns the numbers of all inodes that the kernel may have cached, or `only_mappable` ones, so that
+    /// the caller can empty its cache.
     pub fn numbers(&self, only_mappable: bool) -> Vec<u64> {
         let state = self.state();
         let wanted = state.inodes.iter().filter(|(_, inode)| !only_mappable || inode.mappers > 0);
@@ -620,7 +629,8 @@ mod tests {
         let data = place.path().join("data");
         fs::create_dir(&data).unwrap();
         let volume = Volume::new(&data, NameDurability::Kept).unwrap();
-        let (file, new) = (OsStr::new("file"), OsStr::new("new"));
+        let file = OsStr::new("file");
+        let new = OsStr::new("new");
         let attributes = NewFileAttributes { uid: 0, gid: 0, mode: 0o600 };
         let create = |name| volume.make(ROOT, name, attributes, |path| fs::write(path, "")).unwrap().number;
         let mut replaced = create(file);

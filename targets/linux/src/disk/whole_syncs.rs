@@ -1,8 +1,8 @@
 //! Brings sync(2) and syncfs(2) to a lossy disk.
 //!
-//! The kernel does not pass them to an ordinary FUSE mount. So the process that starts a node intercepts them with a seccomp
-//! filter (seccomp_unotify(2)), which all descendants inherit, and sends the disk an ioctl. A sync thus reaches only the disk of
-//! the node that has called it, as on separate machines.
+//! The kernel does not pass them to an ordinary FUSE mount. So the process that starts a node intercepts them
+//! with a seccomp filter (seccomp_unotify(2)), which all descendants inherit, and sends the disk an ioctl. A
+//! sync thus reaches only the disk of the node that has called it, as on separate machines.
 
 #![expect(unsafe_code, reason = "ioctl(2), sync(2)")]
 
@@ -13,7 +13,8 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-/// What an ioctl on a directory of a lossy disk requests. The numbers have no argument, and a type that Linux does not use.
+/// What an ioctl on a directory of a lossy disk requests. The numbers have no argument, and a type that Linux
+/// does not use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Control {
     /// Do nothing. Other file systems refuse it.
@@ -53,7 +54,8 @@ pub fn sync_lossy_disk(directory: &Path) -> io::Result<()> {
     Control::Probe.send(directory).map_or(Ok(()), |()| Control::Sync.send(directory))
 }
 
-/// Returns the handler that passes sync(2) and syncfs(2) to the lossy disk at `directory`; `None` if there is an ordinary disk.
+/// Returns the handler that passes sync(2) and syncfs(2) to the lossy disk at `directory`; `None` if there is
+/// an ordinary disk.
 pub fn sync_handler(directory: &Path) -> Option<Box<dyn Handler>> {
     Control::Probe.send(directory).ok()?;
     Some(Box::new(WholeSyncs { disk: directory.to_owned() }))
@@ -64,9 +66,11 @@ struct WholeSyncs {
 }
 
 impl WholeSyncs {
-    /// Runs `work` with the disk on another thread, because a sync can be slow and other calls must not wait for it.
+    /// Runs `work` with the disk on another thread, because a sync can be slow and other calls must not wait
+    /// for it.
     fn beside(&self, work: impl Fn(&Path) + Clone + Send + 'static) {
-        let (disk, copy) = (self.disk.clone(), work.clone());
+        let disk = self.disk.clone();
+        let copy = work.clone();
         if thread::Builder::new().name("sync".to_owned()).spawn(move || copy(&disk)).is_err() {
             work(&self.disk);
         }
@@ -95,7 +99,8 @@ impl Handler for WholeSyncs {
             let is_syncfs = call.number == libc::SYS_syncfs;
             let synced = if is_syncfs { Control::SyncFs } else { Control::Sync }.send(disk);
 
-            // The kernel still checks the descriptor of syncfs(2). It does not get sync(2), which would wait for the whole machine.
+            // The kernel still checks the descriptor of syncfs(2). It does not get sync(2), which would wait
+            // for the whole machine.
             let _is_answered = match synced {
                 Ok(()) if is_syncfs => call.proceed() || call.succeed(),
                 Err(_) if is_syncfs => call.fail(libc::EIO),

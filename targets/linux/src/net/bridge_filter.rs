@@ -12,20 +12,21 @@
 //!     iif . oif @seen   counter }
 //! }
 //! ```
-//! A pair of ports is one direction between two machines. The rules work below IP: they drop IPv4, IPv6 and ARP
-//! alike, and the sender does not notice. Frames to and from the bridge itself are not affected. Each element has its
-//! own counter, so that every single link can show what happened to it.
+//! A pair of ports is one direction between two machines. The rules work below IP: they drop IPv4, IPv6 and
+//! ARP alike, and the sender does not notice. Frames to and from the bridge itself are not affected. Each
+//! element has its own counter, so that every single link can show what happened to it.
 //!
-//! The priority matters: where the module `br_netfilter` is loaded, as by Docker and Kubernetes, it takes IP frames
-//! out of the bridge's forward hook at priority -1, and on some kernels (6.1) they come back after priority 0. A
-//! chain between the two sees nothing but ARP.
+//! The priority matters: where the module `br_netfilter` is loaded, as by Docker and Kubernetes, it takes IP
+//! frames out of the bridge's forward hook at priority -1, and on some kernels (6.1) they come back after
+//! priority 0. A chain between the two sees nothing but ARP.
 
 use super::links::Mac;
 use super::netlink::{NetError, Socket};
 use super::table::{self, Chain, Comparison, Family, Header, Hook, Property, Rule, Table, Traffic, Verdict};
 use std::collections::BTreeMap;
 
-/// One direction between two ports of a bridge, by their interface indexes. An nftables rule can match its frames.
+/// One direction between two ports of a bridge, by their interface indexes. An nftables rule can match its
+/// frames.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PortPair {
     /// The port at which the frame comes in.
@@ -34,20 +35,21 @@ pub struct PortPair {
     pub to: u32,
 }
 
-/// The sets in the nftables table of a [`BridgeFilter`]. Each contains pairs of bridge ports, and decides what happens to the
-/// frames that go from the first port of a pair to the second.
+/// The sets in the nftables table of a [`BridgeFilter`]. Each contains pairs of bridge ports, and decides
+/// what happens to the frames that go from the first port of a pair to the second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PortPairSet {
     /// Frames are dropped, because the link is cut.
     Cut,
-    /// Frames are dropped, because the link delays, loses or changes frames: a thread of this process delivers copies of them.
+    /// Frames are dropped, because the link delays, loses or changes frames: a thread of this process
+    /// delivers copies of them.
     Detour,
     /// Frames are counted and forwarded.
     Seen,
 }
 
-/// An nftables table that drops and counts frames which a bridge forwards. The kernel removes it when this is dropped,
-/// and also when this process ends.
+/// An nftables table that drops and counts frames which a bridge forwards. The kernel removes it when this is
+/// dropped, and also when this process ends.
 #[derive(Debug)]
 pub struct BridgeFilter {
     table: Table,
@@ -58,8 +60,9 @@ const KEY_TYPE: u32 = 20 << 6 | 20;
 /// `NF_BR_PRI_FILTER_BRIDGED` of `linux/netfilter_bridge.h`: before `br_netfilter` takes any frame.
 const BEFORE_BR_NETFILTER: i32 = -200;
 
-/// Where the kernel of a machine reports its IPv6 multicast groups (MLDv2), for some time after an interface has come up. Only the
-/// bridge needs these frames. On a link they would count as traffic of the machine's programs.
+/// Where the kernel of a machine reports its IPv6 multicast groups (MLDv2), for some time after an interface
+/// has come up. Only the bridge needs these frames. On a link they would count as traffic of the machine's
+/// programs.
 pub(super) const GROUP_REPORTS: Mac = [0x33, 0x33, 0, 0, 0, 0x16];
 
 impl PortPairSet {
@@ -84,7 +87,8 @@ impl PortPairSet {
 }
 
 impl BridgeFilter {
-    /// Creates an nftables table of this name, which must not exist yet, in the calling thread's network namespace.
+    /// Creates an nftables table of this name, which must not exist yet, in the calling thread's network
+    /// namespace.
     ///
     /// # Errors
     /// If the kernel refuses: it has no nf_tables for bridges, or is older than 5.12, or the table exists.
@@ -100,8 +104,8 @@ impl BridgeFilter {
         Ok(BridgeFilter { table })
     }
 
-    /// Adds these port pairs to a set, which decides what happens to their frames from now on, atomically. Pairs that are
-    /// already in it stay.
+    /// Adds these port pairs to a set, which decides what happens to their frames from now on, atomically.
+    /// Pairs that are already in it stay.
     ///
     /// # Errors
     /// If the kernel refuses; then nothing has changed.
@@ -110,7 +114,8 @@ impl BridgeFilter {
         self.table.insert(&[(set, keys(pairs))], &format!("add {} port pairs to {}", pairs.len(), set.name))
     }
 
-    /// Removes these port pairs from a set, which must contain them, atomically. It no longer affects their frames.
+    /// Removes these port pairs from a set, which must contain them, atomically. It no longer affects their
+    /// frames.
     ///
     /// # Errors
     /// If the kernel refuses; then nothing has changed.
@@ -129,8 +134,8 @@ impl BridgeFilter {
         Ok(counts.into_iter().filter_map(|(key, count)| Some((port_pair(&key)?, count))).collect())
     }
 
-    /// Returns the names of all nftables tables for bridges in the calling thread's network namespace, including those of
-    /// other programs.
+    /// Returns the names of all nftables tables for bridges in the calling thread's network namespace,
+    /// including those of other programs.
     ///
     /// # Errors
     /// If the kernel refuses.

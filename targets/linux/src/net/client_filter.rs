@@ -6,8 +6,9 @@
 //! table netdev tribunal-replies {
 //!   chain replies { type filter hook egress; tcp sport CONTROL accept; ip daddr @replies counter drop } }
 //! ```
-//! Replies are dropped where they leave, because the clients may be in the host's network, which is never changed. If only
-//! replies are lost, TCP segments without data pass: without the handshake and acknowledgements, requests would be lost, too.
+//! Replies are dropped where they leave, because the clients may be in the host's network, which is never
+//! changed. If only replies are lost, TCP segments without data pass: without the handshake and
+//! acknowledgements, requests would be lost, too.
 
 use super::links::Links;
 use super::namespace::Namespace;
@@ -20,7 +21,8 @@ const IPV4: u8 = 2;
 /// The length of an IPv4 header without options.
 const IP_HEADER: u16 = 20;
 
-/// One direction between clients and a node: its set, and the offsets of the clients' address and of the node's port.
+/// One direction between clients and a node: its set, and the offsets of the clients' address and of the
+/// node's port.
 #[derive(Clone, Copy)]
 struct Direction {
     set: Set,
@@ -33,7 +35,8 @@ const REQUESTS: Direction =
 const REPLIES: Direction =
     Direction { set: Set { name: "replies", id: 2, kind: 7, length: 4 }, address: 16, port: 0 };
 
-/// Drops the packets between a network namespace and some addresses, until it is dropped or this process ends.
+/// Drops the packets between a network namespace and some addresses, until it is dropped or this process
+/// ends.
 #[derive(Debug)]
 pub struct ClientFilter {
     requests: Option<Table>,
@@ -41,7 +44,8 @@ pub struct ClientFilter {
 }
 
 impl ClientFilter {
-    /// Drops requests from `clients`, replies to them, or both, as `cuts` says. The TCP port `control` stays reachable.
+    /// Drops requests from `clients`, replies to them, or both, as `cuts` says. The TCP port `control` stays
+    /// reachable.
     ///
     /// # Errors
     /// If the kernel refuses, or the namespace has such a filter already.
@@ -85,7 +89,8 @@ impl ClientFilter {
 }
 
 impl Direction {
-    /// Creates a table in the calling thread's network namespace. It drops the packets of `clients` that `rules` do not accept.
+    /// Creates a table in the calling thread's network namespace. It drops the packets of `clients` that
+    /// `rules` do not accept.
     fn cut(self, hook: Hook, mut rules: Vec<Rule>, clients: &[Ipv4Addr]) -> Result<Table, NetError> {
         let Direction { set, address, .. } = self;
         let rule = Rule::new(format!("for {}", set.name));
@@ -114,7 +119,8 @@ impl Direction {
     }
 }
 
-/// Accepts TCP segments without data. Rules cannot subtract, so there is one for each length that a TCP header can have.
+/// Accepts TCP segments without data. Rules cannot subtract, so there is one for each length that a TCP
+/// header can have.
 fn spare_empty_segments() -> impl Iterator<Item = Rule> {
     (5..=15u8).map(|words| {
         let header = Rule::new("for segments without data").only_tcp().load_bytes(Header::Transport, 12, 1);

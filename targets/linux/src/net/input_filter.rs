@@ -17,15 +17,16 @@
 //!     meta nfproto ipv6 ip6 saddr @seen6 counter }
 //! }
 //! ```
-//! It is for networks that were created by something else: containers, and hosts with a network card. A packet that
-//! is dropped on input is lost without the sender's notice, as on a wire; on output, the sender would get an error.
-//! Addresses that are not in a set are never affected, so the controller's connection keeps working. In IPv6
-//! neighbour discovery uses ordinary packets, which are let through: otherwise a cut of one direction would cut both.
+//! It is for networks that were created by something else: containers, and hosts with a network card. A
+//! packet that is dropped on input is lost without the sender's notice, as on a wire; on output, the sender
+//! would get an error. Addresses that are not in a set are never affected, so the controller's connection
+//! keeps working. In IPv6 neighbour discovery uses ordinary packets, which are let through: otherwise a cut
+//! of one direction would cut both.
 //!
-//! Packets to delay, lose, duplicate, reorder, corrupt, throttle or hold wait in a queue until a thread of this
-//! process decides about them (`packet_impairer.rs`). That needs no particular network card, no route and no `netem`. Only
-//! duplicates take another way, over the loopback device, and are not impaired again there. When this process ends,
-//! the kernel removes the table and the queue with all packets in it.
+//! Packets to delay, lose, duplicate, reorder, corrupt, throttle or hold wait in a queue until a thread of
+//! this process decides about them (`packet_impairer.rs`). That needs no particular network card, no route
+//! and no `netem`. Only duplicates take another way, over the loopback device, and are not impaired again
+//! there. When this process ends, the kernel removes the table and the queue with all packets in it.
 
 use super::impaired::impairment::{FrameCounts, Impairment};
 use super::impaired::packet_impairer::PacketImpairer;
@@ -35,9 +36,9 @@ use super::table::{Chain, Comparison, Family, Header, Hook, Property, Rule, Set,
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-/// Drops (cuts) or delays, loses, duplicates, reorders, corrupts, throttles or holds (impairs) the packets that come
-/// into one network namespace from some addresses. It uses an nftables table, which is removed when this is dropped,
-/// and also when this process ends, for whatever reason.
+/// Drops (cuts) or delays, loses, duplicates, reorders, corrupts, throttles or holds (impairs) the packets
+/// that come into one network namespace from some addresses. It uses an nftables table, which is removed when
+/// this is dropped, and also when this process ends, for whatever reason.
 #[derive(Debug)]
 pub struct InputFilter {
     network: Namespace,
@@ -45,8 +46,8 @@ pub struct InputFilter {
     cut: BTreeSet<IpAddr>,
     impaired: BTreeSet<IpAddr>,
     impairer: Option<PacketImpairer>,
-    /// Whether packets from the loopback device are impaired, too. By default they are not, because duplicates arrive
-    /// that way.
+    /// Whether packets from the loopback device are impaired, too. By default they are not, because
+    /// duplicates arrive that way.
     loopback: bool,
     /// Packets dropped by cuts that are healed: the kernel deletes the counters with the cuts.
     healed: BTreeMap<IpAddr, u64>,
@@ -54,7 +55,8 @@ pub struct InputFilter {
     carried: BTreeMap<IpAddr, FrameCounts>,
 }
 
-/// The differences between IPv4 and IPv6: the type of their addresses, and where a header has the source address.
+/// The differences between IPv4 and IPv6: the type of their addresses, and where a header has the source
+/// address.
 #[derive(Debug, Clone, Copy)]
 struct Version {
     /// `NFPROTO_…`
@@ -83,8 +85,8 @@ const fn sets(four: &'static str, six: &'static str, id: u32) -> Sets {
 const LOOPBACK: u32 = 1;
 
 impl InputFilter {
-    /// Adds an nftables table of this name to a network namespace. It lets everything in until an address is cut or
-    /// impaired. There must be no table of this name yet.
+    /// Adds an nftables table of this name to a network namespace. It lets everything in until an address is
+    /// cut or impaired. There must be no table of this name yet.
     ///
     /// # Errors
     /// If the kernel refuses: it has no nf_tables, or is older than 5.12, or the table exists.
@@ -92,27 +94,32 @@ impl InputFilter {
         let refused =
             |error| NetError::new("open a netlink socket for nftables in a network namespace", error);
         let socket = network.inside(|| Socket::open(libc::NETLINK_NETFILTER)).and_then(|socket| socket);
-        let (socket, network) = (socket.map_err(refused)?, network.try_clone().map_err(refused)?);
+        let socket = socket.map_err(refused)?;
+        let network = network.try_clone().map_err(refused)?;
         let mut table = Table::new(socket, Family::Inet, table);
         let cut = CUT.map(|(version, set)| version.from(set, false).count().decide(Verdict::Drop));
         let seen = SEEN.map(|(version, set)| version.from(set, false).count());
         let chains = vec![chain("input", 0, &cut), chain("seen", 2, &seen)];
         let sets: Vec<Set> = [CUT, SEEN, DETOUR].iter().flatten().map(|(_, set)| *set).collect();
         table.make(&sets, chains)?;
-        let (cut, impaired) = (BTreeSet::new(), BTreeSet::new());
-        let (healed, carried) = (BTreeMap::new(), BTreeMap::new());
+        let cut = BTreeSet::new();
+        let impaired = BTreeSet::new();
+        let healed = BTreeMap::new();
+        let carried = BTreeMap::new();
         Ok(InputFilter { network, table, cut, impaired, impairer: None, loopback: false, healed, carried })
     }
 
-    /// Drops everything that comes in from these addresses from now on, atomically; addresses that are already cut
-    /// stay cut.
+    /// Drops everything that comes in from these addresses from now on, atomically; addresses that are
+    /// already cut stay cut.
     ///
     /// # Errors
     /// If the kernel refuses; then nothing has changed.
     pub fn cut(&mut self, addresses: &[IpAddr]) -> Result<(), NetError> {
         let fresh = addresses.iter().copied().filter(|address| !self.cut.contains(address)).collect();
         self.table.insert(&keys(CUT, &fresh), &format!("cut off {} addresses", fresh.len()))?;
-        fresh.iter().for_each(|address| self.mark_cut(*address, true));
+        for address in fresh.iter() {
+            self.mark_cut(*address, true);
+        }
         self.cut.extend(fresh);
         Ok(())
     }
@@ -129,13 +136,16 @@ impl InputFilter {
         for address in &old {
             *self.healed.entry(*address).or_default() += dropped.get(address).copied().unwrap_or(0);
         }
-        old.iter().for_each(|address| self.mark_cut(*address, false));
+        for address in old.iter() {
+            self.mark_cut(*address, false);
+        }
         self.cut.retain(|address| !old.contains(address));
         Ok(())
     }
 
-    /// Applies these faults, such as delays and random losses, to the packets that come in from these addresses, in place of
-    /// any earlier ones. The default impairment removes them, and packets that were held arrive. `seed` is the random seed.
+    /// Applies these faults, such as delays and random losses, to the packets that come in from these
+    /// addresses, in place of any earlier ones. The default impairment removes them, and packets that were
+    /// held arrive. `seed` is the random seed.
     ///
     /// # Errors
     /// If the kernel refuses: it has no nfnetlink_queue.
@@ -176,8 +186,8 @@ impl InputFilter {
         Ok(())
     }
 
-    /// Makes [`InputFilter::impair`] affect packets from the loopback device as well. Must be called before the first
-    /// impairment.
+    /// Makes [`InputFilter::impair`] affect packets from the loopback device as well. Must be called before
+    /// the first impairment.
     pub(super) fn include_loopback(&mut self) {
         self.loopback = true;
     }
@@ -187,8 +197,8 @@ impl InputFilter {
         &self.network
     }
 
-    /// Adds the chain that sends impaired packets to a queue. Kernels support one of two expressions for this, or
-    /// both.
+    /// Adds the chain that sends impaired packets to a queue. Kernels support one of two expressions for
+    /// this, or both.
     fn add_queue_chain(&mut self, queue: u16) -> Result<(), NetError> {
         let exclude_loopback = !self.loopback;
         let detour = |lead: fn(Rule, u16) -> Rule| {
@@ -206,8 +216,8 @@ impl InputFilter {
         }
     }
 
-    /// Returns, for each address whose packets are or were delayed, lost or changed, what happened to these packets during
-    /// that time.
+    /// Returns, for each address whose packets are or were delayed, lost or changed, what happened to these
+    /// packets during that time.
     pub fn impairment_counts(&self) -> BTreeMap<IpAddr, FrameCounts> {
         let mut all = self.carried.clone();
         for (address, counts) in self.impairer.iter().flat_map(PacketImpairer::counts) {
@@ -243,7 +253,8 @@ impl InputFilter {
         Ok(dropped.into_iter().map(|(address, traffic)| (address, traffic.packets)).collect())
     }
 
-    /// Returns how many packets from all addresses together were dropped so far, by cuts that still exist or were healed.
+    /// Returns how many packets from all addresses together were dropped so far, by cuts that still exist or
+    /// were healed.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -251,15 +262,18 @@ impl InputFilter {
         Ok(self.healed.values().sum::<u64>() + self.dropped_by_address()?.values().sum::<u64>())
     }
 
-    /// Returns what happened so far to the packets from each address that was ever cut or impaired, or whose packets are
-    /// counted. Delivered packets are included only if they are counted ([`InputFilter::start_counting`]).
+    /// Returns what happened so far to the packets from each address that was ever cut or impaired, or whose
+    /// packets are counted. Delivered packets are included only if they are counted
+    /// ([`InputFilter::start_counting`]).
     ///
     /// # Errors
     /// If the kernel refuses.
     pub fn packet_counts(&mut self) -> Result<BTreeMap<IpAddr, FrameCounts>, NetError> {
         let mut all = self.impairment_counts();
         // Packets that were let through are counted by the set for received packets.
-        all.values_mut().for_each(|counts| counts.passed = 0);
+        for counts in all.values_mut() {
+            counts.passed = 0;
+        }
         for (address, dropped) in self.healed.clone().into_iter().chain(self.dropped_by_address()?) {
             all.entry(address).or_default().dropped += dropped;
         }
@@ -310,8 +324,8 @@ impl Version {
         Set { name, id, kind: self.kind, length: self.length }
     }
 
-    /// Matches packets with a source address in this set; with `exclude_loopback`, only if they do not come from the
-    /// loopback device.
+    /// Matches packets with a source address in this set; with `exclude_loopback`, only if they do not come
+    /// from the loopback device.
     fn from(self, set: Set, exclude_loopback: bool) -> Rule {
         let rule = Rule::new(format!("for {}", set.name));
         let rule = if exclude_loopback {
@@ -329,7 +343,7 @@ impl Version {
             IpAddr::V4(address) => address.octets().to_vec(),
             IpAddr::V6(address) => address.octets().to_vec(),
         };
-        (key.len() == self.length as usize).then_some(key)
+        if key.len() == self.length as usize { Some(key) } else { None }
     }
 }
 

@@ -1,5 +1,5 @@
-//! Checks whether an [`InputFilter`] works in a network, with datagrams that this process sends to itself on the loopback
-//! device.
+//! Checks whether an [`InputFilter`] works in a network, with datagrams that this process sends to itself on
+//! the loopback device.
 
 use super::impaired::impairment::Impairment;
 use super::input_filter::InputFilter;
@@ -14,8 +14,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay that the check applies: longer than a datagram takes by itself.
 const DELAY: Duration = Duration::from_millis(10);
 
-/// Checks whether the packets that come into a network namespace, such as that of a container, can be dropped and delayed
-/// on this machine. It uses a new namespace and leaves nothing behind.
+/// Checks whether the packets that come into a network namespace, such as that of a container, can be dropped
+/// and delayed on this machine. It uses a new namespace and leaves nothing behind.
 ///
 /// # Errors
 /// If they cannot: why.
@@ -30,8 +30,8 @@ pub fn check_input_filter() -> Result<(), String> {
 }
 
 impl InputFilter {
-    /// Checks that cuts work: cuts off an address that no other program uses, and sends a datagram from there, which must not
-    /// arrive.
+    /// Checks that cuts work: cuts off an address that no other program uses, and sends a datagram from
+    /// there, which must not arrive.
     ///
     /// # Errors
     /// If the kernel refuses, or the datagram arrives.
@@ -40,7 +40,8 @@ impl InputFilter {
         wire.expect(0, "a datagram on the loopback device does not arrive")?;
         self.cut(&[wire.source]).map_err(io::Error::other)?;
         wire.send(1);
-        // On a busy machine the kernel may take its time: the cut may only be healed after the datagram was dropped.
+        // On a busy machine the kernel may take its time: the cut may only be healed after the datagram was
+        // dropped.
         let deadline = Instant::now() + TIMEOUT;
         while self.dropped().map_err(io::Error::other)? == 0 && !wire.arrived()? && Instant::now() < deadline
         {
@@ -49,8 +50,8 @@ impl InputFilter {
         wire.expect(2, "the kernel accepts the nftables rules, but packets pass them all the same")
     }
 
-    /// Checks that delays work: delays what comes from an address that no other program uses, and sends a datagram from there,
-    /// which must arrive later.
+    /// Checks that delays work: delays what comes from an address that no other program uses, and sends a
+    /// datagram from there, which must arrive later.
     ///
     /// # Errors
     /// If the kernel refuses, as it does without nfnetlink_queue, or the datagram arrives at once or never.
@@ -79,7 +80,8 @@ struct Wire {
 impl Wire {
     fn on_loopback_of(network: &Namespace) -> io::Result<Wire> {
         let [_, high, middle, low] = std::process::id().to_be_bytes();
-        // All of 127.0.0.0/8 belongs to the loopback device; other programs use the half below 127.64, if any.
+        // All of 127.0.0.0/8 belongs to the loopback device; other programs use the half below 127.64, if
+        // any.
         let source = IpAddr::from(Ipv4Addr::new(127, 64 | high, middle, low));
         let open = || Ok((UdpSocket::bind((source, 0))?, UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?));
         let opened = network.inside(open).and_then(|opened: io::Result<(UdpSocket, UdpSocket)>| opened);

@@ -10,8 +10,9 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus};
 use std::ptr::{null, null_mut};
 
-/// A running program in its own namespaces. The first process of its PID namespace is a small init of ours, which
-/// reaps orphans; the program is its child. When the init is killed, the kernel kills every process in the namespace.
+/// A running program in its own namespaces. The first process of its PID namespace is a small init of ours,
+/// which reaps orphans; the program is its child. When the init is killed, the kernel kills every process in
+/// the namespace.
 #[derive(Debug)]
 pub struct IsolatedProcess {
     child: Child,
@@ -19,9 +20,10 @@ pub struct IsolatedProcess {
 }
 
 impl IsolatedProcess {
-    /// Starts `command` in this network namespace and in new mount, UTS and PID namespaces, where `name` is the host name. The
-    /// calling thread must not be used for anything else afterwards and must live as long as the program: when the thread
-    /// ends, or this whole process is killed, the kernel kills every process in the new PID namespace.
+    /// Starts `command` in this network namespace and in new mount, UTS and PID namespaces, where `name` is
+    /// the host name. The calling thread must not be used for anything else afterwards and must live as long
+    /// as the program: when the thread ends, or this whole process is killed, the kernel kills every process
+    /// in the new PID namespace.
     ///
     /// # Errors
     /// If the kernel refuses, or there is no such program.
@@ -30,9 +32,11 @@ impl IsolatedProcess {
         // This applies to its children only.
         unshare(libc::CLONE_NEWPID)?;
         let (exit_status, status_pipe) = pipe()?;
-        let (status_pipe, name) = (OwnedFd::from(status_pipe), name.to_owned());
+        let status_pipe = OwnedFd::from(status_pipe);
+        let name = name.to_owned();
         let prepare = move || {
-            // The calling thread keeps its mounts: with the new /proc it could not find the process that it started.
+            // The calling thread keeps its mounts: with the new /proc it could not find the process that it
+            // started.
             unshare(libc::CLONE_NEWNS | libc::CLONE_NEWUTS)?;
             make_mounts_private()?;
             set_host_name(&name)?;
@@ -50,15 +54,16 @@ impl IsolatedProcess {
         self.child.id()
     }
 
-    /// Waits until the program has ended, and returns its exit status. If the init was killed, and with it every
-    /// process in the namespace, returns the exit status of the init.
+    /// Waits until the program has ended, and returns its exit status. If the init was killed, and with it
+    /// every process in the namespace, returns the exit status of the init.
     ///
     /// # Errors
     /// If the init is no longer a child of this process.
     pub fn wait(&mut self) -> io::Result<ExitStatus> {
         let ended = self.child.wait()?;
         let mut status = [0; 4];
-        // The init reports the program's exit status and exits; if it was killed before, there is nothing to read.
+        // The init reports the program's exit status and exits; if it was killed before, there is nothing to
+        // read.
         Ok(match self.exit_status.read_exact(&mut status) {
             Ok(()) => ExitStatus::from_raw(i32::from_ne_bytes(status)),
             Err(_) => ended,
@@ -74,7 +79,8 @@ pub fn use_hosts_file(file: &Path) -> io::Result<()> {
     replace_file(c"/etc/hosts", file)
 }
 
-/// Makes this process and its future children see `file` in place of `original`. No other process is affected.
+/// Makes this process and its future children see `file` in place of `original`. No other process is
+/// affected.
 ///
 /// # Errors
 /// If this process has several threads or may not mount, or one of the files does not exist.
@@ -85,9 +91,10 @@ pub fn replace_file(original: &CStr, file: &Path) -> io::Result<()> {
     mount(&CString::new(file.as_os_str().as_encoded_bytes())?, original, null(), libc::MS_BIND)
 }
 
-/// Lets this process call [`replace_file`] although it has lost its capabilities by `exec`, as the nodes of an ordinary user
-/// have: it gets them in a user namespace of its own. The programs that it starts get none. Outside of a user namespace,
-/// this would stop `sudo` from working, so only nodes that are in one anyway should call it.
+/// Lets this process call [`replace_file`] although it has lost its capabilities by `exec`, as the nodes of
+/// an ordinary user have: it gets them in a user namespace of its own. The programs that it starts get none.
+/// Outside of a user namespace, this would stop `sudo` from working, so only nodes that are in one anyway
+/// should call it.
 ///
 /// # Errors
 /// If this process has several threads, or the kernel refuses.
@@ -115,8 +122,8 @@ fn set_host_name(name: &str) -> io::Result<()> {
     if done < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-/// Turns the calling process, just forked, into the init of its PID namespace, and returns in a second process, which
-/// is to execute the program.
+/// Turns the calling process, just forked, into the init of its PID namespace, and returns in a second
+/// process, which is to execute the program.
 ///
 /// # Safety
 /// Only between fork and exec. It makes system calls only, as the copy of a process with many threads must.
@@ -128,8 +135,8 @@ unsafe fn become_init(status_pipe: RawFd) -> io::Result<()> {
     // In a container with a masked /proc the kernel refuses to mount a new one; most programs do not need it.
     let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
     let _masked = mount(c"proc", c"/proc", c"proc".as_ptr(), flags);
-    // SAFETY: the caller guarantees that this runs between fork and exec; both processes go on with system calls
-    // only.
+    // SAFETY: the caller guarantees that this runs between fork and exec; both processes go on with system
+    // calls only.
     match unsafe { libc::fork() } {
         -1 => Err(io::Error::last_os_error()),
         0 => Ok(()),
@@ -138,8 +145,8 @@ unsafe fn become_init(status_pipe: RawFd) -> io::Result<()> {
     }
 }
 
-/// The main loop of the init: reaps every child, reports how the program ended, and exits, which ends every process
-/// in the namespace.
+/// The main loop of the init: reaps every child, reports how the program ended, and exits, which ends every
+/// process in the namespace.
 ///
 /// # Safety
 /// As [`become_init`]. It never returns.

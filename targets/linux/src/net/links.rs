@@ -94,8 +94,8 @@ impl Links {
         self.socket.request_all(vec![message])
     }
 
-    /// Creates a veth pair: the end `here` in this network namespace, attached to the bridge with the interface index `bridge`,
-    /// and the end `there` in the namespace `network`. Both are down.
+    /// Creates a veth pair: the end `here` in this network namespace, attached to the bridge with the
+    /// interface index `bridge`, and the end `there` in the namespace `network`. Both are down.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -122,8 +122,9 @@ impl Links {
         self.socket.request_all(vec![message])
     }
 
-    /// Disables the automatic IPv6 link-local address of the network interface called `name`, which must be down. With such an
-    /// address the kernel would send packets of its own, which traffic counts would include. Does nothing if there is no IPv6.
+    /// Disables the automatic IPv6 link-local address of the network interface called `name`, which must be
+    /// down. With such an address the kernel would send packets of its own, which traffic counts would
+    /// include. Does nothing if there is no IPv6.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -153,7 +154,8 @@ impl Links {
         self.socket.request_all(vec![message])
     }
 
-    /// Removes the network interface called `name`; with one end of a veth pair, the other end is removed, too.
+    /// Removes the network interface called `name`; with one end of a veth pair, the other end is removed,
+    /// too.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -164,7 +166,8 @@ impl Links {
         self.socket.request_all(vec![message])
     }
 
-    /// Adds an IP address to the network interface called `name`; `bits` is the prefix length. The address can be used at once.
+    /// Adds an IP address to the network interface called `name`; `bits` is the prefix length. The address
+    /// can be used at once.
     ///
     /// # Errors
     /// If the kernel refuses, for example because it has no IPv6.
@@ -185,9 +188,9 @@ impl Links {
         self.socket.request_all(vec![message])
     }
 
-    /// Adds permanent entries to the neighbour (ARP) table of the network interface called `name`. These do not count towards
-    /// the table's limit (`gc_thresh3`), which all network namespaces of a host share: 1,024 entries by default, enough
-    /// for about 31 machines that all communicate with each other.
+    /// Adds permanent entries to the neighbour (ARP) table of the network interface called `name`. These do
+    /// not count towards the table's limit (`gc_thresh3`), which all network namespaces of a host share:
+    /// 1,024 entries by default, enough for about 31 machines that all communicate with each other.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -202,9 +205,10 @@ impl Links {
             message.put(libc::NDA_DST, &bytes).put(libc::NDA_LLADDR, mac);
             message
         };
-        neighbours
-            .chunks(BATCH)
-            .try_for_each(|some| self.socket.request_all(some.iter().map(request).collect()))
+        for some in neighbours.chunks(BATCH) {
+            self.socket.request_all(some.iter().map(request).collect())?;
+        }
+        Ok(())
     }
 }
 

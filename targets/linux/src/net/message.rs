@@ -1,6 +1,7 @@
 //! The format of netlink messages: headers, fixed parts, attributes. No system calls here.
 
-/// The length in bytes of the header of a netlink message (`struct nlmsghdr`): length, type, flags, sequence number and port.
+/// The length in bytes of the header of a netlink message (`struct nlmsghdr`): length, type, flags, sequence
+/// number and port.
 pub const HEADER: usize = 16;
 /// The flag of an attribute that contains attributes (`NLA_F_NESTED`).
 const NESTED: u16 = 0x8000;
@@ -14,8 +15,8 @@ pub struct Message {
 }
 
 impl Message {
-    /// Returns a request of the type `kind` with these flags (`NLM_F_…`) and the fixed part that the type requires, but
-    /// without attributes. `operation` describes it in error messages.
+    /// Returns a request of the type `kind` with these flags (`NLM_F_…`) and the fixed part that the type
+    /// requires, but without attributes. `operation` describes it in error messages.
     pub fn new(kind: u16, flags: u16, fixed: &[u8], operation: impl Into<String>) -> Message {
         let mut bytes = vec![0; HEADER];
         bytes[4..6].copy_from_slice(&kind.to_ne_bytes());
@@ -38,12 +39,14 @@ impl Message {
         self.put(attribute, &[text.as_bytes(), &[0]].concat())
     }
 
-    /// Adds an attribute of this type whose value is a number, in the byte order of this machine, as rtnetlink expects it.
+    /// Adds an attribute of this type whose value is a number, in the byte order of this machine, as
+    /// rtnetlink expects it.
     pub fn native(&mut self, attribute: u16, number: u32) -> &mut Message {
         self.put(attribute, &number.to_ne_bytes())
     }
 
-    /// Adds an attribute of this type whose value is a number, in big-endian byte order, as nfnetlink expects it.
+    /// Adds an attribute of this type whose value is a number, in big-endian byte order, as nfnetlink expects
+    /// it.
     pub fn big_endian(&mut self, attribute: u16, number: u32) -> &mut Message {
         self.put(attribute, &number.to_be_bytes())
     }
@@ -60,20 +63,22 @@ impl Message {
         self
     }
 
-    /// Adds these bytes as they are. They are the fixed part with which some nested attributes begin, or attributes that are
-    /// encoded already.
+    /// Adds these bytes as they are. They are the fixed part with which some nested attributes begin, or
+    /// attributes that are encoded already.
     pub fn fixed(&mut self, bytes: &[u8]) -> &mut Message {
         self.bytes.extend_from_slice(bytes);
         self
     }
 
-    /// Returns the fixed part and the attributes so far, without the header, to be copied into another request.
+    /// Returns the fixed part and the attributes so far, without the header, to be copied into another
+    /// request.
     pub fn body(&mut self) -> &[u8] {
         self.align();
         &self.bytes[HEADER..]
     }
 
-    /// Returns whether the kernel will acknowledge this request, so that its sender should wait for the answer.
+    /// Returns whether the kernel will acknowledge this request, so that its sender should wait for the
+    /// answer.
     pub fn is_acknowledged(&self) -> bool {
         u16::from_ne_bytes([self.bytes[6], self.bytes[7]]) & libc::NLM_F_ACK as u16 != 0
     }
@@ -92,7 +97,8 @@ impl Message {
     }
 }
 
-/// Returns the length field of an attribute, which has two bytes. Callers split long lists into several requests.
+/// Returns the length field of an attribute, which has two bytes. Callers split long lists into several
+/// requests.
 fn length(bytes: usize) -> u16 {
     u16::try_from(bytes).expect("lists are split before they reach 64 KiB")
 }
@@ -136,7 +142,8 @@ pub fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     })
 }
 
-/// Returns the value of the first netlink attribute of the type `wanted` in these bytes; `None` if there is none.
+/// Returns the value of the first netlink attribute of the type `wanted` in these bytes; `None` if there is
+/// none.
 pub fn attribute(bytes: &[u8], wanted: u16) -> Option<&[u8]> {
     attributes(bytes).find(|(attribute, _)| *attribute == wanted).map(|(_, value)| value)
 }

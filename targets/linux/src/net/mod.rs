@@ -1,16 +1,17 @@
 //! Virtual networks and their faults: network namespaces, links, nftables, impaired links.
 //!
-//! Everything uses system calls directly, as root or, in a new user namespace, as an ordinary user. Where to begin:
-//! [`check_support`] checks whether it works here, [`enter_user_namespace`] makes it work for ordinary users,
-//! [`VirtualNetwork`] is a network of several machines, and [`IsolatedProcess`] a process in its own namespaces.
+//! Everything uses system calls directly, as root or, in a new user namespace, as an ordinary user. Where to
+//! begin: [`check_support`] checks whether it works here, [`enter_user_namespace`] makes it work for ordinary
+//! users, [`VirtualNetwork`] is a network of several machines, and [`IsolatedProcess`] a process in its own
+//! namespaces.
 //!
-//! A link is one direction between two machines. To cut it, an nftables table ([`BridgeFilter`]) on the bridge between them
-//! drops its frames. To delay, lose, duplicate, reorder, corrupt, throttle or hold frames, the kernel drops them as
-//! well, and a thread of this process, which receives a copy before the bridge does, delivers them instead
-//! (`frame_impairer.rs`). That needs no `netem`, which many kernels lack.
+//! A link is one direction between two machines. To cut it, an nftables table ([`BridgeFilter`]) on the
+//! bridge between them drops its frames. To delay, lose, duplicate, reorder, corrupt, throttle or hold
+//! frames, the kernel drops them as well, and a thread of this process, which receives a copy before the
+//! bridge does, delivers them instead (`frame_impairer.rs`). That needs no `netem`, which many kernels lack.
 //!
-//! In a network that was created by something else, such as a container engine, an [`InputFilter`] cuts and impairs what
-//! comes in from some addresses. It works wherever the kernel has nf_tables and nfnetlink_queue.
+//! In a network that was created by something else, such as a container engine, an [`InputFilter`] cuts and
+//! impairs what comes in from some addresses. It works wherever the kernel has nf_tables and nfnetlink_queue.
 //!
 //! Requires Linux 5.12 with nf_tables for bridges.
 

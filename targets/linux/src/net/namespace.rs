@@ -10,8 +10,8 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::thread;
 
-/// A network namespace. It exists as long as this value, or a process or socket in it; then the kernel removes it
-/// with everything in it.
+/// A network namespace. It exists as long as this value, or a process or socket in it; then the kernel
+/// removes it with everything in it.
 #[derive(Debug)]
 pub struct Namespace(OwnedFd);
 
@@ -59,8 +59,8 @@ impl Namespace {
         Ok(Namespace(File::open(path)?.into()))
     }
 
-    /// Runs an action in this network namespace, on a new thread. Sockets that are opened there stay in the namespace
-    /// wherever they are used, as do threads that are started there.
+    /// Runs an action in this network namespace, on a new thread. Sockets that are opened there stay in the
+    /// namespace wherever they are used, as do threads that are started there.
     ///
     /// # Errors
     /// If the kernel does not let this process enter. A panic of the action is passed on to the caller.
@@ -76,7 +76,8 @@ impl Namespace {
     /// # Errors
     /// If the kernel does not let this process enter.
     pub fn enter(&self) -> io::Result<()> {
-        // SAFETY: plain system call on a descriptor that this value owns; it affects the calling thread alone.
+        // SAFETY: plain system call on a descriptor that this value owns; it affects the calling thread
+        // alone.
         if unsafe { libc::setns(self.0.as_raw_fd(), libc::CLONE_NEWNET) } < 0 {
             return Err(io::Error::last_os_error());
         }
@@ -102,7 +103,8 @@ pub(super) fn unshare(namespaces: i32) -> io::Result<()> {
     Ok(())
 }
 
-/// Runs an action on a new thread. A thread that has moved to another namespace must not be used for anything else.
+/// Runs an action on a new thread. A thread that has moved to another namespace must not be used for anything
+/// else.
 fn on_new_thread<T: Send>(action: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| {
         let thread = thread::Builder::new().name("visitor".to_owned()).spawn_scoped(scope, action)?;

@@ -35,7 +35,8 @@ impl NetError {
     }
 }
 
-/// A netlink socket, by which to send requests to the kernel. They concern the network namespace in which it was opened.
+/// A netlink socket, by which to send requests to the kernel. They concern the network namespace in which it
+/// was opened.
 #[derive(Debug)]
 pub struct Socket {
     fd: OwnedFd,
@@ -62,13 +63,14 @@ impl Socket {
         Ok(socket)
     }
 
-    /// Sends these requests in one datagram, and waits for the acknowledgement of each request that asks for one. The kernel
-    /// applies a batch of nftables requests as one transaction.
+    /// Sends these requests in one datagram, and waits for the acknowledgement of each request that asks for
+    /// one. The kernel applies a batch of nftables requests as one transaction.
     ///
     /// # Errors
     /// The first error that the kernel reports.
     pub fn request_all(&mut self, messages: Vec<Message>) -> Result<(), NetError> {
-        let (mut bytes, mut waiting) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut waiting = Vec::new();
         for message in messages {
             self.last += 1;
             if message.is_acknowledged() {
@@ -91,14 +93,15 @@ impl Socket {
         Ok(())
     }
 
-    /// Sends a request for a list, such as that of all network interfaces, and returns its items: the data of each message
-    /// after the header.
+    /// Sends a request for a list, such as that of all network interfaces, and returns its items: the data of
+    /// each message after the header.
     ///
     /// # Errors
     /// If the kernel refuses.
     pub fn list(&mut self, message: Message) -> Result<Vec<Vec<u8>>, NetError> {
         self.last += 1;
-        let (operation, number) = (message.operation.clone(), self.last);
+        let operation = message.operation.clone();
+        let number = self.last;
         let refused = |error| NetError::new(&operation, error);
         self.send(&message.finish(number)).map_err(refused)?;
         let mut items = Vec::new();
@@ -125,13 +128,14 @@ impl Socket {
         self.send(&message.finish(0))
     }
 
-    /// Reads a message that the kernel has sent without a request, such as a queued packet, into `bytes`, and returns its
-    /// length; `None` if there is no message.
+    /// Reads a message that the kernel has sent without a request, such as a queued packet, into `bytes`, and
+    /// returns its length; `None` if there is no message.
     ///
     /// # Errors
     /// If some messages were lost because the buffer was full.
     pub fn try_receive(&self, bytes: &mut [u8]) -> io::Result<Option<usize>> {
-        let (place, room) = (bytes.as_mut_ptr().cast(), bytes.len());
+        let place = bytes.as_mut_ptr().cast();
+        let room = bytes.len();
         // SAFETY: the pointer and the length are those of `bytes`.
         let got = unsafe { libc::recv(self.fd.as_raw_fd(), place, room, libc::MSG_DONTWAIT) };
         match usize::try_from(got) {

@@ -23,9 +23,9 @@ struct Setting {
     value: u32,
 }
 
-/// Switches off all offloads of the network interface `link`, which must be in the calling thread's network namespace. With
-/// offloads the kernel merges packets into frames of up to 64 KiB without checksums, so one lost frame would be up to forty
-/// lost packets.
+/// Switches off all offloads of the network interface `link`, which must be in the calling thread's network
+/// namespace. With offloads the kernel merges packets into frames of up to 64 KiB without checksums, so one
+/// lost frame would be up to forty lost packets.
 ///
 /// # Errors
 /// If the kernel refuses.
@@ -35,9 +35,10 @@ pub fn disable_offloads(link: &str) -> Result<(), NetError> {
     };
     // Any socket will do; an unbound one occupies no port.
     let socket = UdpSocket::bind(("0.0.0.0", 0)).map_err(|error| refused("offloads", error))?;
-    SETTINGS
-        .iter()
-        .try_for_each(|(command, what)| set(&socket, link, *command).map_err(|error| refused(what, error)))
+    for (command, what) in SETTINGS.iter() {
+        set(&socket, link, *command).map_err(|error| refused(what, error))?;
+    }
+    Ok(())
 }
 
 fn set(socket: &UdpSocket, link: &str, command: u32) -> io::Result<()> {
@@ -47,11 +48,13 @@ fn set(socket: &UdpSocket, link: &str, command: u32) -> io::Result<()> {
         return Err(io::ErrorKind::InvalidInput.into());
     }
     // `c_char` is signed on x86-64 and unsigned on ARM64.
-    link.bytes().zip(&mut name).for_each(|(byte, place)| *place = libc::c_char::from_ne_bytes([byte]));
+    for (byte, place) in link.bytes().zip(&mut name) {
+        *place = libc::c_char::from_ne_bytes([byte]);
+    }
     let data = libc::__c_anonymous_ifr_ifru { ifru_data: from_mut(&mut setting).cast() };
     let mut request = libc::ifreq { ifr_name: name, ifr_ifru: data };
-    // SAFETY: `request` and the setting that it points to live until the call returns, and the kernel touches no
-    // more of the setting than its two fields for these commands.
+    // SAFETY: `request` and the setting that it points to live until the call returns, and the kernel touches
+    // no more of the setting than its two fields for these commands.
     if unsafe { libc::ioctl(socket.as_raw_fd(), SIOCETHTOOL, from_mut(&mut request)) } < 0 {
         return Err(io::Error::last_os_error());
     }

@@ -21,8 +21,9 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// The delay that the check applies: longer than a datagram takes by itself.
 const DELAY: Duration = Duration::from_millis(10);
 
-/// Checks whether virtual networks and their faults work on this machine: connects two network namespaces, cuts and delays the
-/// link between them, and checks which datagrams arrive. Takes about 30 milliseconds, and leaves nothing behind.
+/// Checks whether virtual networks and their faults work on this machine: connects two network namespaces,
+/// cuts and delays the link between them, and checks which datagrams arrive. Takes about 30 milliseconds, and
+/// leaves nothing behind.
 ///
 /// # Errors
 /// If they do not work: why, and what to do about it.
@@ -34,8 +35,8 @@ pub fn check_support() -> Result<(), String> {
     try_faults(build()?).or_else(|_| try_faults(build()?))
 }
 
-/// Returns an error message for a request that the kernel refused although this process has all capabilities in its user
-/// namespace: the reason, and what to do about it as far as that is known.
+/// Returns an error message for a request that the kernel refused although this process has all capabilities
+/// in its user namespace: the reason, and what to do about it as far as that is known.
 pub fn explain(refused: &NetError) -> String {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     match remedy(&refused.source, release.trim()) {
@@ -92,7 +93,8 @@ fn try_faults(mut network: VirtualNetwork) -> Result<(), String> {
     }
     network.cut(&LINK).map_err(refused)?;
     wire.send(1);
-    // On a busy machine the kernel may take its time: the cut may only be repaired after the datagram was dropped.
+    // On a busy machine the kernel may take its time: the cut may only be repaired after the datagram was
+    // dropped.
     let deadline = Instant::now() + TIMEOUT;
     while network.counts(&LINK).map_err(refused)?[0].dropped == 0
         && !wire.arrived()
@@ -122,7 +124,8 @@ struct Wire {
 impl Wire {
     fn between(from: &Machine, to: &Machine) -> io::Result<Wire> {
         let open = |machine: &Machine| machine.network.inside(|| UdpSocket::bind((machine.ipv4, 0)))?;
-        let (from, to) = (open(from)?, open(to)?);
+        let from = open(from)?;
+        let to = open(to)?;
         to.set_read_timeout(Some(TIMEOUT))?;
         let address = to.local_addr()?;
         Ok(Wire { from, to, address })
@@ -139,7 +142,8 @@ impl Wire {
         waits | self.to.set_nonblocking(false).is_err()
     }
 
-    /// Sends a datagram and returns the number of the next one that arrives. Datagrams are never reordered here.
+    /// Sends a datagram and returns the number of the next one that arrives. Datagrams are never reordered
+    /// here.
     fn carry(&self, number: u8) -> Option<u8> {
         self.send(number);
         let mut arrived = [0];

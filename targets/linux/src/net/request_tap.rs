@@ -28,7 +28,8 @@ pub struct RequestTap {
 type Server = (BTreeSet<Ipv4Addr>, BTreeSet<u16>);
 
 impl RequestTap {
-    /// Checks that the kernel has what a tap needs. A process that may not create a network namespace to try it learns nothing.
+    /// Checks that the kernel has what a tap needs. A process that may not create a network namespace to try
+    /// it learns nothing.
     ///
     /// # Errors
     /// If it lacks something.
@@ -107,7 +108,8 @@ fn handle(
         }
     };
 
-    let (changed, response) = (changed.to_bytes(), response.map(TcpPacket::to_bytes));
+    let changed = changed.to_bytes();
+    let response = response.map(TcpPacket::to_bytes);
     packet.replace(changed);
     Handled::Deliver(response)
 }

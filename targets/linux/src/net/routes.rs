@@ -7,9 +7,9 @@
 //! ip rule  add to NAME_SERVER dport 53 unreachable
 //! ip route add default via GATEWAY
 //! ```
-//! Programs find their own address and interface by the default route, often by connecting a UDP socket to some public address.
-//! But the gateway forwards nothing. So the rules make connections and name lookups fail at once, which would otherwise wait for
-//! their timeouts.
+//! Programs find their own address and interface by the default route, often by connecting a UDP socket to
+//! some public address. But the gateway forwards nothing. So the rules make connections and name lookups fail
+//! at once, which would otherwise wait for their timeouts.
 
 use super::message::Message;
 use super::netlink::{NetError, Socket};

@@ -6,8 +6,9 @@
 //!   chain output { type filter hook output; meta l4proto tcp drop }
 //! }
 //! ```
-//! When a process is killed, the kernel closes its connections, and sends FIN again and again until that is acknowledged. So it is
-//! not enough to drop these segments for a while: the sockets must be destroyed before the table is removed.
+//! When a process is killed, the kernel closes its connections, and sends FIN again and again until that is
+//! acknowledged. So it is not enough to drop these segments for a while: the sockets must be destroyed before
+//! the table is removed.
 //!
 //! Datagrams may leave. Only a running process sends them, and it would get an error if they were dropped.
 
@@ -21,7 +22,8 @@ use std::fs;
 use std::net::IpAddr;
 
 const PORTS: Set = Set { name: "ports", id: 1, kind: 13, length: 2 };
-/// For IPv4 and IPv6: the addresses of peers, `NFPROTO_…`, and the offset of the source address, which the destination follows.
+/// For IPv4 and IPv6: the addresses of peers, `NFPROTO_…`, and the offset of the source address, which the
+/// destination follows.
 const PEERS: [(Set, u8, u32); 2] = [
     (Set { name: "peers4", id: 2, kind: 7, length: 4 }, 2, 12),
     (Set { name: "peers6", id: 3, kind: 8, length: 16 }, 10, 8),
@@ -53,8 +55,8 @@ impl Silence {
         Silence::install(network, &[], vec![Rule::new("for all packets")], vec![tcp()])
     }
 
-    /// Silences the process `pid` and its descendants in a network namespace that other programs use as well. Only the traffic
-    /// with `peers`, and that of the TCP ports on which these processes listen, is affected.
+    /// Silences the process `pid` and its descendants in a network namespace that other programs use as well.
+    /// Only the traffic with `peers`, and that of the TCP ports on which these processes listen, is affected.
     ///
     /// # Errors
     /// If the kernel refuses; then nothing is silenced.
@@ -107,8 +109,8 @@ impl Silence {
         Ok(Silence { network, table, own: None })
     }
 
-    /// Ends the silence like a machine that has booted: the connections of the processes, which must have ended, are forgotten.
-    /// A peer that uses one gets a reset.
+    /// Ends the silence like a machine that has booted: the connections of the processes, which must have
+    /// ended, are forgotten. A peer that uses one gets a reset.
     ///
     /// # Errors
     /// If the kernel cannot destroy sockets (`CONFIG_INET_DIAG_DESTROY`). The silence ends all the same.
@@ -117,7 +119,10 @@ impl Silence {
         let is_left = |socket: &&TcpSocket| {
             socket.inode == 0 && self.own.as_ref().is_none_or(|own| own.contains(socket))
         };
-        sockets.all()?.iter().filter(is_left).try_for_each(|socket| sockets.destroy(socket).map(drop))
+        for socket in sockets.all()?.iter().filter(is_left) {
+            sockets.destroy(socket).map(drop)?;
+        }
+        Ok(())
     }
 }
 

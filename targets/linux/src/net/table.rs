@@ -1,7 +1,7 @@
 //! An nftables table: how it is created, changed and read.
 //!
-//! It belongs to the socket that created it. When the socket is closed, for example because its process ends, the
-//! kernel removes the table with everything in it.
+//! It belongs to the socket that created it. When the socket is closed, for example because its process ends,
+//! the kernel removes the table with everything in it.
 
 use super::message::{Message, attribute, attributes};
 use super::netlink::{NetError, Socket};
@@ -54,12 +54,14 @@ pub(super) struct Chain {
     pub rules: Vec<Rule>,
 }
 
-/// A set in an nftables table, against which rules match packets. Each element counts the packets that matched it.
+/// A set in an nftables table, against which rules match packets. Each element counts the packets that
+/// matched it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Set {
     /// The name of the set.
     pub name: &'static str,
-    /// The number by which rules refer to the set when both are created in one request. No other set of the table has it.
+    /// The number by which rules refer to the set when both are created in one request. No other set of the
+    /// table has it.
     pub id: u32,
     /// The type of the keys, as the program `nft` numbers types. Only `nft` uses it, to print the keys.
     pub kind: u32,
@@ -76,7 +78,8 @@ pub struct Traffic {
     pub bytes: u64,
 }
 
-/// An nftables table that belongs to this process: the kernel removes it when this is dropped, or the process ends.
+/// An nftables table that belongs to this process: the kernel removes it when this is dropped, or the process
+/// ends.
 #[derive(Debug)]
 pub(super) struct Table {
     socket: Socket,
@@ -158,8 +161,8 @@ impl Table {
         self.change(requests)
     }
 
-    /// Adds keys to sets, atomically: each item of `keys` is a set with the keys to add. Keys that a set contains already stay.
-    /// `operation` describes this in error messages.
+    /// Adds keys to sets, atomically: each item of `keys` is a set with the keys to add. Keys that a set
+    /// contains already stay. `operation` describes this in error messages.
     ///
     /// # Errors
     /// If the kernel refuses; then nothing has changed.
@@ -167,8 +170,8 @@ impl Table {
         self.elements(request::NEW_ELEMENT, CREATE, keys, operation)
     }
 
-    /// Removes keys from sets, atomically: each item of `keys` is a set with the keys to remove, which it must contain.
-    /// `operation` describes this in error messages.
+    /// Removes keys from sets, atomically: each item of `keys` is a set with the keys to remove, which it
+    /// must contain. `operation` describes this in error messages.
     ///
     /// # Errors
     /// If the kernel refuses; then nothing has changed.
@@ -189,8 +192,8 @@ impl Table {
         Ok(elements.flat_map(attributes).filter_map(|(_, element)| count(element)).collect())
     }
 
-    /// Returns the names of all tables of a family in the calling thread's network namespace, including those of
-    /// other programs.
+    /// Returns the names of all tables of a family in the calling thread's network namespace, including those
+    /// of other programs.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -325,7 +328,8 @@ fn count(element: &[u8]) -> Option<(Vec<u8>, Traffic)> {
     Some((key.to_vec(), traffic))
 }
 
-/// An nftables rule: conditions that a packet must meet, in order, and then a verdict. Its methods add one after the other.
+/// An nftables rule: conditions that a packet must meet, in order, and then a verdict. Its methods add one
+/// after the other.
 #[derive(Debug, Clone)]
 pub(super) struct Rule {
     operation: String,
@@ -357,7 +361,8 @@ pub(super) enum Property {
     Transport = 16,
 }
 
-/// The header of a packet from which a rule reads bytes (`enum nft_payload_bases`). Offsets count from its beginning.
+/// The header of a packet from which a rule reads bytes (`enum nft_payload_bases`). Offsets count from its
+/// beginning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Header {
     /// The Ethernet header.
@@ -409,16 +414,17 @@ impl Rule {
         self
     }
 
-    /// Adds a step that loads a property of the packet into the register `place`, counted from 0. [`Rule::only_if`] compares
-    /// register 0, and [`Rule::only_in`] that and as many of the following ones as a key of the set needs.
+    /// Adds a step that loads a property of the packet into the register `place`, counted from 0.
+    /// [`Rule::only_if`] compares register 0, and [`Rule::only_in`] that and as many of the following ones as
+    /// a key of the set needs.
     pub fn load(self, place: u32, what: Property) -> Rule {
         self.expression("meta", |message| {
             message.big_endian(1, FIRST + place).big_endian(2, what as u32);
         })
     }
 
-    /// Adds a step that loads `length` bytes of the packet, from this offset in the header on, into the first registers, to be
-    /// compared.
+    /// Adds a step that loads `length` bytes of the packet, from this offset in the header on, into the first
+    /// registers, to be compared.
     pub fn load_bytes(self, header: Header, offset: u32, length: u32) -> Rule {
         self.expression("payload", |message| {
             message.big_endian(1, FIRST).big_endian(2, header as u32);
@@ -426,7 +432,8 @@ impl Rule {
         })
     }
 
-    /// Adds a condition: the comparison `how` must hold between the value in the first register and the constant `with`.
+    /// Adds a condition: the comparison `how` must hold between the value in the first register and the
+    /// constant `with`.
     pub fn only_if(self, how: Comparison, with: &[u8]) -> Rule {
         self.expression("cmp", |message| {
             message.big_endian(1, FIRST).big_endian(2, how as u32).nest(3, |message| {
@@ -440,7 +447,8 @@ impl Rule {
         self.load(0, Property::Transport).only_if(Comparison::Equal, &[libc::IPPROTO_TCP as u8])
     }
 
-    /// Adds a condition: the first registers must contain a key of this set. The key's element counts the packet.
+    /// Adds a condition: the first registers must contain a key of this set. The key's element counts the
+    /// packet.
     pub fn only_in(self, set: Set) -> Rule {
         self.expression("lookup", |message| {
             message.text(1, set.name).big_endian(2, FIRST).big_endian(4, set.id);
@@ -463,15 +471,16 @@ impl Rule {
         })
     }
 
-    /// Ends the rule: the packet waits in the nfnetlink_queue with this number, until a program accepts or drops it.
+    /// Ends the rule: the packet waits in the nfnetlink_queue with this number, until a program accepts or
+    /// drops it.
     pub fn queue(self, number: u16) -> Rule {
         self.expression("queue", |message| {
             message.put(1, &number.to_be_bytes()).put(2, &1u16.to_be_bytes());
         })
     }
 
-    /// Ends the rule like [`Rule::queue`], but by the extension of `iptables` for this purpose (`xt_NFQUEUE`). Some kernels
-    /// support only that.
+    /// Ends the rule like [`Rule::queue`], but by the extension of `iptables` for this purpose
+    /// (`xt_NFQUEUE`). Some kernels support only that.
     pub fn queue_as_iptables(self, number: u16) -> Rule {
         self.expression("target", |message| {
             // `struct xt_NFQ_info`: one number, padded to the length that the kernel expects.

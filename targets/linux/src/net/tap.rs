@@ -100,7 +100,8 @@ fn table(
 }
 
 impl<H: FnMut(&mut Packet) -> Handled> Worker<H> {
-    /// Handles packets until `ended` is closed at its other end. Whatever an error loses here is a lost packet to the programs.
+    /// Handles packets until `ended` is closed at its other end. Whatever an error loses here is a lost
+    /// packet to the programs.
     fn run(mut self, ended: &UnixStream) {
         let mut buffer = vec![0; LONGEST];
         loop {
@@ -113,9 +114,9 @@ impl<H: FnMut(&mut Packet) -> Handled> Worker<H> {
             }
 
             let now = Instant::now();
-            self.held
-                .extract_if(.., |(due, _)| is_over || *due <= now)
-                .for_each(|(_, packet)| drop(packet.deliver()));
+            for (_, packet) in self.held.extract_if(.., |(due, _)| is_over || *due <= now) {
+                drop(packet.deliver());
+            }
             if is_over {
                 return;
             }

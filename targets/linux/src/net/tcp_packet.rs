@@ -49,14 +49,15 @@ impl<'p> TcpPacket<'p> {
     /// Returns a packet that its receiver could have sent in response.
     pub fn response<'d>(&self, flags: u8, data: &'d [u8]) -> TcpPacket<'d> {
         let length = self.data.len() as u32 + u32::from(self.flags & (SYN | FIN) != 0);
-        let (sequence, acknowledged) = (self.acknowledged, self.sequence.wrapping_add(length));
+        let sequence = self.acknowledged;
+        let acknowledged = self.sequence.wrapping_add(length);
         TcpPacket { from: self.to, to: self.from, sequence, acknowledged, flags, data }
     }
 
     /// Returns its bytes, with no options and the largest window.
     pub fn to_bytes(self) -> Vec<u8> {
-        let (length, addresses) =
-            (HEADER + self.data.len(), [self.from.ip().octets(), self.to.ip().octets()].concat());
+        let length = HEADER + self.data.len();
+        let addresses = [self.from.ip().octets(), self.to.ip().octets()].concat();
         let mut ip = [
             &[0x45, 0][..],
             &((HEADER + length) as u16).to_be_bytes(),
@@ -92,7 +93,8 @@ mod tests {
 
     #[test]
     fn a_packet_is_read_as_it_was_written_and_no_part_of_it_is() {
-        let (from, to) = ("10.0.0.1:40000".parse().unwrap(), "10.0.0.2:80".parse().unwrap());
+        let from = "10.0.0.1:40000".parse().unwrap();
+        let to = "10.0.0.2:80".parse().unwrap();
         let packet =
             TcpPacket { from, to, sequence: u32::MAX, acknowledged: 7, flags: ACK | FIN, data: b"abc" };
         let bytes = packet.to_bytes();

@@ -56,8 +56,8 @@ impl TcpSockets {
         Ok(sockets)
     }
 
-    /// Removes a socket from the kernel, with all data that it has not sent. The kernel sends a reset. Returns false if the socket has
-    /// ended by itself since it was listed.
+    /// Removes a socket from the kernel, with all data that it has not sent. The kernel sends a reset.
+    /// Returns false if the socket has ended by itself since it was listed.
     ///
     /// # Errors
     /// If the kernel cannot destroy sockets (`CONFIG_INET_DIAG_DESTROY`).
@@ -88,7 +88,8 @@ impl TcpSocket {
         u16::from_be_bytes([self.id[0], self.id[1]])
     }
 
-    /// Returns the address of the other end, if the connection is established. That of IPv4 is the same on sockets of both families.
+    /// Returns the address of the other end, if the connection is established. That of IPv4 is the same on
+    /// sockets of both families.
     pub fn peer(&self) -> Option<IpAddr> {
         let address = self.id.get(20..).filter(|_| self.state == ESTABLISHED)?;
         Some(match i32::from(self.family) {

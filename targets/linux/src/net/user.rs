@@ -13,11 +13,11 @@ const CAP_NET_RAW: u64 = 13;
 const CAP_SYS_ADMIN: u64 = 21;
 
 /// Moves the calling process, which must have a single thread, into a new user namespace in which it has all
-/// capabilities, so that an ordinary user can create network, mount and PID namespaces. A process that has the
-/// capabilities already is not changed.
+/// capabilities, so that an ordinary user can create network, mount and PID namespaces. A process that has
+/// the capabilities already is not changed.
 ///
-/// Nothing else changes: the process and the programs that it starts keep their user id. They are not mapped to root,
-/// because some programs refuse to run as root; started programs get no capabilities.
+/// Nothing else changes: the process and the programs that it starts keep their user id. They are not mapped
+/// to root, because some programs refuse to run as root; started programs get no capabilities.
 ///
 /// It is tried in a forked process first, so that a failure leaves this process unchanged.
 ///
@@ -39,8 +39,8 @@ pub fn enter_user_namespace() -> Result<(), String> {
     tried.map_err(|why| format!("this user may not create namespaces: {why}; {}", advice()))
 }
 
-/// Returns whether this process has the capabilities to create namespaces, and links and raw sockets in them. An ordinary
-/// user's process gets them by [`enter_user_namespace`].
+/// Returns whether this process has the capabilities to create namespaces, and links and raw sockets in them.
+/// An ordinary user's process gets them by [`enter_user_namespace`].
 pub fn is_privileged() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));

@@ -1,8 +1,8 @@
 //! A network of machines on one bridge, isolated from the host's network.
 //!
 //! The bridge and this process's own address on it are in a separate network namespace, the hub. Only file
-//! descriptors of this process keep the hub and the machines' namespaces alive: nothing is created in the host's
-//! network, and when this process ends, however suddenly, the kernel removes everything.
+//! descriptors of this process keep the hub and the machines' namespaces alive: nothing is created in the
+//! host's network, and when this process ends, however suddenly, the kernel removes everything.
 
 use super::bridge_filter::{BridgeFilter, PortPair, PortPairSet};
 use super::impaired::frame_impairer::{self, FrameImpairer, start_impairer};
@@ -22,8 +22,8 @@ use std::time::{Duration, Instant};
 /// How long the kernel may take to activate the links of a new network.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The name of the bridge that connects the machines of a [`VirtualNetwork`], and of the nftables table that filters its
-/// frames.
+/// The name of the bridge that connects the machines of a [`VirtualNetwork`], and of the nftables table that
+/// filters its frames.
 pub const BRIDGE_NAME: &str = "tribunal";
 /// The name of the network interface in each machine.
 const CARD: &str = "eth0";
@@ -33,12 +33,12 @@ const BITS: (u8, u8) = (16, 64);
 const MAX_MACHINES: usize = 1000;
 /// The port to which probes are sent; no program listens to it (RFC 863).
 const DISCARD: u16 = 9;
-/// How many datagrams show a fault that affects only some frames, even if the system is idle: a loss of 10 % remains
-/// invisible in one case of a thousand.
+/// How many datagrams show a fault that affects only some frames, even if the system is idle: a loss of 10 %
+/// remains invisible in one case of a thousand.
 const PROBES: usize = 64;
 
-/// A network of machines, which are network namespaces, on one bridge. Each link between them can be cut and impaired. When
-/// this is dropped, or the process ends, the kernel removes everything.
+/// A network of machines, which are network namespaces, on one bridge. Each link between them can be cut and
+/// impaired. When this is dropped, or the process ends, the kernel removes everything.
 #[derive(Debug)]
 pub struct VirtualNetwork {
     hub: Namespace,
@@ -67,7 +67,8 @@ pub struct Machine {
 }
 
 impl VirtualNetwork {
-    /// Creates a network with this number of machines. `seed` is the random seed for faults of links, such as random losses.
+    /// Creates a network with this number of machines. `seed` is the random seed for faults of links, such as
+    /// random losses.
     ///
     /// # Errors
     /// If the kernel refuses: see [`super::check_support`].
@@ -94,7 +95,9 @@ impl VirtualNetwork {
             await_links(&machines).map_err(|error| NetError::new("open a socket on the bridge", error))?;
             Ok((machines, BridgeFilter::install(BRIDGE_NAME)?))
         })?;
-        let (cut, impaired, repaired) = (BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
+        let cut = BTreeSet::new();
+        let impaired = BTreeMap::new();
+        let repaired = BTreeMap::new();
         let mut network =
             VirtualNetwork { hub, machines, filter, impairer: None, seed, cut, impaired, repaired };
         let pairs = network.port_pairs(&network.pairs());
@@ -102,8 +105,8 @@ impl VirtualNetwork {
         Ok(network)
     }
 
-    /// Returns the network namespace from which every machine can be reached, whatever is cut: links between it and a machine
-    /// never have faults.
+    /// Returns the network namespace from which every machine can be reached, whatever is cut: links between
+    /// it and a machine never have faults.
     pub fn hub(&self) -> &Namespace {
         &self.hub
     }
@@ -113,7 +116,8 @@ impl VirtualNetwork {
         &self.machines
     }
 
-    /// Returns every link between machines: each ordered pair of two different ones, since a link is one direction.
+    /// Returns every link between machines: each ordered pair of two different ones, since a link is one
+    /// direction.
     pub fn pairs(&self) -> Vec<MachinePair> {
         let all = 0..self.machines.len();
         let pairs = all.clone().flat_map(|from| all.clone().map(move |to| (from, to)));
@@ -131,13 +135,15 @@ impl VirtualNetwork {
         Ok(())
     }
 
-    /// Ends the cuts of these links atomically; links that are not cut are not affected, and other faults remain.
+    /// Ends the cuts of these links atomically; links that are not cut are not affected, and other faults
+    /// remain.
     ///
     /// # Errors
     /// If the kernel refuses; then they are still cut.
     pub fn heal(&mut self, pairs: &[MachinePair]) -> Result<(), NetError> {
         let old: Vec<MachinePair> = pairs.iter().copied().filter(|pair| self.cut.contains(pair)).collect();
-        let (pairs, dropped) = (self.port_pairs(&old), self.filter.counts(PortPairSet::Cut)?);
+        let pairs = self.port_pairs(&old);
+        let dropped = self.filter.counts(PortPairSet::Cut)?;
         self.filter.remove(PortPairSet::Cut, &pairs)?;
         self.mark_cut(&old, false);
         for (pair, port_pair) in old.iter().zip(&pairs) {
@@ -147,8 +153,8 @@ impl VirtualNetwork {
         Ok(())
     }
 
-    /// Applies these faults, such as delays and random losses, to these links, in place of any earlier ones. The
-    /// default impairment removes them, and frames that were held arrive.
+    /// Applies these faults, such as delays and random losses, to these links, in place of any earlier ones.
+    /// The default impairment removes them, and frames that were held arrive.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -168,7 +174,8 @@ impl VirtualNetwork {
         let carried = |pair| self.impairer.as_ref()?.change(|traffic, _| Some(traffic.switch.counts(pair)));
         // The kernel's counters must be read last: the kernel sees each frame first.
         let carried: Vec<FrameCounts> = pairs.iter().map(|pair| carried(*pair).unwrap_or_default()).collect();
-        let (dropped, seen) = (self.filter.counts(PortPairSet::Cut)?, self.filter.counts(PortPairSet::Seen)?);
+        let dropped = self.filter.counts(PortPairSet::Cut)?;
+        let seen = self.filter.counts(PortPairSet::Seen)?;
         let withheld = self.filter.counts(PortPairSet::Detour)?;
         let of = |counts: &BTreeMap<PortPair, Traffic>, port_pair| {
             counts.get(&port_pair).copied().unwrap_or_default()
@@ -191,8 +198,8 @@ impl VirtualNetwork {
             .collect())
     }
 
-    /// Sends a datagram that no program receives over each of these links, so that even an idle link shows the effect
-    /// of a fault; more than one if the fault affects only some frames.
+    /// Sends a datagram that no program receives over each of these links, so that even an idle link shows
+    /// the effect of a fault; more than one if the fault affects only some frames.
     pub fn probe(&self, pairs: &[MachinePair]) {
         for (from, to) in pairs {
             let some_suffer = self.impaired.get(&(*from, *to)).is_some_and(spares_some);
@@ -217,8 +224,8 @@ impl VirtualNetwork {
         }
     }
 
-    /// When an impairment begins, a frame or two may be lost, but none is duplicated: the kernel stops forwarding
-    /// before this process begins.
+    /// When an impairment begins, a frame or two may be lost, but none is duplicated: the kernel stops
+    /// forwarding before this process begins.
     fn start_impairing(&mut self, pairs: &[MachinePair], impairment: Impairment) -> Result<(), NetError> {
         if self.impairer.is_none() {
             let ports: Vec<(u32, Mac)> =
@@ -227,7 +234,8 @@ impl VirtualNetwork {
         }
         self.filter.insert(PortPairSet::Detour, &self.port_pairs(pairs))?;
         self.impaired.extend(pairs.iter().map(|pair| (*pair, impairment)));
-        let (cut, seed) = (&self.cut, self.seed);
+        let cut = &self.cut;
+        let seed = self.seed;
         if let Some(impairer) = &self.impairer {
             impairer.change(|traffic, _| {
                 for (from, to) in pairs {
@@ -252,7 +260,8 @@ impl VirtualNetwork {
                 })
                 .collect()
         });
-        let (pairs, withheld) = (self.port_pairs(&old), self.filter.counts(PortPairSet::Detour)?);
+        let pairs = self.port_pairs(&old);
+        let withheld = self.filter.counts(PortPairSet::Detour)?;
         for ((pair, did), port_pair) in old.iter().zip(did).zip(&pairs) {
             *self.repaired.entry(*pair).or_default() += effective(did, withheld.get(port_pair).copied());
         }
@@ -277,8 +286,8 @@ impl Machine {
         let refused = |error| NetError::new("create a network namespace", error);
         let network = Namespace::create().map_err(refused)?;
         let name = format!("n{}", place + 1);
-        let (here, there) =
-            (End { name: &name, mac: mac(MAX_MACHINES + 2 + place) }, End { name: CARD, mac: mac(place) });
+        let here = End { name: &name, mac: mac(MAX_MACHINES + 2 + place) };
+        let there = End { name: CARD, mac: mac(place) };
         links.create_veth_pair(here, bridge, there, &network)?;
         links.disable_link_local_address(&name)?;
         offload::disable_offloads(&name)?;
@@ -318,9 +327,9 @@ impl Machine {
     }
 }
 
-/// Fills the neighbour tables of the machines and of the hub. Then no machine has to send ARP requests or neighbour
-/// solicitations: any number of machines, in any number of simultaneous runs, can communicate with the kernel's
-/// default limits, and no such request is mistaken for traffic of the tested system.
+/// Fills the neighbour tables of the machines and of the hub. Then no machine has to send ARP requests or
+/// neighbour solicitations: any number of machines, in any number of simultaneous runs, can communicate with
+/// the kernel's default limits, and no such request is mistaken for traffic of the tested system.
 fn fill_neighbour_tables(links: &mut Links, machines: &[Machine]) -> Result<(), NetError> {
     let (four, six) = addresses(0);
     let speaks_six = machines.iter().any(|machine| machine.ipv6.is_some());
@@ -330,18 +339,21 @@ fn fill_neighbour_tables(links: &mut Links, machines: &[Machine]) -> Result<(), 
     let cards: Vec<(IpAddr, Mac)> = cards.collect();
     links.add_neighbours(BRIDGE_NAME, &cards)?;
     let all: Vec<(IpAddr, Mac)> = hub.chain(cards).collect();
-    machines.iter().try_for_each(|machine| {
+    for machine in machines.iter() {
         let others: Vec<(IpAddr, Mac)> = all.iter().copied().filter(|(_, mac)| *mac != machine.mac).collect();
-        within(&machine.network, || Links::here()?.add_neighbours(CARD, &others))
-    })
+        within(&machine.network, || Links::here()?.add_neighbours(CARD, &others))?;
+    }
+    Ok(())
 }
 
-/// Waits until a datagram of each machine has reached the hub, in whose namespace this thread is. The kernel activates a link some
-/// time after both ends are up, and drops its frames until then. A link that stays down is left for its users to report.
+/// Waits until a datagram of each machine has reached the hub, in whose namespace this thread is. The kernel
+/// activates a link some time after both ends are up, and drops its frames until then. A link that stays down
+/// is left for its users to report.
 fn await_links(machines: &[Machine]) -> std::io::Result<()> {
     let hub = UdpSocket::bind((addresses(0).0, 0))?;
     hub.set_read_timeout(Some(Duration::from_millis(5)))?;
-    let (address, deadline) = (hub.local_addr()?, Instant::now() + ACTIVATION_TIMEOUT);
+    let address = hub.local_addr()?;
+    let deadline = Instant::now() + ACTIVATION_TIMEOUT;
     for machine in machines {
         let has_arrived = || {
             let _dropped = machine.probe.send_to(&[], address);
@@ -352,9 +364,9 @@ fn await_links(machines: &[Machine]) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Returns what the impairer did to the frames of a link, if it had an effect. The impairer only receives copies:
-/// unless the kernel dropped the frames themselves, the receiver got them unchanged, and there was no fault. The two
-/// counts need not be equal: a bridge does not forward some multicasts.
+/// Returns what the impairer did to the frames of a link, if it had an effect. The impairer only receives
+/// copies: unless the kernel dropped the frames themselves, the receiver got them unchanged, and there was no
+/// fault. The two counts need not be equal: a bridge does not forward some multicasts.
 fn effective(did: FrameCounts, withheld: Option<Traffic>) -> FrameCounts {
     // Counters never decrease, so neither does this.
     if withheld.unwrap_or_default().packets > 0 { did } else { FrameCounts::default() }
@@ -366,7 +378,8 @@ fn spares_some(impairment: &Impairment) -> bool {
     !always && impairment.loss + impairment.duplicate + impairment.reorder + impairment.corrupt > 0.0
 }
 
-/// Runs an action in another network namespace; an error there and a failure to enter become the same kind of error.
+/// Runs an action in another network namespace; an error there and a failure to enter become the same kind of
+/// error.
 fn within<T: Send>(
     network: &Namespace,
     action: impl FnOnce() -> Result<T, NetError> + Send,

@@ -10,7 +10,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::ptr::{NonNull, null_mut};
 
-/// The nanoseconds between reading the time and the end of the pausing instruction, if one instruction takes 4 ns.
+/// The nanoseconds between reading the time and the end of the pausing instruction, if one instruction takes
+/// 4 ns.
 pub const PAUSE_NS: u64 = 8;
 /// The directory of `pvpanic-pci` in sysfs.
 const PAUSE: &str = "/sys/bus/pci/devices/0000:00:01.0";
@@ -32,7 +33,8 @@ impl Registers {
         let memory = File::options().read(true).write(true).custom_flags(libc::O_SYNC).open("/dev/mem")?;
         // SAFETY: the call has no memory arguments.
         let page_size = usize::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).unwrap_or(4096);
-        let (access, offset) = (libc::PROT_READ | libc::PROT_WRITE, address % page_size);
+        let access = libc::PROT_READ | libc::PROT_WRITE;
+        let offset = address % page_size;
         let begin = (address - offset) as libc::off_t;
         // SAFETY: the kernel chooses the place, so no other memory is replaced.
         let page =
@@ -68,7 +70,8 @@ pub fn pause() -> io::Result<()> {
     // The first access of a program to a page takes the kernel some time. This value has no effect.
     // SAFETY: it is the register of the device.
     unsafe { device.first().write_volatile(0) };
-    // SAFETY: the instructions change only these registers. The device has no effect on this program's memory.
+    // SAFETY: the instructions change only these registers. The device has no effect on this program's
+    // memory.
     unsafe {
         asm!(
             "mrs {frequency}, cntfrq_el0",

@@ -1,8 +1,9 @@
-//! Requests to QEMU from a program in one of its virtual machines, which must run as root: to pause the machine, and to read
-//! files that the host provides. Also seeds the random numbers of the machine's kernel.
+//! Requests to QEMU from a program in one of its virtual machines, which must run as root: to pause the
+//! machine, and to read files that the host provides. Also seeds the random numbers of the machine's kernel.
 //!
-//! The requests are instructions that access registers of devices. Unlike interrupts, they take effect at an exact instruction.
-//! Each processor has a file with the same items: where these registers are, and how programs access them.
+//! The requests are instructions that access registers of devices. Unlike interrupts, they take effect at an
+//! exact instruction. Each processor has a file with the same items: where these registers are, and how
+//! programs access them.
 #![expect(unsafe_code, reason = "ioctl(2)")]
 
 #[cfg(target_arch = "aarch64")]
@@ -26,16 +27,16 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
 
-/// While [`pause`] pauses a machine, a register has this value. The next one has the machine's time in nanoseconds, as it was
-/// [`PAUSE_NS`] before.
+/// While [`pause`] pauses a machine, a register has this value. The next one has the machine's time in
+/// nanoseconds, as it was [`PAUSE_NS`] before.
 pub const PAUSE_MARK: u64 = 0x7472_6962_756e_616c;
 /// The item of `fw_cfg` with the list of files.
 const DIRECTORY: u16 = 0x19;
 /// The bytes of a file in this list: its size, its item, two unused bytes, and its name.
 const ENTRY: usize = 64;
 
-/// Pauses this virtual machine, whose QEMU must have the device `pvpanic`, or on ARM64 `pvpanic-pci` as PCI device 1. Returns
-/// when the host continues the machine or a copy of it.
+/// Pauses this virtual machine, whose QEMU must have the device `pvpanic`, or on ARM64 `pvpanic-pci` as PCI
+/// device 1. Returns when the host continues the machine or a copy of it.
 ///
 /// # Errors
 /// If this process may not access devices.
@@ -43,7 +44,8 @@ pub fn pause() -> io::Result<()> {
     processor::pause()
 }
 
-/// Returns the contents of a file that the host provides with QEMU's option `-fw_cfg`; `None` if there is none with this name.
+/// Returns the contents of a file that the host provides with QEMU's option `-fw_cfg`; `None` if there is
+/// none with this name.
 ///
 /// # Errors
 /// If this process may not access devices.
@@ -86,7 +88,8 @@ pub fn seed_random_numbers(seed: u64) -> io::Result<()> {
     let device = File::options().write(true).open("/dev/urandom")?;
     // The kernel uses less than 256 bits only together with others.
     let entropy = Entropy { bits: 256, size: 32, bytes: [seed; 4] };
-    // SAFETY: the kernel reads `entropy` during the first call, as far as its size says. The second has no argument.
+    // SAFETY: the kernel reads `entropy` during the first call, as far as its size says. The second has no
+    // argument.
     let result = unsafe {
         match libc::ioctl(device.as_raw_fd(), RNDADDENTROPY as _, &raw const entropy) {
             0 => libc::ioctl(device.as_raw_fd(), RNDRESEEDCRNG as _),

@@ -5,7 +5,8 @@ use super::PAUSE_MARK;
 use std::arch::asm;
 use std::io;
 
-/// The nanoseconds between reading the time and the end of the pausing instruction, if one instruction takes 4 ns.
+/// The nanoseconds between reading the time and the end of the pausing instruction, if one instruction takes
+/// 4 ns.
 pub const PAUSE_NS: u64 = 24;
 /// The port of `pvpanic`.
 const PAUSE: u16 = 0x505;
@@ -25,7 +26,8 @@ fn permit() -> io::Result<()> {
 pub fn pause() -> io::Result<()> {
     permit()?;
     // The time stamp counter counts nanoseconds.
-    // SAFETY: the instructions change only these registers. The device has no effect on this program's memory.
+    // SAFETY: the instructions change only these registers. The device has no effect on this program's
+    // memory.
     unsafe {
         asm!(
             "rdtsc",
@@ -64,7 +66,8 @@ impl HostFiles {
 
     /// Reads the next bytes of the selected item.
     pub fn read(&self, to: &mut [u8]) {
-        // SAFETY: the instruction writes as many bytes as `to` has. The direction flag is clear at any `asm!`.
+        // SAFETY: the instruction writes as many bytes as `to` has. The direction flag is clear at any
+        // `asm!`.
         unsafe {
             asm!(
                 "rep insb",

@@ -31,7 +31,8 @@ pub const REPLICA: &str = " # replica";
 /// What a machine runs, with all that its image and its service say.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Container {
-    /// The unpacked image, and then the files and directories of the user. The machine must not learn where they are.
+    /// The unpacked image, and then the files and directories of the user. The machine must not learn where
+    /// they are.
     #[serde(skip)]
     pub sources: Vec<PathBuf>,
     /// Whether it is no node. The world itself starts it, and no fault strikes it.
@@ -78,7 +79,8 @@ pub struct Container {
     pub ports_of_image: Vec<u16>,
     /// The command that must succeed then, with its time limit.
     pub health_check: Option<(Vec<String>, Duration)>,
-    /// What its first start waits for: the name and the directory of each other container, its state, and whether that is required.
+    /// What its first start waits for: the name and the directory of each other container, its state, and
+    /// whether that is required.
     pub dependencies: Vec<(String, PathBuf, Condition, bool)>,
     /// After which exits it starts again.
     pub restart: Restart,

@@ -10,7 +10,8 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::rc::Rc;
 
-/// One disk for each of several programs. A disk outlasts the processes that use it, and a clone has the same disks.
+/// One disk for each of several programs. A disk outlasts the processes that use it, and a clone has the same
+/// disks.
 #[derive(Debug, Clone)]
 pub struct Disks(Rc<RefCell<Shared>>);
 
@@ -23,7 +24,8 @@ impl Disks {
         Shared::new(0, rng).map(Disks)
     }
 
-    /// Lets a directory be the disk with this number, in place of an earlier one. What it contains is durable.
+    /// Lets a directory be the disk with this number, in place of an earlier one. What it contains is
+    /// durable.
     ///
     /// # Errors
     /// If it cannot be copied.

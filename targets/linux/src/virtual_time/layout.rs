@@ -1,11 +1,13 @@
-//! What the machines of a world see of this one. Their own paths are the same in every run, because programs depend on them.
+//! What the machines of a world see of this one. Their own paths are the same in every run, because programs
+//! depend on them.
 
 use super::containers::Containers;
 use super::place_data::Watch;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-/// The revision of worlds, which runs record. It must grow in each release in which a seed gives another history than before.
+/// The revision of worlds, which runs record. It must grow in each release in which a seed gives another
+/// history than before.
 pub const REVISION: u32 = 3;
 
 /// The path of the run directory, which all machines share.
@@ -16,11 +18,12 @@ pub const HOOKS: &str = ".hooks";
 pub const HOME: &str = "/tmp/tribunal/home";
 /// The path of the program `tribunal`.
 pub const PROGRAM: &str = "/tmp/tribunal/tribunal";
-/// The path of the directory of the user's project. The directories above it have links to what is above the real one.
+/// The path of the directory of the user's project. The directories above it have links to what is above the
+/// real one.
 pub const PROJECT: &str = "/tmp/tribunal/up/up/up/project";
 
-/// What all machines of a world have in common. Apart from `/tmp`, they see the files of this machine. The changes of a
-/// node stay in a layer of its own, except in its directory, in `project` and in `shared`.
+/// What all machines of a world have in common. Apart from `/tmp`, they see the files of this machine. The
+/// changes of a node stay in a layer of its own, except in its directory, in `project` and in `shared`.
 #[derive(Debug, Clone, Default)]
 pub struct Layout {
     /// The directory that appears as [`RUN`].
@@ -33,7 +36,8 @@ pub struct Layout {
     pub directory: Option<PathBuf>,
     /// Further directories that nodes change for all to see. Their paths have no links.
     pub shared: Vec<PathBuf>,
-    /// What programs probably use. It keeps its path even in `/tmp` or `/run`, and nodes can create files in it.
+    /// What programs probably use. It keeps its path even in `/tmp` or `/run`, and nodes can create files in
+    /// it.
     pub visible: Vec<PathBuf>,
     /// The environment of the controller.
     pub controller_environment: Vec<(OsString, OsString)>,
@@ -45,7 +49,8 @@ pub struct Layout {
     pub control_port: u16,
     /// How many processors a node sees; 0 counts as 1.
     pub processors: u32,
-    /// Whether no fault will need disks that can lose data. Requests to mount them then do nothing, which saves time.
+    /// Whether no fault will need disks that can lose data. Requests to mount them then do nothing, which
+    /// saves time.
     pub has_plain_disks: bool,
     /// The file, empty at first, in which several worlds keep the results of setups for each other.
     pub setups: Option<PathBuf>,

@@ -1,12 +1,14 @@
 //! Runs unmodified programs in virtual time, one thread at a time, so that a seed repeats them exactly.
 //!
-//! A [`Sandbox`] is one program with all its threads and child processes. A seccomp filter stops the system calls that wait, read
-//! the time or return random bytes, and the thread that owns the sandbox handles them as their tracer. One thread runs until it
-//! waits; the seed chooses the next. When all wait, [`Sandbox::run`] returns, and its caller decides how much time passes. So
-//! computing takes no time, except that each reading of the clock advances it a little. Files and pipes are the kernel's.
+//! A [`Sandbox`] is one program with all its threads and child processes. A seccomp filter stops the system
+//! calls that wait, read the time or return random bytes, and the thread that owns the sandbox handles them
+//! as their tracer. One thread runs until it waits; the seed chooses the next. When all wait,
+//! [`Sandbox::run`] returns, and its caller decides how much time passes. So computing takes no time, except
+//! that each reading of the clock advances it a little. Files and pipes are the kernel's.
 //!
-//! `table.rs` says what becomes of each system call. Its handlers are in `calls/`, which uses `schedule/`, `network/`,
-//! `places/` and `storage/`, and `trace/` is the ground. [`Sandbox::inexact`] reports what a seed cannot repeat.
+//! `table.rs` says what becomes of each system call. Its handlers are in `calls/`, which uses `schedule/`,
+//! `network/`, `places/` and `storage/`, and `trace/` is the ground. [`Sandbox::inexact`] reports what a seed
+//! cannot repeat.
 
 #[doc(hidden)]
 pub mod containers;
@@ -122,7 +124,8 @@ pub struct Output {
 /// Why [`Sandbox::run`] has returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// All threads wait for input, or until the monotonic clock shows this; `u64::MAX` if none has a time limit.
+    /// All threads wait for input, or until the monotonic clock shows this; `u64::MAX` if none has a time
+    /// limit.
     Waiting(u64),
     /// The first process has ended.
     Exited(ExitStatus),

@@ -11,7 +11,8 @@ pub struct Watch {
     pub ambushes: Vec<Ambush>,
     /// Which places are noted when they are reached, if any.
     pub survey: Option<Depth>,
-    /// Before which of all writes, syncs and renames of the first starts its node is killed, from 1; 0 for none.
+    /// Before which of all writes, syncs and renames of the first starts its node is killed, from 1; 0 for
+    /// none.
     pub kill_at_first_start: u16,
 }
 
@@ -35,9 +36,11 @@ pub struct Ambush {
     pub hosts: Vec<u16>,
     /// Which visit is meant, from 1 on.
     pub nth: u16,
-    /// How long the thread is held. With zero, its whole machine stands still for a moment, as at a crash point.
+    /// How long the thread is held. With zero, its whole machine stands still for a moment, as at a crash
+    /// point.
     pub held: Duration,
-    /// How long after the hit its fault comes; `None` if it only holds. Until then, no other fault takes aim at that machine.
+    /// How long after the hit its fault comes; `None` if it only holds. Until then, no other fault takes aim
+    /// at that machine.
     pub fault_after: Option<Duration>,
     /// The fault, which only the controller reads.
     pub fault: String,
@@ -59,7 +62,8 @@ pub struct PlaceHit {
 /// The folder in the directory of a node in which processes write their assertions.
 pub const ASSERTIONS_FOLDER: &str = "assertions";
 
-/// For each file there, from the run directory: the offset of each write, and its nanoseconds since the main phase began.
+/// For each file there, from the run directory: the offset of each write, and its nanoseconds since the main
+/// phase began.
 pub type AssertionTimes = BTreeMap<std::path::PathBuf, BTreeMap<u64, i64>>;
 
 /// The places that a run has reached.
@@ -79,7 +83,8 @@ pub struct Survey {
 pub struct Visit {
     /// Whether it is in the program's own code.
     pub is_own: bool,
-    /// The millisecond of the main phase in which it was first reached, and the node; `None` if that was only before or after.
+    /// The millisecond of the main phase in which it was first reached, and the node; `None` if that was only
+    /// before or after.
     pub first: Option<(u64, u16)>,
 }
 

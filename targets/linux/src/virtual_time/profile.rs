@@ -1,9 +1,11 @@
 //! All that differs between the kinds of sandboxes.
 
-/// The properties of the kernel that a sandbox has. Those after `processors` exist so that recorded runs of nodes for Maelstrom repeat.
+/// The properties of the kernel that a sandbox has. Those after `processors` exist so that recorded runs of
+/// nodes for Maelstrom repeat.
 #[derive(Debug, Clone, Copy)]
 pub struct Profile {
-    /// Whether TCP and UDP are those of a world. Otherwise they are the kernel's, with only a loopback device.
+    /// Whether TCP and UDP are those of a world. Otherwise they are the kernel's, with only a loopback
+    /// device.
     pub has_network: bool,
     /// Whether its files may be on a disk that can fail and lose data.
     pub has_disks: bool,
@@ -17,9 +19,11 @@ pub struct Profile {
     pub has_timer_slack: bool,
     /// Whether the first thread of a process looks for a signal before the others.
     pub prefers_first_thread: bool,
-    /// Whether the seed draws how long each sync takes. Otherwise only `fsync` and `fdatasync` take time, and always the same.
+    /// Whether the seed draws how long each sync takes. Otherwise only `fsync` and `fdatasync` take time, and
+    /// always the same.
     pub draws_sync_times: bool,
-    /// Whether a signal and the end of a thread make only the threads ready that they concern. That changes the random order.
+    /// Whether a signal and the end of a thread make only the threads ready that they concern. That changes
+    /// the random order.
     pub aims_wakeups: bool,
     /// Whether long series of readings of the processor's counter are uneven.
     pub has_counter_jitter: bool,

@@ -19,8 +19,8 @@ pub type Host = u16;
 /// The machine of the controller, on which the clients run.
 pub const CONTROLLER: Host = 0;
 
-/// The system call of requests: `tuxcall`, which Linux has never implemented. Its arguments are the address and the length of the
-/// request, and those of the room for the answer. Both are JSON.
+/// The system call of requests: `tuxcall`, which Linux has never implemented. Its arguments are the address
+/// and the length of the request, and those of the room for the answer. Both are JSON.
 #[cfg(target_arch = "x86_64")]
 pub(super) const SYSTEM_CALL: libc::c_long = 184;
 
@@ -38,7 +38,7 @@ pub fn address_of(host: Host) -> Ipv4Addr {
 pub fn host_of(address: Ipv4Addr) -> Option<Host> {
     let [.., high, low] = address.octets();
     let host = if address == CONTROLLER_ADDRESS { CONTROLLER } else { Host::from_be_bytes([high, low]) };
-    (address_of(host) == address).then_some(host)
+    if address_of(host) == address { Some(host) } else { None }
 }
 
 /// The faults of one direction between two machines.
@@ -104,7 +104,8 @@ pub struct Setup {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
 pub enum Request {
-    /// Starts a program on a machine, with these further variables, and appends its output to `log`: [`Answer::Started`].
+    /// Starts a program on a machine, with these further variables, and appends its output to `log`:
+    /// [`Answer::Started`].
     Start {
         host: Host,
         name: String,
@@ -118,7 +119,8 @@ pub enum Request {
     Signal(Host, i32),
     /// Returns whether it is paused: [`Answer::Paused`].
     IsPaused(Host),
-    /// Switches it on or off. Without power, its program stands still until it is killed, and its network is silent.
+    /// Switches it on or off. Without power, its program stands still until it is killed, and its network is
+    /// silent.
     SetPower(Host, bool),
     /// Changes its time of day: [`Answer::Clocks`].
     ChangeClock(Host, ClockChange),
@@ -132,12 +134,13 @@ pub enum Request {
     LastData,
     /// Returns the times in this last period that part its requests into equal shares: [`Answer::Moments`].
     Requests(Duration),
-    /// Resets the connections of a node with these machines: [`Answer::Count`]. With `accepted_only`, it resets only those that the
-    /// node has accepted, at `port` if there is one.
+    /// Resets the connections of a node with these machines: [`Answer::Count`]. With `accepted_only`, it
+    /// resets only those that the node has accepted, at `port` if there is one.
     ResetConnections { host: Host, others: Vec<Host>, accepted_only: bool, port: Option<u16> },
     /// Begins a fault of requests or connections with this number.
     Tamper(u64, Rule),
-    /// Returns what that fault has affected since the last such request, and with `true` ends it: [`Answer::Hits`].
+    /// Returns what that fault has affected since the last such request, and with `true` ends it:
+    /// [`Answer::Hits`].
     TakeHits(u64, bool),
     /// Lets a directory be a disk that can lose data.
     Mount(Host, PathBuf),
@@ -145,7 +148,8 @@ pub enum Request {
     SetDiskModel(Host, DiskModel),
     /// Loses the unsynced data of its disk or, with a seed, a part of it: [`Answer::Cut`].
     CutPower(Host, Option<u64>),
-    /// Replaces the faults of its disk, if some are given, and returns the counters from before: [`Answer::Disk`].
+    /// Replaces the faults of its disk, if some are given, and returns the counters from before:
+    /// [`Answer::Disk`].
     Disk(Host, Option<DiskFaults>),
     /// Waits for these crash points in place of others. One that was already awaited keeps its count.
     Await(Vec<CrashPoint>),
@@ -171,8 +175,8 @@ pub enum Request {
     Services,
     /// Makes all later random choices with another seed.
     Reseed(u64),
-    /// The only request of a node: gives it what a setup makes, for which it has waited so long. The answer may also be
-    /// [`Answer::SetUpAfter`] or [`Answer::NotSetUp`].
+    /// The only request of a node: gives it what a setup makes, for which it has waited so long. The answer
+    /// may also be [`Answer::SetUpAfter`] or [`Answer::NotSetUp`].
     SetUp(Setup, Duration),
 }
 
@@ -191,7 +195,8 @@ pub enum Answer {
     Clocks(ClockShifts, ClockShifts),
     /// The counts of each link.
     Traffic(Vec<FrameCounts>),
-    /// The time since the world began, in nanoseconds, and some packets. There are more unless these are none.
+    /// The time since the world began, in nanoseconds, and some packets. There are more unless these are
+    /// none.
     Packets(u64, Vec<TracedPacket>),
     /// How long ago it was, if ever.
     Ago(Option<Duration>),
@@ -233,7 +238,8 @@ impl Request {
         let request = serde_json::to_vec(self).map_err(|error| error.to_string())?;
         let mut answer = Vec::<u8>::with_capacity(LONGEST_ANSWER);
 
-        // SAFETY: both ranges are live. The supervisor fills as many bytes of the second as it returns, and at most all.
+        // SAFETY: both ranges are live. The supervisor fills as many bytes of the second as it returns, and
+        // at most all.
         unsafe {
             let length = libc::syscall(
                 SYSTEM_CALL,

@@ -71,7 +71,9 @@ impl Sandbox {
 
     /// Sends a signal other than `SIGKILL` and `SIGSTOP` to each of its processes.
     pub fn signal(&mut self, signal: i32) {
-        self.scheduler.processes.iter().for_each(|process| process.leader.signal(signal));
+        for process in self.scheduler.processes.iter() {
+            process.leader.signal(signal);
+        }
         self.scheduler.record_signal(None);
     }
 
@@ -138,7 +140,8 @@ impl Sandbox {
         failure.map_or(Ok(State::Exited(self.scheduler.exit.unwrap_or_default())), Err)
     }
 
-    /// Moves input, output and the data of sockets, and makes the threads ready that wait for ready descriptors.
+    /// Moves input, output and the data of sockets, and makes the threads ready that wait for ready
+    /// descriptors.
     fn exchange(&mut self, output: &mut Output) {
         let network = &mut self.machine.shared.borrow_mut().network;
         while std::mem::take(&mut self.is_stirred) {
@@ -150,9 +153,9 @@ impl Sandbox {
             self.polled.clear();
             self.polled.extend(self.streams.polled());
             self.polled.push(network.polled());
-            threads
-                .iter()
-                .for_each(|thread| self.polled.extend(thread.watched().iter().map(Watched::polled)));
+            for thread in threads.iter() {
+                self.polled.extend(thread.watched().iter().map(Watched::polled));
+            }
             streams::poll(&mut self.polled);
 
             let (own, mut results) = self.polled.split_at(3);
@@ -163,8 +166,11 @@ impl Sandbox {
 
             // Taking data makes room for more.
             if self.streams.collect([0, 1].map(|it| own[it].revents & libc::POLLIN != 0), output) {
-                // Python reads the clock for each line that it prints. That is work, and no loop that waits for a time.
-                threads.iter_mut().for_each(|thread| thread.streak.clock_waits = 0);
+                // Python reads the clock for each line that it prints. That is work, and no loop that waits
+                // for a time.
+                for thread in threads.iter_mut() {
+                    thread.streak.clock_waits = 0;
+                }
                 self.is_stirred = true;
             }
             if own[2].revents != 0 {
@@ -202,11 +208,14 @@ impl Sandbox {
         Some(PausedThread { id: thread.id, name, call: table::name(thread.call?.number()) })
     }
 
-    /// Describes where its threads wait. Those that wait without a timeout come first, since a deadlock is among them.
+    /// Describes where its threads wait. Those that wait without a timeout come first, since a deadlock is
+    /// among them.
     pub(super) fn waits(&self) -> Vec<String> {
         const MAX_LINES: usize = 12;
         // These places have no ambushes, and so set no breakpoints.
-        let (mut places, mut programs, mut counts) = (Places::default(), BTreeMap::new(), BTreeMap::new());
+        let mut places = Places::default();
+        let mut programs = BTreeMap::new();
+        let mut counts = BTreeMap::new();
         for thread in &self.scheduler.threads {
             let program = programs.entry(thread.leader.0).or_default();
             places.prepare(program, thread.tracee, self.machine.host);

@@ -11,8 +11,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::OnceLock;
 
-/// Starts sandboxes. While it or one of them exists, the calling thread stays on one processor, and its system calls may fail
-/// with `EINTR`.
+/// Starts sandboxes. While it or one of them exists, the calling thread stays on one processor, and its
+/// system calls may fail with `EINTR`.
 #[derive(Debug)]
 pub struct Supervisor {
     tracer: Rc<Tracer>,
@@ -56,7 +56,8 @@ impl Supervisor {
         Supervisor { tracer: Rc::clone(&self.tracer), not_isolated: None, shared: None }
     }
 
-    /// Starts a program, which does nothing before [`Sandbox::run`]. `rng` gives it random bytes, and orders its threads.
+    /// Starts a program, which does nothing before [`Sandbox::run`]. `rng` gives it random bytes, and orders
+    /// its threads.
     ///
     /// # Errors
     /// If no process can be started or traced.

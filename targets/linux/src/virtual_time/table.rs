@@ -1,4 +1,5 @@
-//! One row for each system call of Linux. The filter, the dispatch, the names in reports and a page of the manual follow from it.
+//! One row for each system call of Linux. The filter, the dispatch, the names in reports and a page of the
+//! manual follow from it.
 //!
 //! A new call takes a row, a handler, and a program in `tests/programs` that compares it with the kernel.
 
@@ -36,8 +37,8 @@ pub struct Row {
     /// Empty for a number that has no row.
     pub name: &'static str,
     pub policy: Policy,
-    /// Whether other threads can notice it. Only such calls are chances for a change of threads, so that the order does not depend
-    /// on how many files a program opens while it starts.
+    /// Whether other threads can notice it. Only such calls are chances for a change of threads, so that the
+    /// order does not depend on how many files a program opens while it starts.
     pub is_visible: bool,
     /// Whether it makes no descriptor ready, so that none need be polled after it.
     pub is_quiet: bool,
@@ -48,8 +49,8 @@ pub struct Row {
     /// Whether its stops leave the order and the time of threads as they are. That is needed if the stops
     /// depend on later faults, or a late fault would change the whole run.
     pub is_traceless: bool,
-    /// What it affects, which decides whether the result of a setup can be cached. Reads and writes of descriptors count when those
-    /// are opened.
+    /// What it affects, which decides whether the result of a setup can be cached. Reads and writes of
+    /// descriptors count when those are opened.
     pub subjects: &'static [Subject],
     stops: Stops,
 }

@@ -20,8 +20,8 @@ pub const PAUSE: u64 = 1_000_000;
 const MAX_STOPS: u32 = 20_000;
 /// How many more it then gets for each [`PAUSE`].
 const STOPS_OF_BUSY: u32 = 64;
-/// After so many real nanoseconds of work without a stop, a thread is examined for a loop of up to so many instructions. A step
-/// takes microseconds, so this costs a thread that computes a few percent.
+/// After so many real nanoseconds of work without a stop, a thread is examined for a loop of up to so many
+/// instructions. A step takes microseconds, so this costs a thread that computes a few percent.
 const EXAMINATIONS: [(u64, usize); 5] =
     [(3_000_000, 24), (60_000_000, 256), (SECOND / 2, 2_048), (SECOND * 3 / 2, 8_192), (LONGEST_WORK, 8_192)];
 /// After so many it is stopped at an arbitrary point, and then waits for so long in virtual time.
@@ -103,7 +103,8 @@ impl Turn<'_> {
         }
     }
 
-    /// Handles the breakpoint of a place, if the thread stands at one. That leaves no trace unless a fault strikes.
+    /// Handles the breakpoint of a place, if the thread stands at one. That leaves no trace unless a fault
+    /// strikes.
     fn pass_breakpoint(&mut self) -> Option<Next> {
         let of = |leader| self.scheduler.processes.iter().find(|it| it.leader == leader)?.program.as_ref();
         let program = of(self.thread.leader)?;
@@ -128,7 +129,8 @@ impl Turn<'_> {
     /// Attempts the call of the thread, if it stands at one. Returns whether the thread can go on.
     fn attempt(&mut self) -> bool {
         let Some(system_call) = self.thread.call.take() else { return true };
-        let (number, shared) = (system_call.number(), Rc::clone(&self.machine.shared));
+        let number = system_call.number();
+        let shared = Rc::clone(&self.machine.shared);
         let row = table::row(number);
         self.has_stirred |= !row.is_quiet;
 
@@ -178,8 +180,11 @@ impl Turn<'_> {
 
     /// Lets the thread run. It is stopped by force if it spins, or sleeps in the kernel.
     fn resume(&mut self) -> Halt {
-        let (tracee, leader) = (self.thread.tracee, self.thread.leader);
-        let (mut examinations, mut was_asleep, mut begun) = (EXAMINATIONS.iter().peekable(), false, None);
+        let tracee = self.thread.tracee;
+        let leader = self.thread.leader;
+        let mut examinations = EXAMINATIONS.iter().peekable();
+        let mut was_asleep = false;
+        let mut begun = None;
         tracee.resume(std::mem::take(&mut self.thread.signal));
         loop {
             if let Some(stop) = tracee.next_stop() {
@@ -192,7 +197,8 @@ impl Turn<'_> {
             };
 
             let state = tracee.file("stat").rsplit(") ").next().and_then(|rest| rest.chars().next());
-            let (is_asleep, worked) = (state == Some('S'), leader.processor_time().saturating_sub(begun));
+            let is_asleep = state == Some('S');
+            let worked = leader.processor_time().saturating_sub(begun);
             if state == Some('Z') {
                 return Halt::At(Stop::Gone(libc::SIGKILL));
             }
@@ -201,7 +207,8 @@ impl Turn<'_> {
             }
 
             let Some((time, longest)) = examinations.next_if(|(time, _)| worked >= *time) else { continue };
-            // A program with a long loop may spin in it for each request, and should not take seconds each time.
+            // A program with a long loop may spin in it for each request, and should not take seconds each
+            // time.
             let known = if *time > EXAMINATIONS[0].0 { self.machine.longest_spin } else { 0 };
             if let Some(halt) = interrupt(tracee).or_else(|| self.examine(known.max(*longest))) {
                 return halt;
@@ -228,7 +235,8 @@ impl Turn<'_> {
     }
 
     fn stop_anywhere(&mut self) -> Halt {
-        let (name, seconds) = (self.thread.tracee.file("comm"), LONGEST_WORK / SECOND);
+        let name = self.thread.tracee.file("comm");
+        let seconds = LONGEST_WORK / SECOND;
         self.machine.inexact.get_or_insert(format!(
             "the thread {:?} computed for {seconds} s without a system call, or spun in a loop that counts its rounds, and was \
              stopped at an arbitrary point",
@@ -239,7 +247,8 @@ impl Turn<'_> {
 
     /// Lets the thread make a call again in which it has slept.
     fn leave_kernel(&mut self) -> Halt {
-        // On a busy machine, a thread also looks asleep if it was preempted just before it found that it need not sleep.
+        // On a busy machine, a thread also looks asleep if it was preempted just before it found that it need
+        // not sleep.
         let call = SystemCall::of(self.thread.tracee);
         if !call.was_interrupted() {
             return Halt::At(Stop::Event(libc::PTRACE_EVENT_STOP));
@@ -260,7 +269,8 @@ impl Turn<'_> {
     }
 
     fn handle(&mut self, stop: Stop) -> Next {
-        let (scheduler, thread) = (&mut *self.scheduler, &mut *self.thread);
+        let scheduler = &mut *self.scheduler;
+        let thread = &mut *self.thread;
         let tracee = thread.tracee;
         match stop {
             // These depend on real time, and must leave no trace.
@@ -273,8 +283,8 @@ impl Turn<'_> {
             Stop::Event(
                 event @ (libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK),
             ) => {
-                let (child, is_suspended) =
-                    (Tracee(tracee.event_message()), event == libc::PTRACE_EVENT_VFORK);
+                let child = Tracee(tracee.event_message());
+                let is_suspended = event == libc::PTRACE_EVENT_VFORK;
                 child.wait();
                 scheduler.add_thread(child, Some(thread), is_suspended);
                 // Either may go on first.
@@ -308,7 +318,8 @@ impl Turn<'_> {
     }
 
     fn enter_call(&mut self) -> Next {
-        let (scheduler, thread) = (&mut *self.scheduler, &mut *self.thread);
+        let scheduler = &mut *self.scheduler;
+        let thread = &mut *self.thread;
         let call = thread.call.insert(SystemCall::of(thread.tracee));
         let number = call.number();
         thread.stops.1 += u32::from(!table::row(number).is_traceless);

@@ -24,7 +24,8 @@ pub fn a_cut_is_exact() {
         wires.network.heal(cut).unwrap();
         assert_eq!(wires.reached(), all);
     }
-    // Two overlapping cuts, which are repaired one after the other, and a repair of a link that was never cut.
+    // Two overlapping cuts, which are repaired one after the other, and a repair of a link that was never
+    // cut.
     wires.network.cut(&both).unwrap();
     wires.network.cut(&[(0, 1), (4, 0)]).unwrap();
     wires.network.heal(&[(0, 1), (1, 0), (2, 3)]).unwrap();
@@ -82,8 +83,8 @@ pub fn a_table_is_removed() {
     assert_eq!(network.inside(make).unwrap(), Vec::<String>::new());
 }
 
-/// Returns what this process could leave behind: names of links in its network namespace, and the network namespaces
-/// that it holds. Other programs on this machine may have created more.
+/// Returns what this process could leave behind: names of links in its network namespace, and the network
+/// namespaces that it holds. Other programs on this machine may have created more.
 fn seen() -> (Vec<String>, BTreeSet<String>) {
     let links = fs::read_to_string("/proc/self/net/dev").unwrap();
     let links = links.lines().filter_map(|line| line.split_once(':')).map(|(name, _)| name.trim().to_owned());
@@ -95,7 +96,8 @@ fn seen() -> (Vec<String>, BTreeSet<String>) {
 }
 
 pub fn nothing_is_left() {
-    let (before, tables) = (seen(), BridgeFilter::all());
+    let before = seen();
+    let tables = BridgeFilter::all();
     let mut network = VirtualNetwork::build(3, 7).unwrap();
     let pairs = network.pairs();
     network.cut(&pairs).unwrap();
@@ -113,8 +115,8 @@ pub fn nothing_is_left() {
     }
 }
 
-/// The kernel's default limit is 1,024 entries for all network namespaces of a host together; 40 machines that all
-/// communicate with each other would need 1,560. Permanent entries are not counted.
+/// The kernel's default limit is 1,024 entries for all network namespaces of a host together; 40 machines
+/// that all communicate with each other would need 1,560. Permanent entries are not counted.
 pub fn many_machines() {
     const COMPLETE: u32 = 2;
     const PERMANENT: u32 = 4;

@@ -23,7 +23,8 @@ fn send_many(wires: &mut Wires, count: u32) -> Vec<u32> {
 }
 
 pub fn delays() {
-    let (delay, jitter) = (Duration::from_millis(40), Duration::from_millis(20));
+    let delay = Duration::from_millis(40);
+    let jitter = Duration::from_millis(20);
     let mut wires = impaired(Impairment { delay, jitter, ..Impairment::default() });
     let mut took = Vec::new();
     for number in 0..20 {
@@ -37,7 +38,8 @@ pub fn delays() {
     let delayed = counts(&mut wires).delayed;
     assert!((20..30).contains(&delayed), "{delayed}");
 
-    // Neither the other direction nor other links are impaired: their datagrams arrive although this link takes a day.
+    // Neither the other direction nor other links are impaired: their datagrams arrive although this link
+    // takes a day.
     let day = Impairment { delay: Duration::from_secs(24 * 3600), ..Impairment::default() };
     let others = impaired(day);
     others.send(THERE, 7);
@@ -87,7 +89,9 @@ pub fn rate() {
     let mut wires = impaired(Impairment { bytes_per_second: 10_000, ..Impairment::default() });
     let begin = Instant::now();
     // Each frame has 46 bytes: 14 of Ethernet, 20 of IP, 8 of UDP and the number.
-    (0..100).for_each(|number| wires.send(THERE, number));
+    for number in 0..100 {
+        wires.send(THERE, number);
+    }
     assert_eq!(wires.receive(1, 100, Duration::from_secs(5)), (0..100).collect::<Vec<u32>>());
     let took = begin.elapsed();
     assert!(took >= Duration::from_millis(440), "4600 bytes at 10,000 a second took {took:?}");
@@ -105,7 +109,8 @@ pub fn hold() {
 
 pub fn cut_and_impaired() {
     let mut wires = impaired(Impairment { delay: Duration::from_millis(5), ..Impairment::default() });
-    let (all, pairs) = (wires.network.pairs(), [THERE, BACK]);
+    let all = wires.network.pairs();
+    let pairs = [THERE, BACK];
     let rest: Vec<MachinePair> = all.iter().copied().filter(|pair| !pairs.contains(pair)).collect();
     wires.network.cut(&pairs).unwrap();
     assert_eq!(wires.reached(), rest);

@@ -27,7 +27,8 @@ fn arriving_within(
         network.inside(|| UdpSocket::bind((address, 0)).unwrap()).unwrap()
     };
     let sender = if to.1.is_ipv4() { "0.0.0.0" } else { "::" };
-    let (sender, receiver) = (inside(from, sender.parse().unwrap()), inside(to.0, to.1));
+    let sender = inside(from, sender.parse().unwrap());
+    let receiver = inside(to.0, to.1);
     receiver.set_read_timeout(Some(patience)).unwrap();
     for _ in 0..sent {
         sender.send_to(b"here I am", receiver.local_addr().unwrap()).unwrap();
@@ -81,7 +82,11 @@ pub fn a_filter_is_removed() {
     let list = || {
         let listed = network.inside(|| Command::new("nft").args(["list", "ruleset"]).output()).unwrap();
         // An ordinary user may not list the tables.
-        (super::user() == 0).then(|| String::from_utf8(listed.expect("there is nft").stdout).unwrap())
+        if super::user() == 0 {
+            Some(String::from_utf8(listed.expect("there is nft").stdout).unwrap())
+        } else {
+            None
+        }
     };
     if let Some(text) = list() {
         for words in ["table inet tribunal-gate", "type ipv4_addr", "ip saddr @cut4", "ip6 saddr @cut6"] {

@@ -19,7 +19,8 @@ fn shell(script: &str) -> Command {
 
 /// Runs a script to its end in its own namespaces.
 fn run(script: &str) -> ExitStatus {
-    let (network, command) = (Namespace::create().unwrap(), shell(script));
+    let network = Namespace::create().unwrap();
+    let command = shell(script);
     thread::spawn(move || IsolatedProcess::start(command, "n7", &network).unwrap().wait().unwrap())
         .join()
         .unwrap()
@@ -136,7 +137,8 @@ pub fn controller() {
     soon("every process has ended", || running(&sleep_of(controller.id())) == 0);
 }
 
-/// Returns the argument of `sleep` by which the processes of this controller differ from those of other tests.
+/// Returns the argument of `sleep` by which the processes of this controller differ from those of other
+/// tests.
 fn sleep_of(controller: u32) -> String {
     format!("97534.{controller}")
 }

@@ -41,7 +41,8 @@ fn receives(socket: &UdpSocket, limit: Duration) -> bool {
 
 pub fn silence() {
     let network = VirtualNetwork::build(2, 7).unwrap();
-    let (machine, peer) = (&network.machines()[0], &*network.machines()[1].network);
+    let machine = &network.machines()[0];
+    let peer = &*network.machines()[1].network;
     let listeners: Vec<_> = machine.addresses().map(|address| listen(&machine.network, address)).collect();
     let address = listeners[0].local_addr().unwrap();
     let (closed, _) = connect(peer, &listeners[0]);
@@ -64,10 +65,12 @@ pub fn silence() {
 
 pub fn silence_of_a_process() {
     let network = VirtualNetwork::build(2, 7).unwrap();
-    let (host, peer, hub) = (&network.machines()[0], &network.machines()[1], network.hub());
+    let host = &network.machines()[0];
+    let peer = &network.machines()[1];
+    let hub = network.hub();
     let [listener, other] = [(); 2].map(|()| listen(&host.network, host.ipv4.into()));
-    let (address, ends) =
-        (listener.local_addr().unwrap(), [hub, &peer.network].map(|at| connect(at, &listener)));
+    let address = listener.local_addr().unwrap();
+    let ends = [hub, &peer.network].map(|at| connect(at, &listener));
     let (bystander, mut its_server) = connect(hub, &other);
 
     // The node is a process that has nothing but the listener.
@@ -90,15 +93,18 @@ pub fn silence_of_a_process() {
 
 pub fn lost_replies() {
     let network = VirtualNetwork::build(1, 7).unwrap();
-    let (node, hub) = (&network.machines()[0], network.hub());
+    let node = &network.machines()[0];
+    let hub = network.hub();
     let listener = listen(&node.network, node.ipv4.into());
-    let (client, server) = (datagram_socket(hub, 0), datagram_socket(&node.network, 4000));
+    let client = datagram_socket(hub, 0);
+    let server = datagram_socket(&node.network, 4000);
     client.connect((node.ipv4, 4000)).unwrap();
     let IpAddr::V4(clients) = client.local_addr().unwrap().ip() else { panic!("it has IPv4") };
     let mut filter = ClientFilter::install(&node.network, &[clients], [false, true], 1).unwrap();
 
     // The request is far larger than what TCP sends without acknowledgements.
-    let ((mut sender, mut receiver), mut request) = (connect(hub, &listener), vec![0; 4 << 20]);
+    let (mut sender, mut receiver) = connect(hub, &listener);
+    let mut request = vec![0; 4 << 20];
     sender.set_write_timeout(Some(PATIENCE)).unwrap();
     receiver.set_read_timeout(Some(PATIENCE)).unwrap();
     std::thread::scope(|scope| {
@@ -140,7 +146,8 @@ pub fn multicast_and_broadcast() {
 pub fn default_route() {
     let network = VirtualNetwork::build(1, 7).unwrap();
     // The namespaces have no link to any other network, and nothing is sent.
-    let (machine, elsewhere) = (&network.machines()[0], SocketAddr::from(([192, 0, 2, 1], 53)));
+    let machine = &network.machines()[0];
+    let elsewhere = SocketAddr::from(([192, 0, 2, 1], 53));
     let socket = datagram_socket(&machine.network, 0);
     socket.connect(elsewhere).unwrap();
     assert_eq!(socket.local_addr().unwrap().ip(), machine.ipv4);

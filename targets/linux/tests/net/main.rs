@@ -1,7 +1,7 @@
 //! Tests with real network namespaces. Each runs twice: as root, and as an ordinary user.
 //!
-//! A process can only enter a user namespace while it has a single thread, so this program runs its tests itself, one
-//! after the other.
+//! A process can only enter a user namespace while it has a single thread, so this program runs its tests
+//! itself, one after the other.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 

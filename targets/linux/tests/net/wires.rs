@@ -48,8 +48,9 @@ impl Wires {
         self.four[from].send_to(&number.to_be_bytes(), self.four[to].local_addr().unwrap()).unwrap();
     }
 
-    /// Sends `count` datagrams with consecutive numbers. Returns the numbers that arrive until nothing has arrived
-    /// for a while. They are received at the same time, because a receiver that does not read loses datagrams.
+    /// Sends `count` datagrams with consecutive numbers. Returns the numbers that arrive until nothing has
+    /// arrived for a while. They are received at the same time, because a receiver that does not read loses
+    /// datagrams.
     pub fn send_many(&self, pair: MachinePair, count: u32) -> Vec<u32> {
         let mut arrived = Vec::new();
         for number in 0..count {
@@ -63,15 +64,17 @@ impl Wires {
         arrived
     }
 
-    /// Like [`Wires::send_many`], for an impaired link. `met` returns how many frames have met the impairment. The sender waits
-    /// for the thread that impairs them, which may stall for longer than [`SOON`], or until a buffer overflows.
+    /// Like [`Wires::send_many`], for an impaired link. `met` returns how many frames have met the
+    /// impairment. The sender waits for the thread that impairs them, which may stall for longer than
+    /// [`SOON`], or until a buffer overflows.
     pub fn send_impaired(
         &mut self,
         pair: MachinePair,
         count: u32,
         met: impl Fn(&mut VirtualNetwork) -> u64,
     ) -> Vec<u32> {
-        let (mut arrived, before) = (Vec::new(), met(&mut self.network));
+        let mut arrived = Vec::new();
+        let before = met(&mut self.network);
         for number in 0..count {
             self.send(pair, number);
             if number % 16 == 15 || number + 1 == count {
@@ -89,7 +92,8 @@ impl Wires {
 
     /// Returns the numbers that arrive until there are `count`, or nothing has arrived for `patience`.
     pub fn receive(&self, at: usize, count: usize, patience: Duration) -> Vec<u32> {
-        let (mut numbers, mut last) = (Vec::new(), Instant::now());
+        let mut numbers = Vec::new();
+        let mut last = Instant::now();
         while numbers.len() < count {
             // Checked first, so that what has arrived during a stall is still read.
             let is_over = last.elapsed() >= patience;
@@ -116,7 +120,7 @@ impl Wires {
 fn receive(socket: &UdpSocket) -> Option<(u32, SocketAddr)> {
     let mut number = [0; 4];
     let (length, from) = socket.recv_from(&mut number).ok()?;
-    (length == 4).then(|| (u32::from_be_bytes(number), from))
+    if length == 4 { Some((u32::from_be_bytes(number), from)) } else { None }
 }
 
 fn reached(sockets: &[UdpSocket], pairs: &[MachinePair]) -> Vec<MachinePair> {
@@ -125,7 +129,9 @@ fn reached(sockets: &[UdpSocket], pairs: &[MachinePair]) -> Vec<MachinePair> {
         // A datagram that cannot be sent does not arrive.
         let _sent = sockets[*from].send_to(&number.to_be_bytes(), sockets[*to].local_addr().unwrap());
     }
-    let (mut reached, mut last, mut is_over) = (Vec::new(), Instant::now(), false);
+    let mut reached = Vec::new();
+    let mut last = Instant::now();
+    let mut is_over = false;
     while reached.len() < pairs.len() && !is_over {
         is_over = last.elapsed() >= SOON;
         for (to, socket) in sockets.iter().enumerate() {

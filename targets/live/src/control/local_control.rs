@@ -17,7 +17,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// Injects faults into nodes that run on this machine.
 #[derive(Debug)]
 pub struct LocalControl {
-    /// Whether each node already has its own control groups, as containers do; otherwise a resource limit creates one.
+    /// Whether each node already has its own control groups, as containers do; otherwise a resource limit
+    /// creates one.
     has_cgroups: bool,
     nodes: Mutex<BTreeMap<NodeId, Arc<NodeFaults>>>,
 }
@@ -78,7 +79,8 @@ mod tests {
     #[ignore = "real: needs root and FUSE"]
     fn data_is_corrupted_and_restored_despite_a_disk_fault() {
         linux::disk::check_support().unwrap();
-        let (directory, node) = (tempfile::tempdir().unwrap(), NodeId(1));
+        let directory = tempfile::tempdir().unwrap();
+        let node = NodeId(1);
         let data = directory.path().join("data");
         fs::create_dir(&data).unwrap();
         let control = LocalControl::new(false);

@@ -1,4 +1,5 @@
-//! Acts inside the network namespaces of nodes. Requests and answers are data, so the nodes may be on the machine of a helper.
+//! Acts inside the network namespaces of nodes. Requests and answers are data, so the nodes may be on the
+//! machine of a helper.
 
 use crate::network::local_addresses;
 use history::NodeId;
@@ -18,8 +19,8 @@ use std::time::Instant;
 pub enum NamespaceRequest {
     /// Returns the [`NetworkView`] of a node; null if it is down.
     View(NodeId),
-    /// Resets the connections of a node with these addresses at these ports of its own, or else at all but `spared`. Returns their
-    /// number; null if it is down.
+    /// Resets the connections of a node with these addresses at these ports of its own, or else at all but
+    /// `spared`. Returns their number; null if it is down.
     Reset { node: NodeId, peers: BTreeSet<IpAddr>, ports: Option<BTreeSet<u16>>, spared: u16 },
     /// Cuts the links from and to the clients, or repairs them.
     CutClients { node: NodeId, cuts: [bool; 2], spared: u16 },
@@ -31,7 +32,8 @@ pub enum NamespaceRequest {
     TakeHits { number: u64, ends: bool },
     /// Begins a fault of the names that these nodes look up.
     DisturbNames { number: u64, fault: NameFault, nodes: Vec<NodeId> },
-    /// Returns the lookups that it has hit since the last call, each as a node and a name, and ends it if `ends`.
+    /// Returns the lookups that it has hit since the last call, each as a node and a name, and ends it if
+    /// `ends`.
     TakeLookups { number: u64, ends: bool },
 }
 
@@ -93,8 +95,9 @@ impl NamespaceFaults {
             NamespaceRequest::ClientDrops(node) => json!(self.state().client_drops(node)?),
 
             NamespaceRequest::Tamper { number, rule, servers } => {
-                let (tamperer, begun, mut taps) =
-                    (Arc::new(Mutex::new(Tamperer::new(rule))), Instant::now(), Vec::new());
+                let tamperer = Arc::new(Mutex::new(Tamperer::new(rule)));
+                let begun = Instant::now();
+                let mut taps = Vec::new();
                 for (node, addresses, ports) in servers {
                     let Some(network) = open(node)? else { continue };
                     taps.push(RequestTap::install(
@@ -128,10 +131,10 @@ impl NamespaceFaults {
             NamespaceRequest::TakeLookups { number, ends } => {
                 let mut state = self.state();
                 let of_node = |(node, tap): &(NodeId, NameTap)| {
-                    Vec::from_iter(tap.take_names().into_iter().map(|name| (*node, name)))
+                    tap.take_names().into_iter().map(|name| (*node, name)).collect::<Vec<_>>()
                 };
-                let lookups =
-                    Vec::from_iter(state.names.get(&number).into_iter().flatten().flat_map(of_node));
+                let lookups: Vec<_> =
+                    state.names.get(&number).into_iter().flatten().flat_map(of_node).collect();
                 state.names.retain(|other, _| !ends || *other != number);
                 json!(lookups)
             }
@@ -185,7 +188,8 @@ fn reset(
     peers: &BTreeSet<IpAddr>,
     has_port: impl Fn(u16) -> bool,
 ) -> Result<usize, Box<dyn Error>> {
-    let (mut sockets, mut count) = (TcpSockets::of(network)?, 0);
+    let mut sockets = TcpSockets::of(network)?;
+    let mut count = 0;
     for socket in sockets.all()? {
         let is_chosen = socket.peer().is_some_and(|peer| peers.contains(&peer)) && has_port(socket.port());
         count += usize::from(is_chosen && sockets.destroy(&socket)?);

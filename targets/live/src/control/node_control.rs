@@ -11,8 +11,8 @@ use nix::unistd::Pid;
 use std::io;
 use std::path::Path;
 
-/// Injects faults into the nodes on their hosts: signals, clock, disk and data faults, and resource limits. An argument
-/// `pid` is the node's process. Every method except [`NodeControl::signal`] may block.
+/// Injects faults into the nodes on their hosts: signals, clock, disk and data faults, and resource limits.
+/// An argument `pid` is the node's process. Every method except [`NodeControl::signal`] may block.
 pub trait NodeControl: Send + Sync {
     /// Sends a signal to a node's process and all its descendants. It may be delivered after this returns.
     ///
@@ -29,8 +29,8 @@ pub trait NodeControl: Send + Sync {
     /// If it cannot be read.
     fn wall_clock(&self, node: NodeId) -> Result<i64, String>;
 
-    /// Changes the clocks that a node's process and its descendants read: the wall clock as `wall` says, the monotonic
-    /// clock as `monotonic` says. Returns how they differed from the true clocks before and after.
+    /// Changes the clocks that a node's process and its descendants read: the wall clock as `wall` says, the
+    /// monotonic clock as `monotonic` says. Returns how they differed from the true clocks before and after.
     ///
     /// # Errors
     /// If the process has exited or may not be traced. Its clocks are unchanged then.
@@ -42,8 +42,8 @@ pub trait NodeControl: Send + Sync {
         monotonic: ClockChange,
     ) -> Result<ClocksBeforeAfter, String>;
 
-    /// Gives a node's process the true clocks again. Returns how its clocks differed from the true ones before and after;
-    /// `None` if they were not changed.
+    /// Gives a node's process the true clocks again. Returns how its clocks differed from the true ones
+    /// before and after; `None` if they were not changed.
     ///
     /// # Errors
     /// If the process has exited or can no longer be traced.
@@ -55,8 +55,8 @@ pub trait NodeControl: Send + Sync {
     /// If it cannot be mounted.
     fn mount_disk(&self, node: NodeId, data: &Path) -> Result<(), String>;
 
-    /// Cuts the power of a node's lossy disk, and returns what was lost. The node must not be running. All unsynced writes
-    /// are lost or, if `tear` is a random seed, any part of them survives.
+    /// Cuts the power of a node's lossy disk, and returns what was lost. The node must not be running. All
+    /// unsynced writes are lost or, if `tear` is a random seed, any part of them survives.
     ///
     /// # Errors
     /// If the underlying file system fails.
@@ -68,8 +68,8 @@ pub trait NodeControl: Send + Sync {
         None
     }
 
-    /// Sets the faults of a node's lossy disk, in place of earlier ones. Returns how many requests and errors the disk had
-    /// before.
+    /// Sets the faults of a node's lossy disk, in place of earlier ones. Returns how many requests and errors
+    /// the disk had before.
     ///
     /// # Errors
     /// If the disk cannot be changed.
@@ -81,14 +81,15 @@ pub trait NodeControl: Send + Sync {
     /// If there is no such disk.
     fn disk_counters(&self, node: NodeId) -> Result<DiskCounters, String>;
 
-    /// Copies a node's data directory `data`, so that a later [`FileCorruption::Rollback`] can replace it by the copy.
+    /// Copies a node's data directory `data`, so that a later [`FileCorruption::Rollback`] can replace it by
+    /// the copy.
     ///
     /// # Errors
     /// If it cannot be copied.
     fn copy_data(&self, node: NodeId, data: &Path) -> Result<(), String>;
 
-    /// Corrupts the data of a stopped node, at places chosen by `seed`, and returns a description of exactly what was
-    /// changed. A rollback replaces the data by the last copy.
+    /// Corrupts the data of a stopped node, at places chosen by `seed`, and returns a description of exactly
+    /// what was changed. A rollback replaces the data by the last copy.
     ///
     /// # Errors
     /// If there are no files to corrupt, or the file system refuses.
@@ -106,14 +107,15 @@ pub trait NodeControl: Send + Sync {
     /// If it was not corrupted, or the file system refuses.
     fn restore_data(&self, node: NodeId, data: &Path) -> Result<(), String>;
 
-    /// Limits one resource of a node's processes, in place of an earlier limit of any resource; `pid` is the first of them.
-    /// Returns the kernel's statistics of their control group at that moment.
+    /// Limits one resource of a node's processes, in place of an earlier limit of any resource; `pid` is the
+    /// first of them. Returns the kernel's statistics of their control group at that moment.
     ///
     /// # Errors
     /// If the kernel refuses.
     fn limit_resource(&self, node: NodeId, pid: Pid, limit: Limit) -> Result<CgroupStats, String>;
 
-    /// Returns the kernel's current statistics of the control group of a node's processes, which must be limited.
+    /// Returns the kernel's current statistics of the control group of a node's processes, which must be
+    /// limited.
     ///
     /// # Errors
     /// If the group does not exist.
@@ -125,6 +127,7 @@ pub trait NodeControl: Send + Sync {
     /// If the kernel refuses; then it can be tried again.
     fn remove_limit(&self, node: NodeId) -> Result<(), String>;
 
-    /// Unmounts all lossy disks after writing out their data. Returns errors for those that may still be mounted.
+    /// Unmounts all lossy disks after writing out their data. Returns errors for those that may still be
+    /// mounted.
     fn unmount_disks(&self) -> Vec<String>;
 }

@@ -1,4 +1,5 @@
-//! Carries requests to [`agent::NodeFaults`], in this process or in an agent. Each way to do so is a [`NodeControl`].
+//! Carries requests to [`agent::NodeFaults`], in this process or in an agent. Each way to do so is a
+//! [`NodeControl`].
 
 use super::node_control::NodeControl;
 use agent::ClocksBeforeAfter;
@@ -15,7 +16,8 @@ use std::path::Path;
 
 /// The way to the hosts of nodes.
 pub trait Transport: Send + Sync {
-    /// Executes a request on a node's host. `data` is the node's data directory on this machine, if the request needs it.
+    /// Executes a request on a node's host. `data` is the node's data directory on this machine, if the
+    /// request needs it.
     fn request(&self, node: NodeId, request: Request, data: Option<&Path>) -> Result<Answer, String>;
 
     /// Executes a request to a node's lossy disk; `None` if nodes have no such disks.
@@ -47,6 +49,10 @@ macro_rules! content {
     };
 }
 
+fn clocks_in(answer: Result<Answer, String>) -> Result<ClocksBeforeAfter, String> {
+    content!(Clocks, answer)
+}
+
 impl<T: Transport> NodeControl for T {
     fn signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         self.send_signal(node, pid, signal)
@@ -68,12 +74,15 @@ impl<T: Transport> NodeControl for T {
         monotonic: ClockChange,
     ) -> Result<ClocksBeforeAfter, String> {
         let pid = pid.as_raw().cast_unsigned();
-        content!(Clocks, self.request(node, Request::ChangeClock { pid, wall, monotonic }, None))
+        clocks_in(self.request(node, Request::ChangeClock { pid, wall, monotonic }, None))
     }
 
     fn restore_clocks(&self, node: NodeId) -> Option<Result<ClocksBeforeAfter, String>> {
         let answer = self.request(node, Request::Restore, None);
-        (answer != Ok(Answer::Done)).then(|| content!(Clocks, answer))
+        if answer == Ok(Answer::Done) {
+            return None;
+        }
+        Some(clocks_in(answer))
     }
 
     fn mount_disk(&self, node: NodeId, data: &Path) -> Result<(), String> {

@@ -32,7 +32,8 @@ impl AllLinks<'_> {
         self.0.client_links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces the filter of a node. A container that is started again has a new network namespace, and needs this.
+    /// Replaces the filter of a node. A container that is started again has a new network namespace, and
+    /// needs this.
     ///
     /// # Errors
     /// If the kernel refuses, or the node has no namespace of its own.
@@ -65,7 +66,9 @@ impl Network for AllLinks<'_> {
             let mut cut = self.cut();
             let mut condition = LinkCondition { cut: cut.remove(link), ..LinkCondition::default() };
             change(&mut condition);
-            cut.extend(condition.cut.then_some(*link));
+            if condition.cut {
+                cut.insert(*link);
+            }
         }
         let nodes: BTreeSet<NodeId> = of_clients.iter().filter_map(node_of).collect();
         nodes.into_iter().map(|node| self.refresh(node)).fold(Ok(()), Result::and)

@@ -17,7 +17,8 @@ const MEASUREMENT_ERROR: i64 = 1_000_000;
 pub struct ClockReadings {
     node: NodeId,
     change: AppliedClockChange,
-    /// Whether there is a reading from before the change, without which a jump of the monotonic clock is invisible.
+    /// Whether there is a reading from before the change, without which a jump of the monotonic clock is
+    /// invisible.
     has_before: bool,
     origin: Option<MonotonicOrigin>,
     /// The readings that match the changed clocks.
@@ -42,14 +43,16 @@ impl ClockReadings {
 
     /// Adds a reading. Returns the result if no further reading is needed.
     pub fn add(&mut self, sample: ClockSample) -> Option<Result<Evidence, String>> {
-        let (id, AppliedClockChange { old, new }) = (self.node, self.change);
+        let id = self.node;
+        let AppliedClockChange { old, new } = self.change;
         let origin = *self.origin.get_or_insert_with(|| MonotonicOrigin::of(&sample, &new));
         if !matches(&sample, &origin, &new) {
             // The change was observed, and then another fault changed the clocks again.
             if self.is_changed {
                 return Some(self.result());
             }
-            let (is, should) = (seconds(sample.wall().middle()), seconds(new.wall_at(sample.to)));
+            let is = seconds(sample.wall().middle());
+            let should = seconds(new.wall_at(sample.to));
             let monotonic = seconds(sample.monotonic(&origin).middle());
             let monotonic_should = seconds(new.monotonic_at(sample.to));
             return Some(Err(format!(
@@ -60,16 +63,17 @@ impl ClockReadings {
         self.samples.push(sample);
         self.is_changed |= !matches(&sample, &origin, &old) || same(&old, &new, sample.to);
         let is_measured = old.wall.rate_ppm == new.wall.rate_ppm || self.rate_samples(RATE_WINDOW).is_some();
-        (self.is_changed && is_measured).then(|| self.result())
+        if self.is_changed && is_measured { Some(self.result()) } else { None }
     }
 
-    /// Returns the evidence of the change: how far the clocks are ahead, and at which rates they run. The rates are missing if
-    /// the node was paused or killed too early to measure them.
+    /// Returns the evidence of the change: how far the clocks are ahead, and at which rates they run. The
+    /// rates are missing if the node was paused or killed too early to measure them.
     ///
     /// # Errors
     /// If no reading shows the change: a text that says so, for the fault's result.
     pub fn result(&self) -> Result<Evidence, String> {
-        let (id, AppliedClockChange { old, new }) = (self.node, self.change);
+        let id = self.node;
+        let AppliedClockChange { old, new } = self.change;
         let Some((last, origin)) = self.samples.last().zip(self.origin) else {
             return Err(format!("{id} does not report its clocks"));
         };
@@ -107,13 +111,13 @@ impl ClockReadings {
         Ok(seen.with("node", &id))
     }
 
-    /// Returns a reading at least `window` before the last one, and the last one, if they give the rate precisely enough. The
-    /// time of a reading is the less certain the longer the node took to respond.
+    /// Returns a reading at least `window` before the last one, and the last one, if they give the rate
+    /// precisely enough. The time of a reading is the less certain the longer the node took to respond.
     fn rate_samples(&self, window: Duration) -> Option<(&ClockSample, &ClockSample)> {
         let last = self.samples.last()?;
         let first = self.samples.iter().find(|first| {
-            let (span, uncertainty) =
-                (last.from.saturating_duration_since(first.to), radius(first) + radius(last));
+            let span = last.from.saturating_duration_since(first.to);
+            let uncertainty = radius(first) + radius(last);
             span >= window && uncertainty <= span.mul_f64(RATE_ERROR)
         });
         first.map(|first| (first, last))
@@ -151,8 +155,8 @@ impl Range {
     }
 }
 
-/// The time at which a node's monotonic clock would have been zero had it always been true, relative to an epoch of
-/// this process's clock.
+/// The time at which a node's monotonic clock would have been zero had it always been true, relative to an
+/// epoch of this process's clock.
 #[derive(Debug, Clone, Copy)]
 struct MonotonicOrigin {
     epoch: Instant,
@@ -160,10 +164,11 @@ struct MonotonicOrigin {
 }
 
 impl MonotonicOrigin {
-    /// Calculates it from a reading that was taken when the clock ran as `offsets` says. The result includes the
-    /// uncertainty of both.
+    /// Calculates it from a reading that was taken when the clock ran as `offsets` says. The result includes
+    /// the uncertainty of both.
     fn of(sample: &ClockSample, offsets: &ClockOffsets) -> MonotonicOrigin {
-        let (epoch, uncertainty_ns) = (sample.from, offsets.uncertainty_ns());
+        let epoch = sample.from;
+        let uncertainty_ns = offsets.uncertainty_ns();
         let at = |then| nanos_between(epoch, then) + offsets.monotonic_at(then) - sample.clock.monotonic_ns;
         MonotonicOrigin {
             epoch,
@@ -179,7 +184,8 @@ impl ClockSample {
     }
 
     fn monotonic(&self, origin: &MonotonicOrigin) -> Range {
-        let (from, to) = (nanos_between(origin.epoch, self.from), nanos_between(origin.epoch, self.to));
+        let from = nanos_between(origin.epoch, self.from);
+        let to = nanos_between(origin.epoch, self.to);
         let shown = self.clock.monotonic_ns;
         Range { min: shown - to + origin.at.min, max: shown - from + origin.at.max }
     }
@@ -192,7 +198,8 @@ fn nanos_between(from: Instant, to: Instant) -> i64 {
 /// Whether a reading matches these clock settings.
 fn matches(sample: &ClockSample, origin: &MonotonicOrigin, offsets: &ClockOffsets) -> bool {
     let slack = MEASUREMENT_ERROR.saturating_add(offsets.uncertainty_ns());
-    let (from, to) = (sample.from, sample.to);
+    let from = sample.from;
+    let to = sample.to;
     sample.wall().overlaps(offsets.wall_at(from), offsets.wall_at(to), slack)
         && sample.monotonic(origin).overlaps(offsets.monotonic_at(from), offsets.monotonic_at(to), slack)
 }
@@ -215,8 +222,9 @@ mod tests {
     const TRUE: Shift = Shift { ahead_ns: 0, rate_ppm: 1_000_000 };
     const SLOW: Shift = Shift { ahead_ns: 0, rate_ppm: 900_000 };
 
-    /// Observes a change from true to slow clocks at the time 0. The clocks really run as `real` says, and are read at the end
-    /// of each span of milliseconds. Returns the result, and whether it was final before the readings ended.
+    /// Observes a change from true to slow clocks at the time 0. The clocks really run as `real` says, and
+    /// are read at the end of each span of milliseconds. Returns the result, and whether it was final before
+    /// the readings ended.
     fn observe(real: Shift, spans: &[(u64, u64)]) -> (Result<String, String>, bool) {
         let zero = Instant::now();
         let offsets = |shift| ClockOffsets::exactly(zero, shift);
@@ -224,7 +232,8 @@ mod tests {
         let mut readings = ClockReadings::new(NodeId(1), change, None);
         let at = |millis| zero + Duration::from_millis(millis);
         let early = spans.iter().find_map(|(from, to)| {
-            let (from, to) = (at(*from), at(*to));
+            let from = at(*from);
+            let to = at(*to);
             let shown = nanos_between(zero, to) + offsets(real).wall_at(to);
             let clock = ClockTimes { wall_ns: shown, monotonic_ns: shown };
             readings.add(ClockSample { from, to, host_wall_ns: nanos_between(zero, from), clock })

@@ -1,8 +1,8 @@
-//! Clock faults. One counts as installed when the node itself reported a time that it would not have reported without
-//! the fault.
+//! Clock faults. One counts as installed when the node itself reported a time that it would not have reported
+//! without the fault.
 //!
-//! A clock fault belongs to a node, not to its process: after a restart of the process, the wall clock is as wrong as
-//! it would be without the restart.
+//! A clock fault belongs to a node, not to its process: after a restart of the process, the wall clock is as
+//! wrong as it would be without the restart.
 
 use super::clock_readings::ClockReadings;
 use super::{Injector, PendingResult, at_once, conclusion, notes, nothing_to_do};
@@ -19,19 +19,20 @@ use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-/// Changes the clocks that nodes read, and records these faults so that they also apply after a restart. All methods
-/// may block.
+/// Changes the clocks that nodes read, and records these faults so that they also apply after a restart. All
+/// methods may block.
 pub struct ClockFaults {
     control: Arc<dyn NodeControl>,
-    /// How the clocks of nodes with a clock fault run. `None` if the fault was to be repaired, but the clocks of the node's
-    /// process could not be restored.
+    /// How the clocks of nodes with a clock fault run. `None` if the fault was to be repaired, but the clocks
+    /// of the node's process could not be restored.
     skewed: Mutex<BTreeMap<NodeId, Option<ClockOffsets>>>,
     /// How often a change or a repair of each node's clocks has begun.
     changes: Mutex<BTreeMap<NodeId, u64>>,
     warning: Once,
 }
 
-/// How far the clocks of a node are ahead of the true ones at some time, and at which rates they run from then on.
+/// How far the clocks of a node are ahead of the true ones at some time, and at which rates they run from
+/// then on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockOffsets {
     since: Instant,
@@ -43,7 +44,8 @@ pub struct ClockOffsets {
     pub monotonic: Shift,
 }
 
-/// How a node's clocks run without and with a change. The clocks that the node reports are compared with both.
+/// How a node's clocks run without and with a change. The clocks that the node reports are compared with
+/// both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppliedClockChange {
     /// How the clocks would have continued without the change.
@@ -61,7 +63,8 @@ const LIMITS: &str = "clock faults change the time of day of programs, but not t
                       docs/reference/clock-faults.md";
 
 impl ClockOffsets {
-    /// Returns the offsets of two clocks that are both as far ahead at the time `since`, and as fast, as `shift` says.
+    /// Returns the offsets of two clocks that are both as far ahead at the time `since`, and as fast, as
+    /// `shift` says.
     #[cfg(test)]
     pub fn exactly(since: Instant, shift: Shift) -> ClockOffsets {
         ClockOffsets { since, uncertainty: Duration::ZERO, wall: shift, monotonic: shift }
@@ -72,13 +75,14 @@ impl ClockOffsets {
         self.at(self.wall, then)
     }
 
-    /// Returns how far the node's monotonic clock is ahead of the true one at the time `then`, in nanoseconds.
+    /// Returns how far the node's monotonic clock is ahead of the true one at the time `then`, in
+    /// nanoseconds.
     pub fn monotonic_at(&self, then: Instant) -> i64 {
         self.at(self.monotonic, then)
     }
 
-    /// Returns the largest possible error of an offset that is calculated from this, in nanoseconds. There is one because
-    /// two clocks cannot be read at the same time.
+    /// Returns the largest possible error of an offset that is calculated from this, in nanoseconds. There is
+    /// one because two clocks cannot be read at the same time.
     pub fn uncertainty_ns(&self) -> i64 {
         let off = |shift: Shift| u128::from(shift.rate_ppm.abs_diff(TRUE_RATE)) * self.uncertainty.as_nanos();
         let most = off(self.wall).max(off(self.monotonic)) / u128::from(TRUE_RATE);
@@ -101,9 +105,9 @@ impl ClockFaults {
         ClockFaults { control, skewed: Mutex::default(), changes: Mutex::default(), warning: Once::new() }
     }
 
-    /// Changes the clocks that a node's process reads. The wall clock jumps by `jump_ns` and then runs at `rate_ppm`:
-    /// 1,000,000 is the true rate. The monotonic clock never jumps (clock_gettime(2)), and runs at `monotonic_rate_ppm`.
-    /// Returns the clocks before and after.
+    /// Changes the clocks that a node's process reads. The wall clock jumps by `jump_ns` and then runs at
+    /// `rate_ppm`: 1,000,000 is the true rate. The monotonic clock never jumps (clock_gettime(2)), and runs
+    /// at `monotonic_rate_ppm`. Returns the clocks before and after.
     ///
     /// # Errors
     /// If the process has exited or may not be traced. Its clocks are unchanged then.
@@ -119,8 +123,8 @@ impl ClockFaults {
         self.change(node, pid, wall, ClockChange { rate_ppm: monotonic_rate_ppm, ..ClockChange::STEADY })
     }
 
-    /// Applies the clock fault of a restarted node to the node's new process. Returns the clocks of the process before
-    /// and after; `None` if the node has no clock fault.
+    /// Applies the clock fault of a restarted node to the node's new process. Returns the clocks of the
+    /// process before and after; `None` if the node has no clock fault.
     ///
     /// # Errors
     /// If the process has exited or may not be traced. Its clocks are unchanged then.
@@ -157,11 +161,12 @@ impl ClockFaults {
         self.skewed().keys().copied().collect()
     }
 
-    /// Removes the clock fault of a node, whose next process will have true clocks in any case. Returns how the clocks of its
-    /// current process ran before and after; `None` if they were not changed.
+    /// Removes the clock fault of a node, whose next process will have true clocks in any case. Returns how
+    /// the clocks of its current process ran before and after; `None` if they were not changed.
     ///
     /// # Errors
-    /// If its process has exited or can no longer be traced. The next repair tries again, unless the node was restarted.
+    /// If its process has exited or can no longer be traced. The next repair tries again, unless the node was
+    /// restarted.
     pub fn repair(&self, node: NodeId) -> Option<Result<AppliedClockChange, String>> {
         *self.skewed().get_mut(&node)? = None;
         *self.changes().entry(node).or_default() += 1;
@@ -197,7 +202,8 @@ fn change(begin: Instant, (old, new): ClocksBeforeAfter) -> AppliedClockChange {
 /// How long it may take until a change is observed.
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A node whose clocks were changed, with what is needed to observe the change in the times that the node reports.
+/// A node whose clocks were changed, with what is needed to observe the change in the times that the node
+/// reports.
 pub struct SkewedNode {
     node: Arc<Node>,
     pid: Pid,
@@ -211,17 +217,20 @@ pub struct SkewedNode {
     number: Option<u64>,
 }
 
-/// Changes the clocks of these nodes: they jump by `jump_ms`, and then run at `rate_ppm` (1,000,000 is the true rate).
+/// Changes the clocks of these nodes: they jump by `jump_ms`, and then run at `rate_ppm` (1,000,000 is the
+/// true rate).
 pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate_ppm: u32) -> PendingResult {
-    // The kernel compares deadlines with the true monotonic clock. If that of a program drifted, each wait on a condition
-    // variable would be wrong by all that it has gained, even after the repair. The reference node waits for durations.
+    // The kernel compares deadlines with the true monotonic clock. If that of a program drifted, each wait on
+    // a condition variable would be wrong by all that it has gained, even after the repair. The reference
+    // node waits for durations.
     let may_wait_for_deadlines = injector.cluster.system.starts_other_programs();
     let monotonic_rate_ppm = if may_wait_for_deadlines { TRUE_RATE } else { rate_ppm };
     if may_wait_for_deadlines && injector.cluster.hosts.simulation().is_none() {
         injector.clock_faults.warning.call_once(|| tracing::warn!("{LIMITS}"));
     }
 
-    let (mut skewed, mut skipped) = (Vec::new(), Vec::new());
+    let mut skewed = Vec::new();
+    let mut skipped = Vec::new();
     for node in nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)) {
         let id = node.id();
         let Some(pid) = running(node) else {
@@ -251,9 +260,12 @@ pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate
 
 /// Repairs all clock faults: every node reads the true clocks again.
 pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
-    let (mut restored, mut seen, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
+    let mut restored = Vec::new();
+    let mut seen = Vec::new();
+    let mut doubts = Vec::new();
     for node in injector.clock_faults.nodes().iter().filter_map(|id| injector.cluster.nodes.get(id)) {
-        let (id, pid) = (node.id(), running(node));
+        let id = node.id();
+        let pid = running(node);
         let before = match pid {
             Some(pid) => read_before_change(node, pid).await,
             None => None,
@@ -291,8 +303,8 @@ fn starts_with_true_clocks(node: NodeId) -> Evidence {
     fact!("repaired", "{node} is down and will start with true clocks", node)
 }
 
-/// Applies the clock fault of a restarted node to the node's new process `pid`. Returns what is needed to observe the
-/// effect; `None` if the node has no clock fault.
+/// Applies the clock fault of a restarted node to the node's new process `pid`. Returns what is needed to
+/// observe the effect; `None` if the node has no clock fault.
 ///
 /// # Errors
 /// If the clocks cannot be changed: a text that says so, for the result of the start.
@@ -301,7 +313,8 @@ pub async fn reapply(
     node: &Arc<Node>,
     pid: Pid,
 ) -> Option<Result<SkewedNode, String>> {
-    let (clocks, id) = (Arc::clone(&injector.clock_faults), node.id());
+    let clocks = Arc::clone(&injector.clock_faults);
+    let id = node.id();
     let changed = match spawn_blocking(move || clocks.reapply(id, pid)).await {
         Ok(changed) => changed?,
         Err(panic) => Err(format!("{panic}; please report this bug")),
@@ -344,8 +357,8 @@ impl SkewedNode {
         SkewedNode { node: Arc::clone(node), pid, change, before: None, after: None, faults, number }
     }
 
-    /// Reads the node's clocks until they show a time that they would not show without the change. Returns the
-    /// evidence: how far the clocks are ahead, and at which rates they run.
+    /// Reads the node's clocks until they show a time that they would not show without the change. Returns
+    /// the evidence: how far the clocks are ahead, and at which rates they run.
     ///
     /// # Errors
     /// If they show another time, or none: a text that says so, for the fault's result.
@@ -357,7 +370,8 @@ impl SkewedNode {
         }
         loop {
             let sample = self.node.read_clocks(self.pid).await;
-            // A reading after the next change is no evidence of this one, even if a strobe has returned to the same state.
+            // A reading after the next change is no evidence of this one, even if a strobe has returned to
+            // the same state.
             let is_replaced = self.faults.changes().get(&self.node.id()).copied() != self.number;
             if is_replaced {
                 return readings.result().map_err(|why| format!("{why} before the next change"));
@@ -381,7 +395,9 @@ mod tests {
     #[test]
     fn a_clock_that_could_not_be_restored_is_restored_by_the_next_attempt_or_a_restart() {
         let (requests, control) = RefusingControl::new();
-        let (clocks, node, pid) = (ClockFaults::new(control), NodeId(1), Pid::from_raw(7));
+        let clocks = ClockFaults::new(control);
+        let node = NodeId(1);
+        let pid = Pid::from_raw(7);
         let fail_to_repair = || {
             clocks.change_clocks(node, pid, 5, TRUE_RATE, TRUE_RATE).unwrap();
             requests.refuse(true);

@@ -1,4 +1,5 @@
-//! Faults of whole TCP connections. A reset counts as installed if the kernel has destroyed at least one socket.
+//! Faults of whole TCP connections. A reset counts as installed if the kernel has destroyed at least one
+//! socket.
 
 use super::namespaces::{in_namespaces, view};
 use super::tampering::{self, Scope};
@@ -46,7 +47,8 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
 }
 
 fn reset_all(cluster: &ClusterState, fault: &OpenFault) -> Result<FaultResult, Box<dyn Error>> {
-    let (scope, variant) = (Scope::of(cluster, fault)?, fault.variant.as_deref().unwrap_or_default());
+    let scope = Scope::of(cluster, fault)?;
+    let variant = fault.variant.as_deref().unwrap_or_default();
     let is_half_open = variant == "half-open";
     let (others, is_other): (_, fn(&End) -> bool) = match variant {
         "reset-clients" => ("clients", |end| *end == End::Clients),
@@ -54,9 +56,12 @@ fn reset_all(cluster: &ClusterState, fault: &OpenFault) -> Result<FaultResult, B
         _ => ("other nodes", |end| *end != End::Clients),
     };
 
-    let (mut seen, mut idle, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    let mut idle = Vec::new();
+    let mut doubts = Vec::new();
     for (node, callers) in &scope.callers {
-        let (node, ends) = (*node, Vec::from_iter(callers.iter().copied().filter(is_other)));
+        let node = *node;
+        let ends: Vec<_> = callers.iter().copied().filter(is_other).collect();
         match reset(cluster, &scope, (node, &ends), is_half_open || scope.is_narrowed) {
             Ok(None) => idle.push(format!("{node} is down")),
             Ok(Some(0)) => idle.push(format!("{node} has no connection with {others}")),
@@ -81,8 +86,8 @@ fn reset_all(cluster: &ClusterState, fault: &OpenFault) -> Result<FaultResult, B
     })
 }
 
-/// Resets the connections of a node with these ends: all, or only those that it has accepted. Returns their number; `None` if it is
-/// down.
+/// Resets the connections of a node with these ends: all, or only those that it has accepted. Returns their
+/// number; `None` if it is down.
 fn reset(
     cluster: &ClusterState,
     scope: &Scope,
@@ -104,6 +109,6 @@ fn reset(
     }
 
     // The harness reads the status of the node over one port, and no fault affects that.
-    let ports = accepted_only.then(|| scope.ports(&network));
+    let ports = if accepted_only { Some(scope.ports(&network)) } else { None };
     Ok(in_namespaces(cluster, NamespaceRequest::Reset { node, peers, ports, spared: PORTS.control })?)
 }

@@ -57,7 +57,8 @@ impl CrashPoints {
 }
 
 fn evidence(Reached { host, access, subject, .. }: Reached) -> Evidence {
-    let (node, call) = (NodeId(host), access.name());
+    let node = NodeId(host);
+    let call = access.name();
     let doing = match access {
         Access::Write | Access::Send | Access::Rename => format!("{call} to {subject}"),
         Access::Sync if subject.is_empty() => "sync its data directory".to_owned(),

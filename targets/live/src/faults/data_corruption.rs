@@ -1,5 +1,5 @@
-//! Corruption of data files: a node is killed, its files are changed, and it is started again. The result of the fault
-//! is known after the start.
+//! Corruption of data files: a node is killed, its files are changed, and it is started again. The result of
+//! the fault is known after the start.
 
 use super::{Injector, PendingResult, at_once, processes};
 use crate::control::node_control::NodeControl;
@@ -13,8 +13,8 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-/// Corrupts the data files of nodes and restores them. It records which nodes have served clients since a corruption,
-/// because their data must not be restored. All methods may block.
+/// Corrupts the data files of nodes and restores them. It records which nodes have served clients since a
+/// corruption, because their data must not be restored. All methods may block.
 pub struct DataCorruption {
     /// Corrupts and restores the files.
     control: Arc<dyn NodeControl>,
@@ -30,7 +30,8 @@ struct State {
 }
 
 impl DataCorruption {
-    /// Creates the state of a cluster with intact data. `control` changes files, and `rng` chooses the places.
+    /// Creates the state of a cluster with intact data. `control` changes files, and `rng` chooses the
+    /// places.
     pub fn new(control: Arc<dyn NodeControl>, rng: Rng) -> DataCorruption {
         DataCorruption {
             control,
@@ -38,7 +39,8 @@ impl DataCorruption {
         }
     }
 
-    /// Copies a node's data directory `data`, so that a later [`FileCorruption::Rollback`] can replace it by the copy.
+    /// Copies a node's data directory `data`, so that a later [`FileCorruption::Rollback`] can replace it by
+    /// the copy.
     ///
     /// # Errors
     /// If it cannot be copied.
@@ -46,8 +48,8 @@ impl DataCorruption {
         self.control.copy_data(node, data)
     }
 
-    /// Corrupts the data directory `data` of a stopped node, and returns a description of exactly what was changed. A
-    /// rollback replaces the data by the last copy.
+    /// Corrupts the data directory `data` of a stopped node, and returns a description of exactly what was
+    /// changed. A rollback replaces the data by the last copy.
     ///
     /// # Errors
     /// If there are no files to corrupt, or the file system refuses.
@@ -67,19 +69,21 @@ impl DataCorruption {
         self.lock().was_attempted
     }
 
-    /// Records that a node serves clients. From then on its corrupted data is not restored, because that would lose
-    /// acknowledged writes.
+    /// Records that a node serves clients. From then on its corrupted data is not restored, because that
+    /// would lose acknowledged writes.
     pub fn record_serving(&self, node: NodeId) {
         self.lock().damaged.remove(&node);
     }
 
-    /// Returns whether there is a corruption of this node's data that [`DataCorruption::restore_data`] would repair.
+    /// Returns whether there is a corruption of this node's data that [`DataCorruption::restore_data`] would
+    /// repair.
     pub fn is_repairable(&self, node: NodeId) -> bool {
         self.lock().damaged.contains(&node)
     }
 
-    /// Restores the data that a stopped node had before the corruption. Returns false, and changes nothing, if there is no
-    /// corruption to repair: bit rot is permanent, and so is any corruption once the node has served clients.
+    /// Restores the data that a stopped node had before the corruption. Returns false, and changes nothing,
+    /// if there is no corruption to repair: bit rot is permanent, and so is any corruption once the node has
+    /// served clients.
     ///
     /// # Errors
     /// If the file system refuses; then it can be tried again.
@@ -96,14 +100,17 @@ impl DataCorruption {
     }
 }
 
-/// Kills these nodes, corrupts their data, and starts them again. Later faults wait until the data is corrupted, because a node
-/// must not be started before. For a rollback, they also wait for the time between the copy of the data and the kill.
+/// Kills these nodes, corrupts their data, and starts them again. Later faults wait until the data is
+/// corrupted, because a node must not be started before. For a rollback, they also wait for the time between
+/// the copy of the data and the kill.
 pub async fn corrupt(
     injector: &Arc<Injector>,
     nodes: &[NodeId],
     corruption: &FileCorruption,
 ) -> PendingResult {
-    let (mut seen, mut corrupted, mut copies) = (Vec::new(), Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    let mut corrupted = Vec::new();
+    let mut copies = Vec::new();
     let nodes: Vec<&Arc<Node>> = nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)).collect();
     if let FileCorruption::Rollback { after_ms } = corruption {
         for node in &nodes {
@@ -144,7 +151,9 @@ pub async fn corrupt(
 }
 
 async fn copy_data(injector: &Arc<Injector>, node: &Node) -> Result<(), String> {
-    let (shared, id, data) = (Arc::clone(injector), node.id(), node.data_dir().to_owned());
+    let shared = Arc::clone(injector);
+    let id = node.id();
+    let data = node.data_dir().to_owned();
     let copied = spawn_blocking(move || shared.data_corruption.copy(id, &data)).await;
     copied.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }
@@ -162,16 +171,20 @@ async fn corrupt_data(
     // Also if it was killed before: it may not have exited yet.
     let down = node.wait_until_down(EXIT_TIMEOUT).await;
     down.map_err(|why| format!("{why} after SIGKILL"))?;
-    let (shared, id, data, corruption) =
-        (Arc::clone(injector), node.id(), node.data_dir().to_owned(), corruption.clone());
+    let shared = Arc::clone(injector);
+    let id = node.id();
+    let data = node.data_dir().to_owned();
+    let corruption = corruption.clone();
     let done = spawn_blocking(move || shared.data_corruption.corrupt(id, &data, &corruption)).await;
     done.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }
 
-/// Restores the data of nodes that do not start with corrupted files, and starts them. Nodes that have served clients
-/// since the corruption keep their data, because a rollback would lose acknowledged writes.
+/// Restores the data of nodes that do not start with corrupted files, and starts them. Nodes that have served
+/// clients since the corruption keep their data, because a rollback would lose acknowledged writes.
 pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
-    let (mut seen, mut doubts, mut restored) = (Vec::new(), Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    let mut doubts = Vec::new();
+    let mut restored = Vec::new();
     for id in injector.cluster.members_where(|state| !state.runs() && !state.starting) {
         let Some(node) = injector.cluster.nodes.get(&id) else { continue };
         match restore_data(injector, node).await {
@@ -189,8 +202,8 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     processes::start_after_repair(injector, restored, seen, doubts).await
 }
 
-/// Restores the data of a stopped node. Returns false if there is no corruption to repair, or if the node was started in the
-/// meantime.
+/// Restores the data of a stopped node. Returns false if there is no corruption to repair, or if the node was
+/// started in the meantime.
 async fn restore_data(injector: &Arc<Injector>, node: &Node) -> Result<bool, String> {
     if !injector.data_corruption.is_repairable(node.id()) {
         return Ok(false);
@@ -201,7 +214,9 @@ async fn restore_data(injector: &Arc<Injector>, node: &Node) -> Result<bool, Str
     }
     // A terminated process may write to its files until it has exited.
     node.wait_until_down(EXIT_TIMEOUT).await.map_err(|why| why.to_string())?;
-    let (shared, id, data) = (Arc::clone(injector), node.id(), node.data_dir().to_owned());
+    let shared = Arc::clone(injector);
+    let id = node.id();
+    let data = node.data_dir().to_owned();
     let restored = spawn_blocking(move || shared.data_corruption.restore_data(id, &data)).await;
     restored.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }
@@ -213,8 +228,9 @@ mod tests {
     #[test]
     fn data_that_could_not_be_restored_is_restored_by_the_next_attempt() {
         let (requests, control) = RefusingControl::new();
-        let (corruption, node, data) =
-            (DataCorruption::new(control, Rng::new(1)), NodeId(1), Path::new("data"));
+        let corruption = DataCorruption::new(control, Rng::new(1));
+        let node = NodeId(1);
+        let data = Path::new("data");
         corruption.corrupt(node, data, &FileCorruption::FlipBit { file: None }).unwrap();
         requests.refuse(true);
         assert_eq!(corruption.restore_data(node, data), Err("refused".to_owned()));

@@ -1,7 +1,7 @@
 //! Disk faults: power cuts, I/O errors and slow syncs. One counts as installed when a request was affected.
 //!
-//! Power cuts and disk faults need lossy disks, which must be mounted before the nodes start. Other runs have none,
-//! because every request to such a disk goes through this program.
+//! Power cuts and disk faults need lossy disks, which must be mounted before the nodes start. Other runs have
+//! none, because every request to such a disk goes through this program.
 
 use super::first_start::FirstStart;
 use super::{Injector, PendingResult, Watched, at_once, conclusion, notes, processes};
@@ -20,8 +20,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
 
-/// The lossy disks of the nodes: file systems over the data directories that lose unsynced data on a power cut and can
-/// inject I/O errors. All methods may block.
+/// The lossy disks of the nodes: file systems over the data directories that lose unsynced data on a power
+/// cut and can inject I/O errors. All methods may block.
 pub struct LossyDisks {
     /// Mounts the disks and injects their faults.
     pub control: Arc<dyn NodeControl>,
@@ -45,7 +45,8 @@ struct Mounted {
 }
 
 impl LossyDisks {
-    /// Creates the state of a cluster without lossy disks. `control` mounts them, and `rng` decides what a power cut loses.
+    /// Creates the state of a cluster without lossy disks. `control` mounts them, and `rng` decides what a
+    /// power cut loses.
     pub fn new(control: Arc<dyn NodeControl>, rng: Rng) -> LossyDisks {
         LossyDisks {
             control,
@@ -80,10 +81,12 @@ impl LossyDisks {
     /// If one does not accept it.
     pub fn set_model(&self, model: DiskModel) -> Result<(), HarnessError> {
         let lossy = self.mounted().lossy.clone();
-        lossy.into_iter().try_for_each(|node| {
+        for node in lossy {
             let set = self.request(node, DiskRequest::SetModel(model));
-            set.map(drop).map_err(|why| HarnessError::new(format!("give {node} the disk model {model}"), why))
-        })
+            set.map(drop)
+                .map_err(|why| HarnessError::new(format!("give {node} the disk model {model}"), why))?;
+        }
+        Ok(())
     }
 
     /// Records that the cluster has become ready, with disks that follow this model.
@@ -127,7 +130,10 @@ impl LossyDisks {
 
     /// Returns the limit of the disks that may have made the verdict wrong, if there is one.
     pub fn limit(&self) -> Option<String> {
-        self.mounted().may_have_missed_syncs.then(|| UNSEEN_SYNCS.to_owned())
+        if !self.mounted().may_have_missed_syncs {
+            return None;
+        }
+        Some(UNSEEN_SYNCS.to_owned())
     }
 
     /// Whether a node has a lossy disk, which power cuts and disk faults need.
@@ -135,9 +141,9 @@ impl LossyDisks {
         self.mounted().lossy.contains(&node)
     }
 
-    /// Cuts the power of a stopped node's disk. Unsynced writes are all lost, or torn: any part of them survives.
-    /// `unsynced` selects one of the two; `None` selects at random. `may_sync_all` is whether the node may call sync(2).
-    /// Returns what was lost, and the whole answer of the disk if it gives one.
+    /// Cuts the power of a stopped node's disk. Unsynced writes are all lost, or torn: any part of them
+    /// survives. `unsynced` selects one of the two; `None` selects at random. `may_sync_all` is whether the
+    /// node may call sync(2). Returns what was lost, and the whole answer of the disk if it gives one.
     ///
     /// # Errors
     /// If the node has no lossy disk, or the underlying file system fails.
@@ -148,7 +154,8 @@ impl LossyDisks {
         may_sync_all: bool,
     ) -> Result<(Evidence, Option<PowerCut>), String> {
         let tear = PowerCut::draw_tear(unsynced, &mut self.mounted().rng);
-        let (torn, how) = (tear.is_some(), if tear.is_some() { "torn: " } else { "" });
+        let torn = tear.is_some();
+        let how = if tear.is_some() { "torn: " } else { "" };
         let since_start = self.mounted().started.map_or(Duration::MAX, |started| started.elapsed());
 
         // After a failure the run must end, before the node starts with what is left.
@@ -176,8 +183,8 @@ impl LossyDisks {
             .any(|node| self.request(node, DiskRequest::HoldsFiles) == Ok(DiskAnswer::HoldsFiles(true)))
     }
 
-    /// Injects a fault into a node's lossy disk, in place of an earlier one. Returns how many requests and errors the disk has
-    /// had from its mounting until this fault.
+    /// Injects a fault into a node's lossy disk, in place of an earlier one. Returns how many requests and
+    /// errors the disk has had from its mounting until this fault.
     ///
     /// # Errors
     /// If the node has no lossy disk, or it cannot be changed.
@@ -186,8 +193,8 @@ impl LossyDisks {
         self.control.set_disk_faults(node, fault.into())
     }
 
-    /// Repairs every disk that had a fault since it was last repaired. Returns the nodes with such disks, and whether each
-    /// could be repaired.
+    /// Repairs every disk that had a fault since it was last repaired. Returns the nodes with such disks, and
+    /// whether each could be repaired.
     pub fn repair(&self) -> Vec<(NodeId, Result<(), String>)> {
         let faulty = self.mounted().faulty.clone();
         let repair = |node| {
@@ -226,7 +233,8 @@ const OWN_FAILURE: &str = "this is a failure of Tribunal, not of the system: fre
 const UNSEEN_SYNCS: &str = "calls of sync() and syncfs() did not reach the disk, so data that only they made durable was lost; \
                             node.log has the cause";
 
-/// Watches the lossy disks until one has failed itself. The request that met the failure is not answered meanwhile.
+/// Watches the lossy disks until one has failed itself. The request that met the failure is not answered
+/// meanwhile.
 pub async fn watch(injector: Arc<Injector>) {
     while !injector.lossy_disks.mounted().lossy.is_empty() && injector.lossy_disks.failure().is_none() {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -238,8 +246,9 @@ pub async fn watch(injector: Arc<Injector>) {
 /// Why a node without a lossy disk is left out.
 const ORDINARY: &str = "has an ordinary disk, without the file system that crash and disk faults need";
 
-/// Cuts the power of these nodes: kills them, and discards all or a part of their unsynced data, as `unsynced` says; `None`
-/// chooses at random. Later faults wait until this is done, because a node must not be started before.
+/// Cuts the power of these nodes: kills them, and discards all or a part of their unsynced data, as
+/// `unsynced` says; `None` chooses at random. Later faults wait until this is done, because a node must not
+/// be started before.
 pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<Unsynced>) -> PendingResult {
     let (lossy, ordinary): (Vec<NodeId>, Vec<NodeId>) =
         nodes.iter().partition(|id| injector.lossy_disks.has(**id));
@@ -249,10 +258,13 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
         blocked.push(node.block_starts().await);
     }
 
-    // The power fails now: neither the network nor the disk gets anything from a node while it is being killed.
+    // The power fails now: neither the network nor the disk gets anything from a node while it is being
+    // killed.
     let limits = super::silence::begin(&injector.cluster, &lossy);
     set_off(injector, lossy.clone(), true).await;
-    lossy.iter().for_each(|id| injector.resource_limits.thaw(*id));
+    for id in lossy.iter() {
+        injector.resource_limits.thaw(*id);
+    }
     let (killed, mut skipped) =
         processes::signal_nodes(&injector.cluster, &lossy, "already down", |node| node.kill());
     skipped.extend(ordinary.iter().map(|id| format!("{id} {ORDINARY}")));
@@ -262,10 +274,12 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
         return at_once(FaultResult::skipped(&skipped));
     }
 
-    let (mut seen, mut doubts) = (notes([skipped, limits].concat()), Vec::new());
+    let mut seen = notes([skipped, limits].concat());
+    let mut doubts = Vec::new();
     let mut reach = Vec::new();
     for (node, process) in killed {
-        let (id, pid) = (node.id(), process.pid);
+        let id = node.id();
+        let pid = process.pid;
         match process.wait_for_exit(EXIT_TIMEOUT).await {
             Some(end) if was_killed(end) => {}
             Some(end) => doubts.push(format!("{id}, process {pid}, exited before it was killed: {end}")),
@@ -288,7 +302,8 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
     at_once(conclusion(seen, doubts))
 }
 
-/// Begins a power cut of the disks of these nodes, or calls it off. If that fails, so does the power cut itself, which reports it.
+/// Begins a power cut of the disks of these nodes, or calls it off. If that fails, so does the power cut
+/// itself, which reports it.
 async fn set_off(injector: &Arc<Injector>, nodes: Vec<NodeId>, is_off: bool) {
     let shared = Arc::clone(injector);
     let set = move |node| drop(shared.lossy_disks.request(node, DiskRequest::SetOff(is_off)));
@@ -328,10 +343,11 @@ fn reach_of(injector: &Injector, node: NodeId, cut: &PowerCut) -> Reach {
     }
 }
 
-/// Injects a fault into the disks of these nodes, such as I/O errors. Nodes without a lossy disk are skipped. The result is
-/// known when the fault has affected a request.
+/// Injects a fault into the disks of these nodes, such as I/O errors. Nodes without a lossy disk are skipped.
+/// The result is known when the fault has affected a request.
 pub async fn set_disk_faults(injector: &Arc<Injector>, nodes: &[NodeId], fault: DiskFault) -> PendingResult {
-    let (mut faulty, mut skipped) = (Vec::new(), Vec::new());
+    let mut faulty = Vec::new();
+    let mut skipped = Vec::new();
     for node in nodes.iter().copied() {
         if !injector.lossy_disks.has(node) {
             skipped.push(format!("{node} {ORDINARY}"));
@@ -349,7 +365,9 @@ pub async fn set_disk_faults(injector: &Arc<Injector>, nodes: &[NodeId], fault: 
     }
     let injector = Arc::clone(injector);
     Box::pin(async move {
-        let (mut seen, mut doubts, mut watched) = (Vec::new(), Vec::new(), Watched::default());
+        let mut seen = Vec::new();
+        let mut doubts = Vec::new();
+        let mut watched = Watched::default();
         for (node, before) in faulty {
             match observe_effect(&injector, node, before, &mut watched).await {
                 Some(what) => seen.push(what.after(&format!("{node}'s disk: {fault}; ")).with("node", &node)),
@@ -384,15 +402,16 @@ async fn observe_effect(
     }
 }
 
-/// Repairs every disk, and starts the nodes that have exited because of a disk fault. The result is known when they serve
-/// clients; it is doubtful if a disk could not be repaired or a node not started.
+/// Repairs every disk, and starts the nodes that have exited because of a disk fault. The result is known
+/// when they serve clients; it is doubtful if a disk could not be repaired or a node not started.
 pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     let shared = Arc::clone(injector);
     let disks = match spawn_blocking(move || shared.lossy_disks.repair()).await {
         Ok(disks) => disks,
         Err(panic) => return at_once(FaultResult::Doubtful(format!("{panic}; please report this bug"))),
     };
-    let (mut repaired, mut doubts) = (Vec::new(), Vec::new());
+    let mut repaired = Vec::new();
+    let mut doubts = Vec::new();
     for (node, result) in disks {
         match result {
             Ok(()) => repaired.push(node),
@@ -406,7 +425,8 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
         (true, false) => Vec::new(),
     };
     let mut stopped = injector.cluster.members_where(|state| !state.runs() && !state.killed);
-    // A node may exit because of an I/O error only after the repair of its disk. Then the next repair has to start it.
+    // A node may exit because of an I/O error only after the repair of its disk. Then the next repair has to
+    // start it.
     let ever_repaired = injector.lossy_disks.record_repaired(&repaired);
     stopped.retain(|node| ever_repaired.contains(node));
     processes::start_after_repair(injector, stopped, seen, doubts).await

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// Whether a power cut can take back what nodes have written until the cluster was ready. Many servers do not sync their
-/// identity, and that one bug would hide all others.
+/// Whether a power cut can take back what nodes have written until the cluster was ready. Many servers do not
+/// sync their identity, and that one bug would hide all others.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -17,7 +17,8 @@ pub enum FirstStart {
     /// They are not, and those files count like all others, as in runs from before there was a choice.
     #[default]
     Untracked,
-    /// As `Synced`, but the simulator kills a starting node before this one of their writes, syncs and renames, and starts it again.
+    /// As `Synced`, but the simulator kills a starting node before this one of their writes, syncs and
+    /// renames, and starts it again.
     Killed(u16),
 }
 

@@ -21,19 +21,24 @@ pub const HOLDS: Mechanism = Mechanism {
     },
 };
 
-/// Reports each hit as a hold that nothing has requested. The thread that waits for them ends with this process.
+/// Reports each hit as a hold that nothing has requested. The thread that waits for them ends with this
+/// process.
 pub fn report(cluster: &ClusterState) {
-    let (events, calm) = (cluster.events.clone(), cluster.calm.clone());
+    let events = cluster.events.clone();
+    let calm = cluster.calm.clone();
     std::thread::spawn(move || {
         while let Ok(Answer::PlaceHits(hits)) = Request::AwaitHits.send() {
             calm.end();
-            hits.into_iter().for_each(|hit| drop(events.send(reported(hit))));
+            for hit in hits {
+                drop(events.send(reported(hit)));
+            }
         }
     });
 }
 
 fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> Reported {
-    let (node, milliseconds) = (NodeId(host), ambush.held.as_millis() as u64);
+    let node = NodeId(host);
+    let milliseconds = ambush.held.as_millis() as u64;
     let there = if location.is_empty() { place.clone() } else { format!("{place} ({location})") };
     let evidence = match milliseconds {
         0 => fact!("place", "{node} has reached {there}", node, place, location),

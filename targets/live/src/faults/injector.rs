@@ -15,7 +15,8 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 
-/// A cluster with the faults that are in force in it: what a repair must undo, and what a restarted node gets again.
+/// A cluster with the faults that are in force in it: what a repair must undo, and what a restarted node gets
+/// again.
 pub struct Injector {
     /// The nodes and hosts that the faults affect.
     pub cluster: Arc<ClusterState>,
@@ -39,7 +40,8 @@ pub struct Injector {
     pub own_faults: Mutex<OwnFaults>,
     /// The order of the faults of pods.
     pub pod_turns: Turns,
-    /// Held from SIGSTOP or SIGCONT until the kernel shows its effect, so that the opposite signal cannot undo it before.
+    /// Held from SIGSTOP or SIGCONT until the kernel shows its effect, so that the opposite signal cannot
+    /// undo it before.
     pub pausing: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -68,6 +70,9 @@ impl Injector {
     /// # Errors
     /// If one cannot be mounted. Those that were are unmounted when the state is dropped.
     pub fn mount_disks(&self) -> Result<(), HarnessError> {
-        self.cluster.nodes.values().try_for_each(|node| self.lossy_disks.mount(node.id(), node.data_dir()))
+        for node in self.cluster.nodes.values() {
+            self.lossy_disks.mount(node.id(), node.data_dir())?;
+        }
+        Ok(())
     }
 }

@@ -1,5 +1,5 @@
-//! Faults that hit single things until their repair, such as requests. One counts as installed when it has certainly had its effect on
-//! one of them, and its repair names all that it has hit.
+//! Faults that hit single things until their repair, such as requests. One counts as installed when it has
+//! certainly had its effect on one of them, and its repair names all that it has hit.
 
 use super::{Injector, PendingResult};
 use history::fact;
@@ -64,7 +64,9 @@ impl Hits {
 
     /// Records why something that fits the fault was not hit.
     pub fn record_spared(&mut self, why: Evidence) {
-        self.spared.extend((self.spared.len() < MAX_NAMED).then_some(why));
+        if self.spared.len() < MAX_NAMED {
+            self.spared.push(why);
+        }
     }
 
     /// Reports the result of the fault, unless it has one.
@@ -86,8 +88,8 @@ fn idle() -> FaultResult {
     FaultResult::Skipped("nothing that it applies to was sent until its repair".to_owned())
 }
 
-/// Lets `follow` record the hits of a fault, and end the fault at its repair. The result is known at the first certain hit,
-/// or at that repair, which drops `guard` at once.
+/// Lets `follow` record the hits of a fault, and end the fault at its repair. The result is known at the
+/// first certain hit, or at that repair, which drops `guard` at once.
 pub fn begin<F>(
     injector: &Injector,
     fault: &OpenFault,
@@ -97,7 +99,8 @@ pub fn begin<F>(
 where
     F: Future<Output = Hits> + Send + 'static,
 {
-    let ((alive, ended), (report, result)) = (watch::channel(()), oneshot::channel());
+    let (alive, ended) = watch::channel(());
+    let (report, result) = oneshot::channel();
     let task =
         tokio::spawn(follow(Hits { all: Vec::new(), spared: Vec::new(), result: Some(report), ended }));
     injector.lasting.lock().entry(fault.kind.to_string()).or_default().push(Lasting {
@@ -126,10 +129,11 @@ pub fn repair_alone(injector: &Injector, fault: &OpenFault, what: &'static str) 
 }
 
 fn end(lasting: Vec<Lasting>, what: &'static str) -> PendingResult {
-    let tasks = Vec::from_iter(lasting.into_iter().map(|lasting| lasting.task));
+    let tasks: Vec<_> = lasting.into_iter().map(|lasting| lasting.task).collect();
 
     Box::pin(async move {
-        let (mut hits, mut spared) = (Vec::new(), Vec::new());
+        let mut hits = Vec::new();
+        let mut spared = Vec::new();
         for task in tasks {
             let Ok(mut of_fault) = task.await else { continue };
             of_fault.conclude();

@@ -1,5 +1,5 @@
-//! Link faults: cuts and impairments. One counts as installed when the links' counters show its effect on the system's own
-//! traffic. No probe packets are sent, because a fault that only meets those has tested nothing.
+//! Link faults: cuts and impairments. One counts as installed when the links' counters show its effect on the
+//! system's own traffic. No probe packets are sent, because a fault that only meets those has tested nothing.
 
 use super::client_links::AllLinks;
 use super::{Injector, PendingResult, Watched, at_once, nothing_to_do};
@@ -30,13 +30,15 @@ pub fn cut(injector: &Arc<Injector>, links: &[Link]) -> PendingResult {
         |condition| condition.cut = true,
         Expected { effect: blocked, lasts: |condition| condition.cut },
         |seen, unit| {
-            let (links, counts) = (seen.len(), seen.iter().copied().map(blocked));
+            let links = seen.len();
+            let counts = seen.iter().copied().map(blocked);
             let used = counts.clone().filter(|blocked| *blocked > 0).count();
             if used == 0 {
                 return FaultResult::Doubtful(format!("the system sent nothing over the {links} cut links"));
             }
 
-            let (blocked, unit) = (counts.sum::<u64>(), unit.to_string());
+            let blocked = counts.sum::<u64>();
+            let unit = unit.to_string();
             FaultResult::Installed(fact!(
                 "links-cut",
                 "{used} of {links} links blocked {blocked} {unit}",
@@ -70,7 +72,8 @@ pub fn impair(injector: &Arc<Injector>, links: &[Link], impairment: LinkFault) -
 
 /// Returns the result of an impairment, given the traffic of its links since it began.
 fn impairment_result(seen: &[LinkCounts], unit: TrafficUnit) -> FaultResult {
-    let (links, used) = (seen.len(), seen.iter().filter(|counts| counts.met > 0).count());
+    let links = seen.len();
+    let used = seen.iter().filter(|counts| counts.met > 0).count();
     let sum = seen.iter().fold(LinkCounts::default(), |sum, counts| sum + *counts);
     let LinkCounts { met, lost, delayed, duplicated, reordered, corrupted, held, .. } = sum;
     if used == 0 {
@@ -109,8 +112,8 @@ pub fn repair_impairments(injector: &Arc<Injector>) -> PendingResult {
     repair(injector, &links, |condition| condition.impairment = LinkFault::default())
 }
 
-/// Repairs links, and reports how many carry traffic again. The repair itself is certain even if the nodes send
-/// nothing.
+/// Repairs links, and reports how many carry traffic again. The repair itself is certain even if the nodes
+/// send nothing.
 fn repair(injector: &Arc<Injector>, links: &[Link], undo: impl Fn(&mut LinkCondition)) -> PendingResult {
     if links.is_empty() {
         return nothing_to_do("no link had a fault");
@@ -121,7 +124,8 @@ fn repair(injector: &Arc<Injector>, links: &[Link], undo: impl Fn(&mut LinkCondi
         undo,
         Expected { effect: |counts| counts.passed, lasts: |_| false },
         |seen, unit| {
-            let (links, used) = (seen.len(), seen.iter().filter(|counts| counts.passed > 0).count());
+            let links = seen.len();
+            let used = seen.iter().filter(|counts| counts.passed > 0).count();
             FaultResult::Installed(fact!(
                 "repaired",
                 "{links} links were repaired, and {used} carried {unit} again",
@@ -150,7 +154,8 @@ struct Expected {
     lasts: fn(LinkCondition) -> bool,
 }
 
-/// Changes links, waits for the first effect, and concludes the fault's result from the traffic since the change.
+/// Changes links, waits for the first effect, and concludes the fault's result from the traffic since the
+/// change.
 fn change(
     injector: &Arc<Injector>,
     links: &[Link],
@@ -164,7 +169,8 @@ fn change(
         Ok(before) => before,
         Err(why) => return at_once(FaultResult::Doubtful(why)),
     };
-    let (injector, links) = (Arc::clone(injector), links.to_vec());
+    let injector = Arc::clone(injector);
+    let links = links.to_vec();
     Box::pin(async move {
         match watch(&injector, &links, &before, expected).await {
             Ok(seen) => conclude(&seen, AllLinks(&injector).traffic_unit()),
@@ -173,15 +179,17 @@ fn change(
     })
 }
 
-/// Waits until one of these links shows an effect, and a little longer; or until the fault has ended. Returns the traffic of all of them since the
-/// change.
+/// Waits until one of these links shows an effect, and a little longer; or until the fault has ended. Returns
+/// the traffic of all of them since the change.
 async fn watch(
     injector: &Injector,
     links: &[Link],
     before: &[LinkCounts],
     Expected { effect, lasts }: Expected,
 ) -> Result<Vec<LinkCounts>, String> {
-    let (network, mut watched, mut first_effect) = (AllLinks(injector), Watched::default(), None);
+    let network = AllLinks(injector);
+    let mut watched = Watched::default();
+    let mut first_effect = None;
     let has_fault = || network.links_where(&lasts).iter().any(|link| links.contains(link));
     let least = if has_fault() { Duration::ZERO } else { REPAIR_TIMEOUT };
     loop {

@@ -1,5 +1,5 @@
-//! Changes of the cluster's members, as an administrator would make them. A change counts as installed when the system
-//! reports the new members.
+//! Changes of the cluster's members, as an administrator would make them. A change counts as installed when
+//! the system reports the new members.
 
 use super::{Injector, PendingResult, processes};
 use crate::cluster_state::ClusterState;
@@ -99,8 +99,8 @@ impl ChangeInProgress {
         }
     }
 
-    /// After the change, until the next one begins: finds out whether nodes that the system did not remove exit because it
-    /// removes them late, or have crashed.
+    /// After the change, until the next one begins: finds out whether nodes that the system did not remove
+    /// exit because it removes them late, or have crashed.
     async fn watch_remaining_nodes(mut self) {
         while self.reads_members() && !self.is_superseded() {
             sleep(READ_INTERVAL).await;
@@ -112,7 +112,9 @@ impl ChangeInProgress {
             let _in_progress = cluster.members.in_progress.lock().await;
             if !self.is_superseded() && self.read_members().await {
                 // Exits of members were reported. The other nodes have left.
-                exited.iter().for_each(|daemon| drop(daemon.set_transition(None)));
+                for daemon in exited.iter() {
+                    drop(daemon.set_transition(None));
+                }
             }
         }
     }
@@ -140,8 +142,8 @@ impl ChangeInProgress {
         !self.cluster.members.is_latest(self.number)
     }
 
-    /// Reads the members: from the last status of every node, or by a request to the first node that responds. Returns false
-    /// if none does.
+    /// Reads the members: from the last status of every node, or by a request to the first node that
+    /// responds. Returns false if none does.
     async fn read_members(&mut self) -> bool {
         if !self.reads_members() {
             for membership in self.cluster.nodes.values().filter_map(|daemon| daemon.reported_members()) {
@@ -170,9 +172,10 @@ impl ChangeInProgress {
         false
     }
 
-    /// Returns the nodes that receive requests: those that report to be leader or, in a system without leaders, all members
-    /// that serve clients and are not about to leave. If there is none, the system may have refused to remove one, so this
-    /// returns the nodes that were to leave and are still members as far as is known.
+    /// Returns the nodes that receive requests: those that report to be leader or, in a system without
+    /// leaders, all members that serve clients and are not about to leave. If there is none, the system may
+    /// have refused to remove one, so this returns the nodes that were to leave and are still members as far
+    /// as is known.
     fn administrators(&self) -> Vec<Arc<Node>> {
         let has_leader = self.cluster.system.has_leader();
         let nodes = if has_leader { self.cluster.primaries() } else { self.cluster.serving() };
@@ -204,8 +207,8 @@ impl ChangeInProgress {
         response.map_err(too_late)?.map_err(|why| failed(&why))
     }
 
-    /// Requests the change from every node that reports to be leader or, in a system without leaders, from one node after the
-    /// other until one accepts it.
+    /// Requests the change from every node that reports to be leader or, in a system without leaders, from
+    /// one node after the other until one accepts it.
     async fn request_change(&mut self, change: MembershipChange) {
         if let (MembershipChange::Remove(node), true) = (change, self.reads_members())
             && let Some(daemon) = self.cluster.nodes.get(&node)
@@ -254,8 +257,8 @@ impl ChangeInProgress {
         tracing::debug!("stopped {node}, which has left: {result:?}");
     }
 
-    /// Returns the nodes in this transition with a process that exited on its own. Those that a fault has killed stay down until
-    /// its repair.
+    /// Returns the nodes in this transition with a process that exited on its own. Those that a fault has
+    /// killed stay down until its repair.
     fn exited_nodes(&self, kind: TransitionKind) -> Vec<Arc<Node>> {
         let exited =
             self.cluster.members_where(|state| !state.killed && !state.starting && state.process.is_none());
@@ -263,7 +266,8 @@ impl ChangeInProgress {
         exited.filter(|daemon| daemon.transition_kind() == Some(kind)).cloned().collect()
     }
 
-    /// Starts the joining nodes again that have exited, for example because they could not reach another member yet.
+    /// Starts the joining nodes again that have exited, for example because they could not reach another
+    /// member yet.
     async fn restart_joining_nodes(&mut self) {
         for daemon in self.exited_nodes(TransitionKind::Joining) {
             if let Some(how) = daemon.set_transition(Some(TransitionKind::Joining)) {
@@ -273,17 +277,20 @@ impl ChangeInProgress {
         }
     }
 
-    /// Reports the exits of nodes that were to leave, but are still members. They exited before the members were read, so their
-    /// removal was not the reason.
+    /// Reports the exits of nodes that were to leave, but are still members. They exited before the members
+    /// were read, so their removal was not the reason.
     fn report_exits_of_members(&self, exited: &[Arc<Node>]) {
         for daemon in exited {
             if self.cluster.members.roster(|roster| roster.is_reported_voter(daemon.id())) {
-                daemon.set_transition(None).into_iter().for_each(|how| daemon.report_exit(how));
+                for how in daemon.set_transition(None) {
+                    daemon.report_exit(how);
+                }
             }
         }
     }
 
-    /// Ends the transition of the nodes that have joined: they serve clients, and the system reports them as members.
+    /// Ends the transition of the nodes that have joined: they serve clients, and the system reports them as
+    /// members.
     fn settle_joined_nodes(&self) {
         for node in self.cluster.serving() {
             let joined = self.cluster.members.roster(|roster| roster.is_reported_voter(node));
@@ -296,7 +303,8 @@ impl ChangeInProgress {
         }
     }
 
-    /// Adds to the result of the change which nodes had to be started again and, if it is not complete, the last problem.
+    /// Adds to the result of the change which nodes had to be started again and, if it is not complete, the
+    /// last problem.
     fn explain(&self, result: FaultResult) -> FaultResult {
         let restarts = self.restarts.iter();
         let restarts = restarts

@@ -1,7 +1,7 @@
 //! Injects faults and observes their effects.
 //!
-//! Faults are injected one after the other, in the order in which they were requested. Observing the effect of a
-//! fault takes time and happens concurrently, so that later faults do not wait for it.
+//! Faults are injected one after the other, in the order in which they were requested. Observing the effect
+//! of a fault takes time and happens concurrently, so that later faults do not wait for it.
 
 mod client_links;
 mod clock_readings;
@@ -44,11 +44,12 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-/// The result of injecting or repairing a fault, as a future that waits until the effect was observed. Apart from membership
-/// changes, the fault is already injected or repaired when a function returns this.
+/// The result of injecting or repairing a fault, as a future that waits until the effect was observed. Apart
+/// from membership changes, the fault is already injected or repaired when a function returns this.
 type PendingResult = Pin<Box<dyn Future<Output = FaultResult> + Send>>;
 
-/// How faults of a kind are injected that histories record as open data. The kind is described in the crate `nemesis`.
+/// How faults of a kind are injected that histories record as open data. The kind is described in the crate
+/// `nemesis`.
 pub struct Mechanism {
     /// The name of the kind.
     pub kind: &'static str,
@@ -73,8 +74,8 @@ pub fn is_repaired_alone(kind: &Kind) -> bool {
     [connections::CONNECTIONS.kind, requests::REQUESTS.kind].map(Kind::built_in).contains(kind)
 }
 
-/// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
-/// runs until it is cancelled.
+/// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of
+/// the cluster. It runs until it is cancelled.
 pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<Fault>) {
     while let Some(fault) = faults.recv().await {
         let with_crash_point = injector.crash_points.of_next_fault(&fault);
@@ -163,12 +164,12 @@ async fn repair_basic(injector: &Arc<Injector>, kind: FaultKind) -> PendingResul
     }
 }
 
-/// Repairs all faults of external nodes, which this program did not start and which keep running after the test. Returns
-/// what could not be repaired.
+/// Repairs all faults of external nodes, which this program did not start and which keep running after the
+/// test. Returns what could not be repaired.
 pub async fn repair_all(injector: &Arc<Injector>) -> Vec<String> {
     let mut left = Vec::new();
     // An orchestrator starts killed nodes also without the run.
-    let kill = injector.cluster.hosts.orchestrator().is_none().then_some(FaultKind::Kill);
+    let kill = if injector.cluster.hosts.orchestrator().is_none() { Some(FaultKind::Kill) } else { None };
     for kind in [FaultKind::Pressure, FaultKind::Pause, FaultKind::Clock].into_iter().chain(kill) {
         match repair_basic(injector, kind).await.await {
             FaultResult::Doubtful(why) => left.push(why),
@@ -178,8 +179,9 @@ pub async fn repair_all(injector: &Arc<Injector>) -> Vec<String> {
     left
 }
 
-/// The time for which an effect has been watched. It is the sum of the pauses between readings, not the elapsed time, so that a
-/// stall of the machine does not end an observation before the nodes could show anything.
+/// The time for which an effect has been watched. It is the sum of the pauses between readings, not the
+/// elapsed time, so that a stall of the machine does not end an observation before the nodes could show
+/// anything.
 #[derive(Default)]
 struct Watched(Duration);
 

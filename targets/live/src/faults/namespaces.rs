@@ -55,8 +55,8 @@ fn network_of(cluster: &ClusterState, node: NodeId) -> io::Result<Option<Namespa
     };
     let Some(process) = pid() else { return Ok(None) };
     let name = |of: &str| fs::read_link(format!("/proc/{of}/ns/net")).ok();
-    let (network, its) =
-        (Namespace::of_process(process.as_raw().cast_unsigned()), name(&process.to_string()));
+    let network = Namespace::of_process(process.as_raw().cast_unsigned());
+    let its = name(&process.to_string());
 
     match its {
         // The id may have become that of another process.

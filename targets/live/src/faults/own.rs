@@ -1,5 +1,5 @@
-//! Faults that the user has defined: commands, rolling restarts, and restores from a backup. One counts as installed when all its
-//! steps have succeeded.
+//! Faults that the user has defined: commands, rolling restarts, and restores from a backup. One counts as
+//! installed when all its steps have succeeded.
 
 use super::{Injector, PendingResult, at_once, processes};
 use crate::node::ProcessState;
@@ -25,13 +25,15 @@ fn state(injector: &Injector) -> MutexGuard<'_, OwnFaults> {
     injector.own_faults.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Injects a fault on some nodes, or without them repairs it. That may take long, so faults of other kinds do not wait for it.
+/// Injects a fault on some nodes, or without them repairs it. That may take long, so faults of other kinds do
+/// not wait for it.
 pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>) -> PendingResult {
     if nodes.is_some() && !state(injector).pending.insert(name.clone()) {
         return at_once(FaultResult::Skipped(format!("the last {name} is still in progress")));
     }
 
-    let (injector, (turn, done)) = (Arc::clone(injector), oneshot::channel());
+    let injector = Arc::clone(injector);
+    let (turn, done) = oneshot::channel();
     let before = state(&injector).last.replace(done);
     Box::pin(async move {
         let _turn = turn;
@@ -58,8 +60,8 @@ pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>)
     })
 }
 
-/// Repairs the faults that are still in force when the cluster stops, as after an error or with `--no-heal`. They may have changed
-/// something that outlives the nodes.
+/// Repairs the faults that are still in force when the cluster stops, as after an error or with `--no-heal`.
+/// They may have changed something that outlives the nodes.
 pub async fn repair_all(injector: Arc<Injector>) {
     let last = state(&injector).last.take();
     if let Some(last) = last {
@@ -77,7 +79,8 @@ pub async fn repair_all(injector: Arc<Injector>) {
 /// Repairs a fault on all its nodes, even if that fails on one. The next repair tries those again.
 async fn repair_nodes(injector: &Injector, name: &str) -> Result<Vec<Evidence>, String> {
     let nodes = state(injector).affected.get(name).cloned().unwrap_or_default();
-    let (mut seen, mut errors) = (Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    let mut errors = Vec::new();
     for node in nodes {
         match steps(injector, name, OwnStep::Repair, &[node]).await {
             Ok(shown) => {
@@ -149,7 +152,9 @@ async fn steps(
             .own_step(name, step, *node)
             .await
             .map_err(|why| format!("{node}: {why}"))?;
-        seen.extend((!output.is_empty()).then(|| fact!("printed", "{node}: {output}", node, output)));
+        if !output.is_empty() {
+            seen.push(fact!("printed", "{node}: {output}", node, output));
+        }
     }
     Ok(seen)
 }

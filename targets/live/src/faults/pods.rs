@@ -26,12 +26,15 @@ pub struct Turns {
     settling: Arc<()>,
 }
 
-/// Skips a fault that stops nodes while those of the last one are not back. Otherwise more nodes would be down than the plan says, and a
-/// system could be blamed for what it does not promise to survive.
+/// Skips a fault that stops nodes while those of the last one are not back. Otherwise more nodes would be
+/// down than the plan says, and a system could be blamed for what it does not promise to survive.
 pub fn too_early(injector: &Injector) -> Option<PendingResult> {
     let why = "Kubernetes has not yet brought back the nodes of the last fault";
-    (Arc::strong_count(&injector.pod_turns.settling) > 1)
-        .then(|| at_once(FaultResult::Skipped(why.to_owned())))
+    if Arc::strong_count(&injector.pod_turns.settling) > 1 {
+        Some(at_once(FaultResult::Skipped(why.to_owned())))
+    } else {
+        None
+    }
 }
 
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
@@ -98,7 +101,8 @@ async fn on_thread<T: Send + 'static>(
 /// Stands for the start of nodes that the orchestrator starts. The result is known when they serve clients.
 pub fn await_start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let settling = Arc::clone(&injector.pod_turns.settling);
-    let (injector, nodes) = (Arc::clone(injector), nodes.to_vec());
+    let injector = Arc::clone(injector);
+    let nodes = nodes.to_vec();
     Box::pin(async move {
         let _held = settling;
         let (seen, doubts) = await_serving(&injector, &nodes).await;
@@ -109,7 +113,9 @@ pub fn await_start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult 
 /// Returns the evidence for each of these nodes that serves clients in time, and a doubt for each other.
 async fn await_serving(injector: &Injector, nodes: &[NodeId]) -> (Vec<Evidence>, Vec<String>) {
     let patience = injector.cluster.hosts.orchestrator().map(Orchestrator::patience).unwrap_or_default();
-    let (deadline, mut seen, mut doubts) = (Instant::now() + patience, Vec::new(), Vec::new());
+    let deadline = Instant::now() + patience;
+    let mut seen = Vec::new();
+    let mut doubts = Vec::new();
     let serving = |state: &ProcessState| {
         state.serving.as_ref().filter(|_| state.runs()).and(state.process.as_ref()).map(|it| it.pid)
     };

@@ -1,5 +1,5 @@
-//! Faults of processes: kill, terminate, start, pause and resume. One counts as installed when the kernel reports the
-//! exit or state of the process.
+//! Faults of processes: kill, terminate, start, pause and resume. One counts as installed when the kernel
+//! reports the exit or state of the process.
 
 use super::client_links::AllLinks;
 use super::{Injector, PendingResult, at_once, clocks, conclusion, notes, pods, resource_limits, silence};
@@ -28,13 +28,16 @@ pub type SignalledNodes = Vec<(Arc<Node>, NodeProcess)>;
 /// Sends SIGKILL to the processes of these nodes. The result is known when they have exited.
 pub fn kill(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     // A frozen process does not even react to SIGKILL.
-    nodes.iter().for_each(|id| injector.resource_limits.thaw(*id));
+    for id in nodes.iter() {
+        injector.resource_limits.thaw(*id);
+    }
     let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "already down", |node| node.kill());
     if signalled.is_empty() {
         return at_once(FaultResult::skipped(&skipped));
     }
     Box::pin(async move {
-        let (mut seen, mut doubts) = (notes(skipped), Vec::new());
+        let mut seen = notes(skipped);
+        let mut doubts = Vec::new();
         for (node, process) in signalled {
             let subject = format!("{}, process {},", node.id(), process.pid);
             match process.clone().wait_for_exit(EXIT_TIMEOUT).await {
@@ -52,15 +55,19 @@ pub fn kill(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
 /// Terminates these nodes (SIGTERM), and kills those that have not exited after [`SIGNAL_TIMEOUT`].
 pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     // A frozen process does not react to SIGTERM.
-    nodes.iter().for_each(|id| injector.resource_limits.thaw(*id));
+    for id in nodes.iter() {
+        injector.resource_limits.thaw(*id);
+    }
     let (signalled, skipped) =
         signal_nodes(&injector.cluster, nodes, "paused or already down", |node| node.terminate());
     if signalled.is_empty() {
         return at_once(FaultResult::skipped(&skipped));
     }
-    let (sent, hosts) = (Instant::now(), Arc::clone(&injector.cluster.hosts));
+    let sent = Instant::now();
+    let hosts = Arc::clone(&injector.cluster.hosts);
     Box::pin(async move {
-        let (mut seen, mut doubts) = (notes(skipped), Vec::new());
+        let mut seen = notes(skipped);
+        let mut doubts = Vec::new();
         for (node, process) in signalled {
             let subject = format!("{}, process {},", node.id(), process.pid);
             let (signal, patience) =
@@ -94,8 +101,9 @@ fn exit(node: &Node, process: &NodeProcess, end: ExitStatus, text: String) -> Ev
     exited.with("status", &end.code()).with("signal", &end.signal())
 }
 
-/// Starts those of these nodes that are down, and applies their clock faults and resource limits again. The result is known
-/// when they serve clients. It is doubtful if that takes too long, but clients use such a node as soon as it is ready.
+/// Starts those of these nodes that are down, and applies their clock faults and resource limits again. The
+/// result is known when they serve clients. It is doubtful if that takes too long, but clients use such a
+/// node as soon as it is ready.
 pub async fn start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     match injector.cluster.hosts.orchestrator() {
         Some(_) => pods::await_start(injector, nodes),
@@ -104,7 +112,9 @@ pub async fn start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult 
 }
 
 async fn start_processes(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
-    let (mut started, mut doubts, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
+    let mut started = Vec::new();
+    let mut doubts = Vec::new();
+    let mut skipped = Vec::new();
     for node in nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)) {
         skipped.extend(silence::end(&injector.cluster, node).await);
         match node.start(injector.cluster.members.joined_cluster(node.id())).await {
@@ -132,7 +142,9 @@ async fn start_processes(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingR
             match node.wait_until_serving(pid, injector.cluster.system.start_timeout()).await {
                 Ok(status) => {
                     injector.data_corruption.record_serving(node.id());
-                    let (node, pid, term) = (node.id(), pid.as_raw(), status.term);
+                    let node = node.id();
+                    let pid = pid.as_raw();
+                    let term = status.term;
                     let is_other = injector.cluster.system.starts_other_programs();
                     let state =
                         if is_other { "is ready".to_owned() } else { format!("serves in term {term}") };
@@ -164,8 +176,8 @@ async fn start_processes(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingR
     })
 }
 
-/// Takes the place of the restart policies of containers, which would also end kills, and takes over the processes that an
-/// orchestrator has started. It runs until it is cancelled.
+/// Takes the place of the restart policies of containers, which would also end kills, and takes over the
+/// processes that an orchestrator has started. It runs until it is cancelled.
 pub async fn restart_exited(injector: Arc<Injector>) {
     let hosts = &injector.cluster.hosts;
     while hosts.are_external() {
@@ -201,7 +213,8 @@ async fn take_over(injector: Arc<Injector>, node: Arc<Node>) {
     }
 }
 
-/// Waits until a node that was not ready in time serves clients, or until its process `pid` exits or is killed.
+/// Waits until a node that was not ready in time serves clients, or until its process `pid` exits or is
+/// killed.
 async fn wait_for_late_start(injector: Arc<Injector>, node: Arc<Node>, pid: Pid) {
     if node.wait_until_serving(pid, LATE_START_TIMEOUT).await.is_err() {
         return;
@@ -215,8 +228,8 @@ async fn wait_for_late_start(injector: Arc<Injector>, node: Arc<Node>, pid: Pid)
     }
 }
 
-/// Ends a repair: starts these nodes, which are down because of the fault, and those whose last start failed. `seen` and
-/// `doubts` are what the repair has shown so far.
+/// Ends a repair: starts these nodes, which are down because of the fault, and those whose last start failed.
+/// `seen` and `doubts` are what the repair has shown so far.
 pub async fn start_after_repair(
     injector: &Arc<Injector>,
     mut nodes: Vec<NodeId>,
@@ -240,7 +253,8 @@ pub async fn start_after_repair(
     })
 }
 
-/// Stops the processes of these nodes with SIGSTOP. The result is known when the kernel reports them as stopped.
+/// Stops the processes of these nodes with SIGSTOP. The result is known when the kernel reports them as
+/// stopped.
 pub async fn pause(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let turn = Arc::clone(&injector.pausing).lock_owned().await;
     let stop = |node: &Node| {
@@ -253,7 +267,8 @@ pub async fn pause(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult 
     check_stopped(signalled, skipped, true, turn)
 }
 
-/// Resumes the paused processes of these nodes with SIGCONT. The result is known when the kernel reports them as running.
+/// Resumes the paused processes of these nodes with SIGCONT. The result is known when the kernel reports them
+/// as running.
 pub async fn resume(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let turn = Arc::clone(&injector.pausing).lock_owned().await;
     let resume_process =
@@ -272,7 +287,9 @@ fn check_stopped(
         return at_once(FaultResult::skipped(&skipped));
     }
     Box::pin(async move {
-        let (mut seen, mut doubts, deadline) = (notes(skipped), Vec::new(), Instant::now() + SIGNAL_TIMEOUT);
+        let mut seen = notes(skipped);
+        let mut doubts = Vec::new();
+        let deadline = Instant::now() + SIGNAL_TIMEOUT;
         for (node, NodeProcess { pid, .. }) in signalled {
             let mut is_stopped = node.is_stopped(pid).await;
             while is_stopped == Some(!stopped) && Instant::now() < deadline {
@@ -303,16 +320,17 @@ fn check_stopped(
     })
 }
 
-/// Calls `signal` for each of these nodes. `signal` returns the process that it sent a signal to; `None` if the node's state
-/// ruled that out. Returns the nodes with these processes and, for each other node, the reason: `None` becomes
-/// "n1 was {otherwise}".
+/// Calls `signal` for each of these nodes. `signal` returns the process that it sent a signal to; `None` if
+/// the node's state ruled that out. Returns the nodes with these processes and, for each other node, the
+/// reason: `None` becomes "n1 was {otherwise}".
 pub fn signal_nodes(
     cluster: &ClusterState,
     nodes: &[NodeId],
     otherwise: &str,
     signal: impl Fn(&Node) -> Result<Option<NodeProcess>, String>,
 ) -> (SignalledNodes, Vec<String>) {
-    let (mut signalled, mut skipped) = (Vec::new(), Vec::new());
+    let mut signalled = Vec::new();
+    let mut skipped = Vec::new();
     for node in nodes.iter().filter_map(|id| cluster.nodes.get(id)) {
         match signal(node) {
             Ok(Some(process)) => signalled.push((Arc::clone(node), process)),
@@ -336,9 +354,12 @@ mod tests {
 
     #[test]
     fn a_node_that_was_not_ready_in_time_after_a_fault_serves_clients_later() {
-        let (directory, rng, id) = (tempfile::tempdir().unwrap(), Rng::new(1), NodeId(1));
+        let directory = tempfile::tempdir().unwrap();
+        let rng = Rng::new(1);
+        let id = NodeId(1);
         let (runtime, hosts) = LocalPlatform.set_up(&[id], Framing::Opaque, &rng).unwrap();
-        let (system, (events, _receiver)) = (Arc::new(SlowSystem::default()), mpsc::channel());
+        let system = Arc::new(SlowSystem::default());
+        let (events, _receiver) = mpsc::channel();
         let cluster =
             ClusterState::set_up(system, hosts, (&[id], &[]), directory.path(), &rng, false, events).unwrap();
         let cluster = Arc::new(cluster);

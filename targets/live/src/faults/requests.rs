@@ -30,8 +30,8 @@ fn check(platform: &dyn Platform) -> Result<(), String> {
 
 /// Returns what a fault does to a request that it hits; `None` for an unknown variant.
 pub fn failure_of(fault: &OpenFault) -> Option<(Tampering, Status)> {
-    let (code, text) =
-        (number(fault, "code").unwrap_or(503), |name: &str| fault.parameters.get(name)?.as_str());
+    let code = number(fault, "code").unwrap_or(503);
+    let text = |name: &str| fault.parameters.get(name)?.as_str();
     let tampering = match fault.variant.as_deref()? {
         "list" => Tampering::List,
         "lose" => Tampering::LoseRequest,
@@ -85,7 +85,8 @@ fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering) -> Rule {
         after_bytes: number(fault, "bytes").unwrap_or(0),
     };
 
-    let (nth, share) = (number(fault, "nth").unwrap_or(1), number(fault, "share"));
+    let nth = number(fault, "nth").unwrap_or(1);
+    let share = number(fault, "share");
     let times = number(fault, "times").unwrap_or(if share.is_some() { u32::MAX } else { 1 });
     let share = (share.unwrap_or(1000), number(fault, "seed").unwrap_or(0));
     let status = failure_of(fault).map(|it| it.1).unwrap_or_default();
@@ -114,7 +115,8 @@ async fn follow(injector: Arc<Injector>, (number, scope): (u64, Scope), mut hits
     hits
 }
 
-/// Sends a request again, on a connection of its own. Returns whether the server has answered; `None` if it was not sent.
+/// Sends a request again, on a connection of its own. Returns whether the server has answered; `None` if it
+/// was not sent.
 async fn send_copy(injector: &Injector, hit: &Hit) -> Option<bool> {
     let server = injector.cluster.hosts.open_endpoint(hit.server.into()).ok()?;
     let mut stream = timeout(COPY_TIMEOUT, TcpStream::connect(server.address)).await.ok()?.ok()?;
@@ -138,7 +140,9 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit) -> Evidence {
     );
 
     let request = hit.request.as_ref().map(ToString::to_string).unwrap_or_default();
-    let (caller, server, port) = (node(hit.caller.ip()), node(hit.server.ip()), hit.server.port());
+    let caller = node(hit.caller.ip());
+    let server = node(hit.server.ip());
+    let port = hit.server.port();
     if let Some(outcome) = hit.spared {
         let why = match outcome {
             Outcome::Refused => "the server has refused it",

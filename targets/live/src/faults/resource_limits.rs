@@ -14,8 +14,8 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-/// Limits the CPU time or memory of nodes, or freezes them, and records these limits so that they also apply after a
-/// restart. All methods may block briefly.
+/// Limits the CPU time or memory of nodes, or freezes them, and records these limits so that they also apply
+/// after a restart. All methods may block briefly.
 pub struct ResourceLimits {
     /// Sets and removes the limits.
     control: Arc<dyn NodeControl>,
@@ -36,9 +36,9 @@ impl ResourceLimits {
         ResourceLimits { control, limits: Mutex::default() }
     }
 
-    /// Limits a resource of a node, in place of an earlier limit of any resource. `pid` is the node's process, whose
-    /// descendants are limited as well, and `pressure` says which resource is limited, and how far. Returns the kernel's
-    /// statistics of the node's control group at that moment.
+    /// Limits a resource of a node, in place of an earlier limit of any resource. `pid` is the node's
+    /// process, whose descendants are limited as well, and `pressure` says which resource is limited, and how
+    /// far. Returns the kernel's statistics of the node's control group at that moment.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -56,12 +56,14 @@ impl ResourceLimits {
         limited
     }
 
-    /// Returns the current limit of a node, which also applies after a restart; `None` if no resource of it is limited.
+    /// Returns the current limit of a node, which also applies after a restart; `None` if no resource of it
+    /// is limited.
     pub fn of(&self, node: NodeId) -> Option<Pressure> {
         self.lock().get(&node).filter(|limit| limit.lasts).map(|limit| limit.pressure)
     }
 
-    /// Returns the kernel's current statistics of a node's control group; `None` if no resource of the node is limited.
+    /// Returns the kernel's current statistics of a node's control group; `None` if no resource of the node
+    /// is limited.
     ///
     /// # Errors
     /// If the group no longer exists.
@@ -83,8 +85,8 @@ impl ResourceLimits {
         }
     }
 
-    /// Removes all limits. Returns each limited node with its limit, and whether that could be removed. If not, the next
-    /// call tries again.
+    /// Removes all limits. Returns each limited node with its limit, and whether that could be removed. If
+    /// not, the next call tries again.
     pub fn remove_all(&self) -> Vec<(NodeId, Pressure, Result<(), String>)> {
         let limits = self.lock().clone();
         let remove = |(node, limit): (NodeId, NodeLimit)| (node, limit.pressure, self.remove(node));
@@ -107,15 +109,19 @@ impl ResourceLimits {
     }
 }
 
-/// Checks whether the resources of nodes can be limited on this machine, by limiting a process of this program.
+/// Checks whether the resources of nodes can be limited on this machine, by limiting a process of this
+/// program.
 ///
 /// # Errors
 /// If they cannot: why, and what to do about it.
 pub fn check_support() -> Result<(), String> {
     let probe = RunId::group_name("probe")?;
-    [Pressure::Cpu { permille: 100 }, Pressure::Memory { spare_kib: 1 << 20 }, Pressure::Freeze]
-        .into_iter()
-        .try_for_each(|pressure| cgroup::check_support(&probe, limit(pressure)))
+    for pressure in
+        [Pressure::Cpu { permille: 100 }, Pressure::Memory { spare_kib: 1 << 20 }, Pressure::Freeze]
+    {
+        cgroup::check_support(&probe, limit(pressure))?;
+    }
+    Ok(())
 }
 
 fn limit(pressure: Pressure) -> Limit {
@@ -131,7 +137,8 @@ const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Limits the CPU time or memory of these nodes, or freezes them, as `pressure` says.
 pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: Pressure) -> PendingResult {
-    let (mut limited, mut skipped) = (Vec::new(), Vec::new());
+    let mut limited = Vec::new();
+    let mut skipped = Vec::new();
     for node in nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)) {
         match limit_node(injector, node, pressure).await {
             Ok(before) => limited.push((node.id(), before)),
@@ -143,8 +150,9 @@ pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: P
     }
     let injector = Arc::clone(injector);
     Box::pin(async move {
-        let (mut seen, mut unaffected, deadline) =
-            (notes(skipped), Vec::new(), Instant::now() + OBSERVATION_TIMEOUT);
+        let mut seen = notes(skipped);
+        let mut unaffected = Vec::new();
+        let deadline = Instant::now() + OBSERVATION_TIMEOUT;
         let count = seen.len();
         for (id, before) in limited {
             match observe_effect(&injector, id, pressure, before, deadline).await {
@@ -161,8 +169,8 @@ pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: P
     })
 }
 
-/// Limits the resources of a restarted node as before the restart. Returns a text that says so, for the result of the
-/// start; `None` if the node had no limit.
+/// Limits the resources of a restarted node as before the restart. Returns a text that says so, for the
+/// result of the start; `None` if the node had no limit.
 ///
 /// # Errors
 /// If the limit cannot be set: a text that says so, for the result of the start.
@@ -198,8 +206,8 @@ async fn observe_effect(
     loop {
         let now = match injector.resource_limits.stats(node) {
             Some(Ok(now)) => now,
-            // A container's control group is removed with the container, also if the kernel has killed that for lack
-            // of memory.
+            // A container's control group is removed with the container, also if the kernel has killed that
+            // for lack of memory.
             Some(Err(why)) => return Err(format!("{node}: {why}")),
             None => return Err(format!("the limit of {node} was removed before it had an effect")),
         };
@@ -216,7 +224,8 @@ async fn observe_effect(
                 ));
             }
             Pressure::Memory { .. } if failed > 0 => {
-                let (used_kib, limit_kib) = (now.usage >> 10, now.most >> 10);
+                let used_kib = now.usage >> 10;
+                let limit_kib = now.most >> 10;
                 return Ok(fact!(
                     "out-of-memory",
                     "{node} uses {used_kib} of {limit_kib} KiB, and failed to get more {failed} times so far",
@@ -249,7 +258,9 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
         Ok(limited) => limited,
         Err(panic) => return at_once(FaultResult::Doubtful(format!("{panic}; please report this bug"))),
     };
-    let (mut seen, mut doubts, mut killed_by_limit) = (Vec::new(), Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    let mut doubts = Vec::new();
+    let mut killed_by_limit = Vec::new();
     if limited.is_empty() {
         seen.push(fact!("nothing-to-do", "no node had a resource limit"));
     }
@@ -274,7 +285,9 @@ mod tests {
     #[test]
     fn a_limit_that_could_not_be_removed_is_removed_by_the_next_attempt() {
         let (requests, control) = RefusingControl::new();
-        let (limits, node, pid) = (ResourceLimits::new(control), NodeId(1), Pid::from_raw(7));
+        let limits = ResourceLimits::new(control);
+        let node = NodeId(1);
+        let pid = Pid::from_raw(7);
         limits.limit(node, pid, Pressure::Freeze).unwrap();
         requests.refuse(true);
         limits.thaw(node);

@@ -1,13 +1,16 @@
-//! What the network shows of a power cut: the node sends and answers nothing, and has forgotten its connections when it is back.
+//! What the network shows of a power cut: the node sends and answers nothing, and has forgotten its
+//! connections when it is back.
 //!
-//! A kill alone would not do that, because the kernel closes the connections of a killed process and refuses new ones.
+//! A kill alone would not do that, because the kernel closes the connections of a killed process and refuses
+//! new ones.
 
 use crate::cluster_state::ClusterState;
 use crate::node::{Node, ProcessState};
 use history::NodeId;
 use std::sync::Once;
 
-/// Silences those of these nodes that run; they must be killed next. Returns, for the evidence of the fault, where that is not possible.
+/// Silences those of these nodes that run; they must be killed next. Returns, for the evidence of the fault,
+/// where that is not possible.
 pub fn begin(cluster: &ClusterState, nodes: &[NodeId]) -> Vec<String> {
     static WARNING: Once = Once::new();
 
@@ -24,14 +27,15 @@ pub fn begin(cluster: &ClusterState, nodes: &[NodeId]) -> Vec<String> {
     limits
 }
 
-/// Ends the silence of a node that is about to be started, if it is silent. Returns, for the evidence of the start, why its
-/// connections could not be forgotten.
+/// Ends the silence of a node that is about to be started, if it is silent. Returns, for the evidence of the
+/// start, why its connections could not be forgotten.
 pub async fn end(cluster: &ClusterState, node: &Node) -> Option<String> {
     static WARNING: Once = Once::new();
 
     // A power cut blocks starts until the node's process has ended.
     let _cut_is_complete = node.block_starts().await;
-    let (id, why) = (node.id(), cluster.hosts.end_silence(node.id()).err()?);
+    let id = node.id();
+    let why = cluster.hosts.end_silence(node.id()).err()?;
 
     let limit = format!("{id} may still close the connections that it had before the power cut: {why}");
     WARNING.call_once(|| tracing::warn!("{limit}"));

@@ -1,4 +1,5 @@
-//! What the faults of requests and of connections share: whose connections they concern, and how their segments are reached.
+//! What the faults of requests and of connections share: whose connections they concern, and how their
+//! segments are reached.
 
 use super::namespaces::{in_namespaces, new_number, view};
 use crate::cluster_state::ClusterState;
@@ -26,7 +27,8 @@ pub fn check_queue(is_on_this_kernel: bool) -> Result<(), String> {
     if is_on_this_kernel { OF_KERNEL.clone() } else { Ok(()) }
 }
 
-/// The connections that a fault concerns. Those with anything else, such as a database of the user, are not ours to touch.
+/// The connections that a fault concerns. Those with anything else, such as a database of the user, are not
+/// ours to touch.
 pub struct Scope {
     /// The callers of each server.
     pub callers: BTreeMap<NodeId, Vec<End>>,
@@ -38,7 +40,8 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// Returns the connections that the nodes of a fault accept: on its links, or else from all other nodes and the clients.
+    /// Returns the connections that the nodes of a fault accept: on its links, or else from all other nodes
+    /// and the clients.
     pub fn of(cluster: &ClusterState, fault: &OpenFault) -> Result<Scope, Box<dyn Error>> {
         let links = fault
             .parameters
@@ -124,7 +127,8 @@ pub fn install(cluster: &ClusterState, scope: &Scope, rule: Rule) -> Result<u64,
     in_namespaces(cluster, NamespaceRequest::Tamper { number, rule, servers }).map(|()| number)
 }
 
-/// Returns what the rule with this number has affected since the last call. With `ends`, it also ends the rule.
+/// Returns what the rule with this number has affected since the last call. With `ends`, it also ends the
+/// rule.
 pub fn take_hits(cluster: &ClusterState, number: u64, ends: bool) -> Vec<Hit> {
     match cluster.hosts.simulation() {
         Some(simulation) => simulation.take_hits(number, ends),

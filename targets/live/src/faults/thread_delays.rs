@@ -1,7 +1,7 @@
 //! Delays single threads of the nodes at random moments, so that other threads overtake them.
 //!
-//! On its own, a thread is rarely interrupted between two instructions that must not be separated. Here each thread is
-//! interrupted after a random time of execution, and stands still while the others go on.
+//! On its own, a thread is rarely interrupted between two instructions that must not be separated. Here each
+//! thread is interrupted after a random time of execution, and stands still while the others go on.
 
 use crate::cluster_state::ClusterState;
 use crate::node::Node;
@@ -50,7 +50,8 @@ impl ThreadDelays {
                 .advise("Only root may do so, unless kernel.perf_event_paranoid is 2 or less (sysctl).")
         };
         ExecutionTimer::new(0).map_err(failed)?;
-        let (stop, next_rng) = (Arc::new(AtomicBool::new(false)), Arc::default());
+        let stop = Arc::new(AtomicBool::new(false));
+        let next_rng = Arc::default();
         let delays = DelayLoop {
             starts_other_programs: cluster.system.starts_other_programs(),
             nodes: cluster.nodes.values().cloned().collect(),
@@ -129,7 +130,9 @@ impl DelayLoop {
             sleep(pause);
             // Other timers that have ended meanwhile do not show what their threads do now.
             let late = self.wait_for_timers(Duration::ZERO);
-            interrupted.into_iter().chain(late).for_each(|id| self.restart_timer(id));
+            for id in interrupted.into_iter().chain(late) {
+                self.restart_timer(id);
+            }
             if held.is_err() {
                 return;
             }
@@ -187,7 +190,9 @@ impl DelayLoop {
         let results: Vec<(u32, PollFlags)> = self.threads.keys().copied().zip(results).collect();
         // The others have exited.
         let exited = results.iter().filter(|(_, result)| !result.is_empty() && !result.contains(readable));
-        exited.for_each(|(id, _)| drop(self.threads.remove(id)));
+        for (id, _) in exited {
+            drop(self.threads.remove(id));
+        }
         results.into_iter().filter(|(_, result)| result.contains(readable)).map(|(id, _)| id).collect()
     }
 }

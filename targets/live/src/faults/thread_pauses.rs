@@ -20,11 +20,17 @@ fn check(platform: &dyn Platform) -> Result<(), String> {
 
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
     let simulation = injector.cluster.hosts.simulation();
-    fault.nodes.iter().for_each(|node| simulation.iter().for_each(|it| it.pause_thread(*node)));
+    for node in fault.nodes.iter() {
+        for it in simulation.iter() {
+            it.pause_thread(*node);
+        }
+    }
 
     let injector = Arc::clone(injector);
     Box::pin(async move {
-        let (mut seen, mut idle, mut watched) = (Vec::new(), Vec::new(), Watched::default());
+        let mut seen = Vec::new();
+        let mut idle = Vec::new();
+        let mut watched = Watched::default();
         for node in fault.nodes {
             let paused = || injector.cluster.hosts.simulation()?.paused_thread(node);
             while paused().is_none() && watched.0 < OBSERVATION_TIMEOUT {

@@ -1,5 +1,5 @@
-//! How long nothing has happened to a cluster. In the simulator, a request of a status costs as much as several operations, so a calm
-//! cluster gets fewer.
+//! How long nothing has happened to a cluster. In the simulator, a request of a status costs as much as
+//! several operations, so a calm cluster gets fewer.
 
 use std::time::Duration;
 use tokio::sync::watch;

@@ -1,6 +1,8 @@
-//! Finds the message of a panic at the end of a log. The runtimes of Go and Rust print further lines after it, which name no cause.
+//! Finds the message of a panic at the end of a log. The runtimes of Go and Rust print further lines after
+//! it, which name no cause.
 
-/// Returns the message with which a program has ended, if the log ends with what its runtime prints after that.
+/// Returns the message with which a program has ended, if the log ends with what its runtime prints after
+/// that.
 pub fn message(log: &str) -> Option<String> {
     // The last line may be that of the supervisor.
     let ends_with = |is_end: fn(&str) -> bool| log.lines().rev().take(2).any(is_end);

@@ -20,7 +20,8 @@ pub struct ProcessState {
     pub starting: bool,
     /// The node's process; `None` before it is started and after it was reaped.
     pub process: Option<NodeProcess>,
-    /// Whether this program killed or terminated the node's last process, so that the node is down on purpose.
+    /// Whether this program killed or terminated the node's last process, so that the node is down on
+    /// purpose.
     pub killed: bool,
     /// Whether this program sent SIGTERM to the node's last process, so that a regular exit is expected.
     pub terminated: bool,
@@ -30,11 +31,13 @@ pub struct ProcessState {
     pub start_failed: bool,
     /// The node's addresses and last status; `None` until it serves clients.
     pub serving: Option<Serving>,
-    /// The exit status of the node's last process; `None` if that has not exited, or if its status is unknown.
+    /// The exit status of the node's last process; `None` if that has not exited, or if its status is
+    /// unknown.
     pub exit_status: Option<ExitStatus>,
 }
 
-/// A handle of one process of a node. After that process has exited, the handle still refers to it and not to the next.
+/// A handle of one process of a node. After that process has exited, the handle still refers to it and not to
+/// the next.
 #[derive(Debug, Clone)]
 pub struct NodeProcess {
     /// The PID of the process, which is also the id of its process group.
@@ -52,8 +55,8 @@ pub struct Serving {
     pub(super) control: SocketAddr,
     /// The node's last status; `None` if the node did not answer the last request for it.
     pub status: Option<NodeStatus>,
-    /// How far the node's wall clock was ahead of this machine's when the node last reported it; `None` if it never
-    /// did.
+    /// How far the node's wall clock was ahead of this machine's when the node last reported it; `None` if it
+    /// never did.
     pub wall_clock_offset: Option<WallClockOffset>,
 }
 
@@ -68,8 +71,8 @@ impl ProcessState {
         self.process.as_ref().is_some_and(|process| process.pid == pid)
     }
 
-    /// Signals the process by `send`, if there is one and `mark` returns true; `mark` also updates this state. Returns the
-    /// process, or `None` if it was not signalled.
+    /// Signals the process by `send`, if there is one and `mark` returns true; `mark` also updates this
+    /// state. Returns the process, or `None` if it was not signalled.
     ///
     /// # Errors
     /// If `send` fails. Then this state is as before.
@@ -78,7 +81,8 @@ impl ProcessState {
         mark: impl FnOnce(&mut ProcessState) -> bool,
         send: impl FnOnce(Pid) -> io::Result<()>,
     ) -> io::Result<Option<NodeProcess>> {
-        let (before, process) = ((self.killed, self.terminated, self.paused), self.process.clone());
+        let before = (self.killed, self.terminated, self.paused);
+        let process = self.process.clone();
         let Some(process) = process.filter(|_| mark(self)) else { return Ok(None) };
         match send(process.pid) {
             Ok(()) => Ok(Some(process)),
@@ -91,8 +95,8 @@ impl ProcessState {
 }
 
 impl NodeProcess {
-    /// Waits until the process exits, and returns its exit status; `None` if that takes longer than `limit`, or if the
-    /// status is unknown.
+    /// Waits until the process exits, and returns its exit status; `None` if that takes longer than `limit`,
+    /// or if the status is unknown.
     pub async fn wait_for_exit(mut self, limit: Duration) -> Option<ExitStatus> {
         let ended = timeout(limit, self.end.wait_for(Option::is_some)).await;
         *ended.ok()?.ok()?

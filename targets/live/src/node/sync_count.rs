@@ -5,7 +5,8 @@ use linux::sync_counter::SyncCounter;
 /// The number of times that a node has synced a file to disk.
 #[derive(Debug, Default)]
 pub struct SyncCount {
-    /// Whether syncs are counted. The kernel's tracepoints slow down the system calls of all processes a little.
+    /// Whether syncs are counted. The kernel's tracepoints slow down the system calls of all processes a
+    /// little.
     pub enabled: bool,
     /// The syncs of processes that have ended.
     past: u64,

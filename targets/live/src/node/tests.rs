@@ -19,7 +19,8 @@ struct Bench {
 impl Bench {
     fn new() -> Bench {
         let directory = tempfile::tempdir().unwrap();
-        let (id, place) = (NodeId(1), directory.path());
+        let id = NodeId(1);
+        let place = directory.path();
         let (runtime, hosts) = LocalPlatform.set_up(&[id], Framing::Opaque, &Rng::new(1)).unwrap();
         let Placement { peers, listen, ports, parent } = hosts.placement(id);
         let config = NodeConfig {
@@ -36,7 +37,8 @@ impl Bench {
             ports,
             parent,
         };
-        let (control, (events, _)) = (Arc::clone(&hosts).node_control(), mpsc::channel());
+        let control = Arc::clone(&hosts).node_control();
+        let (events, _) = mpsc::channel();
         let node = Node::new(config, place.join("node.log"), Arc::new(Sleeper(60)), hosts, control, events);
         Bench { runtime, node: Arc::new(node), _directory: directory }
     }

@@ -15,12 +15,14 @@ pub struct WallClockOffset {
 }
 
 impl WallClockOffset {
-    /// Waits for the response to `request`, a node's status, and compares the wall clock in it with this machine's.
-    /// Returns the status, or `None` if the node did not answer, and the comparison, or `None` if the status has no clock.
+    /// Waits for the response to `request`, a node's status, and compares the wall clock in it with this
+    /// machine's. Returns the status, or `None` if the node did not answer, and the comparison, or `None` if
+    /// the status has no clock.
     pub async fn measure(
         request: impl Future<Output = Option<NodeStatus>>,
     ) -> (Option<NodeStatus>, Option<WallClockOffset>) {
-        let (wall, begin) = (SystemTime::now(), Instant::now());
+        let wall = SystemTime::now();
+        let begin = Instant::now();
         let status = request.await;
         let half_round_trip = begin.elapsed() / 2;
         let compare = |status: NodeStatus| {
@@ -31,8 +33,8 @@ impl WallClockOffset {
         (status.clone(), status.and_then(compare))
     }
 
-    /// Converts this to the form in which the harness records clocks. `node` is the node that the clock belongs to, and
-    /// `began` is when the clock of the history was at zero.
+    /// Converts this to the form in which the harness records clocks. `node` is the node that the clock
+    /// belongs to, and `began` is when the clock of the history was at zero.
     pub fn to_clock_reading(self, node: NodeId, began: Instant) -> ClockReading {
         let within_ns = u64::try_from(self.half_round_trip.as_nanos()).unwrap_or(u64::MAX);
         let time = Time::ZERO + self.at.saturating_duration_since(began);

@@ -1,8 +1,8 @@
 //! Runs clusters of the toy system with every node in its own namespaces. All tests run twice: as root, and
 //! as an ordinary user.
 //!
-//! A process can enter a user namespace only while it has a single thread. So this program runs its tests itself, one
-//! after the other.
+//! A process can enter a user namespace only while it has a single thread. So this program runs its tests
+//! itself, one after the other.
 
 #![expect(clippy::unwrap_used, reason = "a failed test should report the line")]
 
@@ -48,7 +48,8 @@ fn main() -> ExitCode {
     tiers::run_in_main_thread("needs root and network namespaces", tests)
 }
 
-/// Runs a test as an ordinary user, with copies of this program and of the toy, because the originals may not be readable.
+/// Runs a test as an ordinary user, with copies of this program and of the toy, because the originals may not
+/// be readable.
 fn run_as_ordinary_user(test: &str) {
     const NOBODY: u32 = 65534;
     let place = TempDir::new().unwrap();

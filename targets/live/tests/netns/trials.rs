@@ -25,8 +25,8 @@ fn five() -> Bench<NetnsCluster> {
     Bench::start(5)
 }
 
-/// Returns what a cluster might leave behind on this machine: network interfaces, mounts on `/proc`, and open network
-/// namespaces. Only names of this program are listed, because others may use this machine.
+/// Returns what a cluster might leave behind on this machine: network interfaces, mounts on `/proc`, and open
+/// network namespaces. Only names of this program are listed, because others may use this machine.
 fn traces() -> (Vec<String>, usize, BTreeSet<PathBuf>) {
     let links = fs::read_to_string("/proc/self/net/dev").unwrap();
     let links = links.lines().filter_map(|line| line.split_once(':')).map(|(name, _)| name.trim().to_owned());
@@ -85,7 +85,9 @@ pub fn own_namespaces() {
     assert_eq!(during.2.len(), before.2.len() + 6, "the network namespaces of five nodes and the hub");
     let members = members(bench.directory.path());
     let mut inside = during.2.clone();
-    members.iter().for_each(|number| inside.extend(namespaces(&Path::new("/proc").join(number))));
+    for number in members.iter() {
+        inside.extend(namespaces(&Path::new("/proc").join(number)));
+    }
     assert_eq!(inside.len(), during.2.len() + 15, "each node has three other namespaces");
     let ours = namespaces(Path::new("/proc/self"));
     assert!(inside.is_disjoint(&ours));
@@ -126,15 +128,16 @@ pub fn dropped() {
 }
 
 pub fn killed_controller() {
-    let (before, directory) = (traces(), TempDir::new().unwrap());
+    let before = traces();
+    let directory = TempDir::new().unwrap();
     let mut controller = Command::new(std::env::current_exe().unwrap());
     let mut controller = controller.env(CONTROLLER, directory.path()).spawn().unwrap();
     wait_until(|| directory.path().join("up").exists());
     assert_eq!(processes(directory.path()), 5);
     let mut inside = BTreeSet::new();
-    members(directory.path())
-        .iter()
-        .for_each(|number| inside.extend(namespaces(&Path::new("/proc").join(number))));
+    for number in members(directory.path()).iter() {
+        inside.extend(namespaces(&Path::new("/proc").join(number)));
+    }
     assert_eq!(inside.len(), 20);
     let processes_inside = processes_inside(&inside);
     assert_eq!(processes_inside.len(), 10);
@@ -225,7 +228,8 @@ pub fn unexpected_exit() {
     let mut bench = five();
     let write = Call::Write { key: Key(0), value: Value(666) };
     bench.cluster.invoke(ProcessId(0), NodeId(1), write, CALL_TIMEOUT).unwrap();
-    let (mut outcome, mut exit) = (None, None);
+    let mut outcome = None;
+    let mut exit = None;
     while outcome.is_none() || exit.is_none() {
         match bench.next_event() {
             ClusterEvent::Completed { outcome: traces, .. } => outcome = Some(traces),
@@ -239,7 +243,8 @@ pub fn unexpected_exit() {
 }
 
 pub fn cannot_start() {
-    let (before, directory) = (traces(), TempDir::new().unwrap());
+    let before = traces();
+    let directory = TempDir::new().unwrap();
     let attempt = |program: PathBuf, name: &str| {
         let mut cluster = NetnsCluster::new(Arc::new(Toy { program }), 3, directory.path().join(name), 7);
         cluster.start().unwrap_err().to_string()

@@ -45,7 +45,8 @@ fn logs_in(host: &HostLine, options: &SshOptions) {
 
 /// Host keys are looked up as ssh does, in files that ssh-keyscan and ssh-keygen wrote.
 pub fn host_keys(machines: &Path) {
-    let (host, scratch) = (start(machines), TempDir::new().unwrap());
+    let host = start(machines);
+    let scratch = TempDir::new().unwrap();
     let file = scratch.path().join("known_hosts");
     let path = file.to_str().unwrap();
     let strict = SshOptions { known_hosts: Some(file.clone()), ..options(machines) };
@@ -99,15 +100,18 @@ pub fn host_keys(machines: &Path) {
 
 /// A new host is added to `known_hosts` by the same line that ssh would append.
 pub fn new_hosts(machines: &Path) {
-    let (host, scratch) = (start(machines), TempDir::new().unwrap());
-    let (ours, theirs) = (scratch.path().join("ours"), scratch.path().join("theirs"));
+    let host = start(machines);
+    let scratch = TempDir::new().unwrap();
+    let ours = scratch.path().join("ours");
+    let theirs = scratch.path().join("theirs");
     let old = "# a comment\n\nother.example ssh-rsa AAAA\n# no newline at the end";
     fs::write(&ours, old).unwrap();
     // Versions of ssh before 9.3 append to a last line without a newline.
     fs::write(&theirs, format!("{old}\n")).unwrap();
     let accept = SshOptions { known_hosts: Some(ours.clone()), accept_new_hosts: true, ..options(machines) };
     logs_in(&host, &accept);
-    let (key, theirs_option) = (machines.join("key"), format!("UserKnownHostsFile={}", theirs.display()));
+    let key = machines.join("key");
+    let theirs_option = format!("UserKnownHostsFile={}", theirs.display());
     let ssh = [
         "-F",
         "none",
@@ -123,7 +127,8 @@ pub fn new_hosts(machines: &Path) {
     logs_in(&host, &SshOptions { accept_new_hosts: false, ..accept.clone() });
 
     // Without a file of the user, keys are accepted but not recorded, least of all for every user.
-    let (config, global) = (scratch.path().join("config"), scratch.path().join("global"));
+    let config = scratch.path().join("config");
+    let global = scratch.path().join("global");
     let settings = format!("UserKnownHostsFile none\nGlobalKnownHostsFile {}\n", global.display());
     fs::write(&config, settings).unwrap();
     logs_in(&host, &SshOptions { known_hosts: None, config: Some(config), ..accept });
@@ -186,8 +191,10 @@ pub fn many_keys(machines: &Path) {
 
 /// A key that the server does not know is accepted with a certificate of a trusted authority.
 pub fn certificates(machines: &Path) {
-    let (host, scratch) = (start(machines), TempDir::new().unwrap());
-    let (key, authority) = (scratch.path().join("key"), scratch.path().join("authority"));
+    let host = start(machines);
+    let scratch = TempDir::new().unwrap();
+    let key = scratch.path().join("key");
+    let authority = scratch.path().join("authority");
     make_key(&key, "ed25519", "");
     fs::write(scratch.path().join("known"), scan("ed25519")).unwrap();
     let known = Some(scratch.path().join("known"));
@@ -234,7 +241,8 @@ pub const KEY: &str = "TRIBUNAL_TEST_KEY";
 /// A passphrase is prompted for once: by the program that ssh would use, or on the terminal.
 pub fn passphrases(machines: &Path) {
     let scratch = TempDir::new().unwrap();
-    let (key, program) = (scratch.path().join("key"), scratch.path().join("askpass"));
+    let key = scratch.path().join("key");
+    let program = scratch.path().join("askpass");
     make_key(&key, "ed25519", "open sesame");
     let public = fs::read_to_string(key.with_extension("pub")).unwrap();
     on(1, &format!("echo '{}' >> /etc/ssh/tribunal_users", public.trim()));
@@ -267,7 +275,8 @@ pub fn passphrases(machines: &Path) {
     let mut terminal = Command::new("script");
     terminal.arg("-qec").arg(&copy).arg("/dev/null").env(AGENT, machines).env(KEY, &key);
     let mut terminal = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut shown, mut byte) = (Vec::new(), [0]);
+    let mut shown = Vec::new();
+    let mut byte = [0];
     let mut screen = terminal.stdout.take().unwrap();
     while !shown.ends_with(b"': ") && screen.read(&mut byte).unwrap() == 1 {
         shown.push(byte[0]);

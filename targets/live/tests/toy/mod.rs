@@ -178,8 +178,8 @@ impl<G: Platform + Default> Bench<LiveCluster<G>> {
         self.call(node, Call::Write { key: Key(0), value: Value(value) }, CALL_TIMEOUT)
     }
 
-    /// Connects the next clients to a node. A call that times out before its client is connected has certainly failed, so
-    /// each call with [`SHORT_TIMEOUT`] needs such a client.
+    /// Connects the next clients to a node. A call that times out before its client is connected has
+    /// certainly failed, so each call with [`SHORT_TIMEOUT`] needs such a client.
     pub fn connect_clients(&mut self, node: u16, clients: u32) {
         for _ in 0..clients {
             assert!(self.read(node).is_ok());

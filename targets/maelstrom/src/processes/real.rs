@@ -49,7 +49,8 @@ impl RealProcesses {
     }
 
     fn forward(&self, pid: u32, stream: Option<impl Read + Send + 'static>, wrap: fn(Vec<u8>) -> Output) {
-        let (sender, mut buffer) = (self.outputs.0.clone(), vec![0; 64 << 10]);
+        let sender = self.outputs.0.clone();
+        let mut buffer = vec![0; 64 << 10];
         let Some(mut stream) = stream else { return };
         thread::spawn(move || {
             while let Ok(length @ 1..) = stream.read(&mut buffer)
@@ -66,8 +67,11 @@ impl RealProcesses {
     fn take_exit(&mut self) -> Option<Activity> {
         let (node, status) = self.running.iter_mut().find_map(|(node, running)| {
             let status = running.child.try_wait().ok()??;
-            (running.exited.get_or_insert_with(Instant::now).elapsed() > 2 * POLL_INTERVAL)
-                .then_some((*node, status))
+            if running.exited.get_or_insert_with(Instant::now).elapsed() > 2 * POLL_INTERVAL {
+                Some((*node, status))
+            } else {
+                None
+            }
         })?;
         self.running.remove(&node);
         Some(Activity { node, output: Output::default(), exit: Some(status) })
@@ -95,7 +99,8 @@ impl Processes for RealProcesses {
             .map_err(|error| format!("{}: {error}", program.command[0].display()))?;
         self.forward(child.id(), child.stdout.take(), |data| Output { data, ..Output::default() });
         self.forward(child.id(), child.stderr.take(), |errors| Output { errors, ..Output::default() });
-        let ((input, lines), stdin) = (mpsc::channel::<Vec<u8>>(), child.stdin.take());
+        let (input, lines) = mpsc::channel::<Vec<u8>>();
+        let stdin = child.stdin.take();
         thread::spawn(move || {
             stdin.map(|mut stdin| lines.iter().try_for_each(|line| stdin.write_all(&line)))
         });

@@ -119,7 +119,8 @@ impl Processes for SimulatedProcesses {
     }
 
     fn skew(&mut self, node: NodeId, change: Option<(i64, u32)>) {
-        let (now, machine) = (self.now, self.wake(node));
+        let now = self.now;
+        let machine = self.wake(node);
         let (jump_ms, rate) = change.unwrap_or((0, TRUE_RATE));
         // As on a real machine, the monotonic clock never goes back.
         machine.clock.skew(now, 0, rate);
@@ -133,10 +134,9 @@ impl Processes for SimulatedProcesses {
 
     fn reseed(&mut self, rng: &Rng) {
         self.rng = rng.split("processes");
-        self.machines
-            .iter_mut()
-            .filter_map(|machine| machine.sandbox.as_mut())
-            .for_each(|sandbox| sandbox.reseed(&self.rng));
+        for sandbox in self.machines.iter_mut().filter_map(|machine| machine.sandbox.as_mut()) {
+            sandbox.reseed(&self.rng);
+        }
     }
 
     fn advance(&mut self, until: Time) -> Result<Option<Activity>, (NodeId, String)> {
@@ -150,12 +150,14 @@ impl Processes for SimulatedProcesses {
                 return Ok(None);
             };
             self.now = self.now.max(machine.due);
-            self.disks.iter().for_each(|disks| disks.set_time(self.now.0));
+            for disks in self.disks.iter() {
+                disks.set_time(self.now.0);
+            }
             // No two real machines show the same nanosecond, and programs seed their random numbers with it.
             let wall_offset =
                 (EPOCH_NS as u64 - UPTIME.0 + 97 * u64::from(number)).saturating_add_signed(machine.jumped);
-            let (clocks, mut output) =
-                (Clocks { monotonic: machine.clock.read(self.now).0, wall_offset }, Output::default());
+            let clocks = Clocks { monotonic: machine.clock.read(self.now).0, wall_offset };
+            let mut output = Output::default();
             let Some(sandbox) = &mut machine.sandbox else { continue };
             let state = sandbox.run(clocks, &mut output).map_err(|why| (NodeId(number), why))?;
             self.inexact = self.inexact.take().or_else(|| Some((Some(NodeId(number)), sandbox.inexact()?)));

@@ -11,7 +11,8 @@ use tokio::net::tcp::OwnedWriteHalf;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
-/// Accepts connections from clients and puts their requests into `inbox`, the event queue of the node; never returns.
+/// Accepts connections from clients and puts their requests into `inbox`, the event queue of the node; never
+/// returns.
 pub async fn accept(listener: TcpListener, inbox: EventSender) {
     loop {
         let (stream, address) = listeners::accept(&listener).await;
@@ -42,10 +43,13 @@ async fn serve(stream: TcpStream, inbox: EventSender) -> io::Result<()> {
 
 /// Writes responses until no more can come or the client has disconnected.
 async fn write_responses(mut to_client: OwnedWriteHalf, mut responses: mpsc::UnboundedReceiver<Vec<u8>>) {
-    let (mut batch, mut bytes) = (Vec::new(), Vec::new());
+    let mut batch = Vec::new();
+    let mut bytes = Vec::new();
     while responses.recv_many(&mut batch, 64).await > 0 {
         bytes.clear();
-        batch.drain(..).for_each(|frame| bytes.extend_from_slice(&frame));
+        for frame in batch.drain(..) {
+            bytes.extend_from_slice(&frame);
+        }
         if to_client.write_all(&bytes).await.is_err() {
             return;
         }

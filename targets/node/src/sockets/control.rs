@@ -12,8 +12,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 
-/// Accepts control connections, by which the harness requests status reports and membership changes; never returns. The
-/// requests are put into `inbox`, the event queue of the node. Each new connection renews `lease`.
+/// Accepts control connections, by which the harness requests status reports and membership changes; never
+/// returns. The requests are put into `inbox`, the event queue of the node. Each new connection renews
+/// `lease`.
 pub async fn accept(listener: TcpListener, inbox: EventSender, lease: Lease) {
     loop {
         let (stream, _) = listeners::accept(&listener).await;

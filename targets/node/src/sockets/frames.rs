@@ -5,7 +5,8 @@ use serde::de::DeserializeOwned;
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// Reads the next message from a connection and decodes it; `None` if the other end has closed the connection.
+/// Reads the next message from a connection and decodes it; `None` if the other end has closed the
+/// connection.
 ///
 /// # Errors
 /// If the connection fails or the data cannot be decoded.

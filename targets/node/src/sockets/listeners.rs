@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
-/// Waits for the next connection, and returns it with the address of its other end. An error concerns only one connection or
-/// is temporary (such as too many open files), so it is logged and accepting continues.
+/// Waits for the next connection, and returns it with the address of its other end. An error concerns only
+/// one connection or is temporary (such as too many open files), so it is logged and accepting continues.
 pub async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
@@ -29,7 +29,8 @@ pub struct Listeners {
     pub peers: TcpListener,
     /// The socket for connections from clients.
     pub clients: TcpListener,
-    /// The socket for control connections, by which the harness requests status reports and membership changes.
+    /// The socket for control connections, by which the harness requests status reports and membership
+    /// changes.
     pub control: TcpListener,
 }
 
@@ -43,12 +44,13 @@ impl Listeners {
             let opened = TcpListener::bind((address, port)).await;
             opened.map_err(NodeError::system(format!("listen on {}", SocketAddr::new(address, port))))
         };
-        let (peers, clients) = (open(ports.peers).await?, open(ports.clients).await?);
+        let peers = open(ports.peers).await?;
+        let clients = open(ports.clients).await?;
         Ok(Listeners { peers, clients, control: open(ports.control).await? })
     }
 
-    /// Writes the addresses of the sockets to the file `ready`, by which the harness finds them and detects that the node is
-    /// ready. This is atomic: a reader sees all addresses or no file.
+    /// Writes the addresses of the sockets to the file `ready`, by which the harness finds them and detects
+    /// that the node is ready. This is atomic: a reader sees all addresses or no file.
     ///
     /// # Errors
     /// If the file cannot be written.

@@ -18,14 +18,15 @@ use tokio::time::{sleep, timeout};
 pub const MAX_QUEUED: usize = 1024;
 const RECONNECT_PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a connection may stay without acknowledgements before it is given up. By default TCP waits longer after
-/// every retransmission, so that after a partition of a minute a peer would stay cut off for another half a minute.
+/// How long a connection may stay without acknowledgements before it is given up. By default TCP waits longer
+/// after every retransmission, so that after a partition of a minute a peer would stay cut off for another
+/// half a minute.
 const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Sends the queued frames to a peer until the queue is closed, and reconnects whenever the connection fails. Frames
-/// that were queued without a connection are discarded: the protocols tolerate lost messages and gain nothing from
-/// late ones. `listen` is the address at which this node listens; it also connects from there, so that firewall rules against
-/// the node match.
+/// Sends the queued frames to a peer until the queue is closed, and reconnects whenever the connection fails.
+/// Frames that were queued without a connection are discarded: the protocols tolerate lost messages and gain
+/// nothing from late ones. `listen` is the address at which this node listens; it also connects from there,
+/// so that firewall rules against the node match.
 pub async fn deliver(listen: IpAddr, peer: Peer, mut queue: mpsc::Receiver<Vec<u8>>) {
     let mut pause = RECONNECT_PAUSES.0;
     while !(queue.is_closed() && queue.is_empty()) {
@@ -47,12 +48,12 @@ pub async fn deliver(listen: IpAddr, peer: Peer, mut queue: mpsc::Receiver<Vec<u
     }
 }
 
-/// Connects from the address at which this node listens. By default a machine with several addresses chooses one of
-/// them, and a firewall rule against this node would not match it.
+/// Connects from the address at which this node listens. By default a machine with several addresses chooses
+/// one of them, and a firewall rule against this node would not match it.
 async fn connect(listen: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = if to.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    // A loopback address reaches no other machine, and only a loopback address reaches a port that is forwarded from
-    // this one.
+    // A loopback address reaches no other machine, and only a loopback address reaches a port that is
+    // forwarded from this one.
     let reaches = listen.is_ipv4() == to.is_ipv4() && listen.is_loopback() == to.ip().is_loopback();
     if reaches && !listen.is_unspecified() {
         // The port is chosen on connecting, so that connections to several peers can share one.
@@ -68,7 +69,9 @@ async fn send(stream: TcpStream, queue: &mut mpsc::Receiver<Vec<u8>>) -> io::Res
     let millis = u32::try_from(ACK_TIMEOUT.as_millis()).expect("a second has 1000 ms");
     setsockopt(&stream, sockopt::TcpUserTimeout, &millis)?;
     let (mut from_peer, mut to_peer) = stream.into_split();
-    let (mut batch, mut bytes, mut unexpected) = (Vec::new(), Vec::new(), [0; 1]);
+    let mut batch = Vec::new();
+    let mut bytes = Vec::new();
+    let mut unexpected = [0; 1];
     loop {
         tokio::select! {
             taken = queue.recv_many(&mut batch, 64) => {
@@ -90,12 +93,13 @@ async fn send(stream: TcpStream, queue: &mut mpsc::Receiver<Vec<u8>>) -> io::Res
     }
 }
 
-/// Accepts connections from `nodes`, the nodes of the cluster, and puts their messages into `inbox`, the event queue of this
-/// node; never returns.
+/// Accepts connections from `nodes`, the nodes of the cluster, and puts their messages into `inbox`, the
+/// event queue of this node; never returns.
 pub async fn accept(listener: TcpListener, decode: Decoder, nodes: Vec<NodeId>, inbox: EventSender) {
     loop {
         let (stream, address) = listeners::accept(&listener).await;
-        let (nodes, inbox) = (nodes.clone(), inbox.clone());
+        let nodes = nodes.clone();
+        let inbox = inbox.clone();
         tokio::spawn(async move {
             if let Err(error) = read_messages(stream, decode, &nodes, inbox).await {
                 tracing::info!("closed the connection of the peer at {address}: {error}");

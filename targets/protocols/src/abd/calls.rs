@@ -27,8 +27,8 @@ pub(super) struct Pending {
 enum Phase {
     /// First phase: all nodes are requested to send their versions. The map contains those received so far.
     Query(BTreeMap<NodeId, Version>),
-    /// Second phase: all nodes are requested to store this version. The set contains the nodes that have confirmed that
-    /// they store it or a newer one.
+    /// Second phase: all nodes are requested to store this version. The set contains the nodes that have
+    /// confirmed that they store it or a newer one.
     Propagate(Version, BTreeSet<NodeId>),
 }
 
@@ -49,7 +49,8 @@ impl Pending {
         }
     }
 
-    /// Returns the outcome if the call ends now. Only a write that was sent to other nodes can still take effect.
+    /// Returns the outcome if the call ends now. Only a write that was sent to other nodes can still take
+    /// effect.
     fn outcome_at_time_limit(&self) -> Outcome {
         match (self.write, &self.phase) {
             (Some(_), Phase::Propagate(..)) => {
@@ -98,14 +99,15 @@ impl Abd {
         (majority(self.nodes.len()) - less).max(1)
     }
 
-    /// Returns the call with this execution id, if it is in progress. Responses to an earlier incarnation match no call.
+    /// Returns the call with this execution id, if it is in progress. Responses to an earlier incarnation
+    /// match no call.
     fn pending(&mut self, execution: ExecutionId) -> Option<(u64, &mut Pending)> {
         let pending = self.calls.get_mut(&execution.call).filter(|_| execution.boot == self.boot)?;
         Some((execution.call, pending))
     }
 
-    /// Counts a response to a query. The newest version of a majority is at least as new as anything written or read
-    /// by a call that ended before this one started.
+    /// Counts a response to a query. The newest version of a majority is at least as new as anything written
+    /// or read by a call that ended before this one started.
     pub(super) fn count_query_reply(
         &mut self,
         now: Time,
@@ -125,11 +127,12 @@ impl Abd {
         self.propagate(now, call, newest.tag, newest, out);
     }
 
-    /// Starts the second phase: a write propagates its value with a tag newer than `newest`, a read the version that
-    /// it will return, so that no later read returns an older one.
+    /// Starts the second phase: a write propagates its value with a tag newer than `newest`, a read the
+    /// version that it will return, so that no later read returns an older one.
     fn propagate(&mut self, now: Time, call: u64, newest: Tag, read: Version, out: &mut Output) {
         let no_write_back = self.has(Bug::ReadWithoutWriteBack);
-        let (majority, writer) = (self.majority(), Some(self.me));
+        let majority = self.majority();
+        let writer = Some(self.me);
         let execution = ExecutionId { boot: self.boot, call };
         let Some(pending) = self.calls.get_mut(&call) else { return };
         let version = match pending.write {
@@ -138,8 +141,8 @@ impl Abd {
             }
             None => read,
         };
-        // Nodes that responded with this version store it already. If they are a majority, there is nothing to write
-        // back.
+        // Nodes that responded with this version store it already. If they are a majority, there is nothing
+        // to write back.
         let holders: BTreeSet<NodeId> = match &pending.phase {
             Phase::Query(versions) => {
                 versions.iter().filter(|(_, theirs)| **theirs == version).map(|(from, _)| *from).collect()
@@ -152,8 +155,8 @@ impl Abd {
         if done { self.finish(call, out) } else { self.send_request(now, call, out) }
     }
 
-    /// Counts `from` as a node that stores the propagated version of the call `execution`, or a newer one. Completes the
-    /// call when a majority does.
+    /// Counts `from` as a node that stores the propagated version of the call `execution`, or a newer one.
+    /// Completes the call when a majority does.
     pub(super) fn count_store_reply(&mut self, from: NodeId, execution: ExecutionId, out: &mut Output) {
         let majority = self.majority();
         // Planted bug any-answer-counts: an acknowledgement is counted for the call that has waited longest.
@@ -189,7 +192,8 @@ impl Abd {
             match self.calls.get(&call) {
                 Some(pending) if pending.deadline <= now => {
                     let outcome = match pending.outcome_at_time_limit() {
-                        // Planted bug timeout-reported-as-failure: a write that some nodes may store counts as failed.
+                        // Planted bug timeout-reported-as-failure: a write that some nodes may store counts
+                        // as failed.
                         Outcome::Unknown(UnknownReason::Other(why)) if reports_failure => {
                             Outcome::Fail(FailReason::Other(why))
                         }

@@ -1,19 +1,20 @@
 //! Invariants of the protocol, checked after every step of every node.
 //!
-//! They are checked on a node's memory, which may be ahead of its disk. That causes no false alarm: a write completes
-//! only when a majority has acknowledged it from disk, and nothing else that a node loses in a crash was ever
-//! counted.
+//! They are checked on a node's memory, which may be ahead of its disk. That causes no false alarm: a write
+//! completes only when a majority has acknowledged it from disk, and nothing else that a node loses in a
+//! crash was ever counted.
 
 use super::{Abd, Tag, Version};
 use crate::ClusterInvariants;
 use history::{InvariantViolation, Key, NodeId, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks ABD's invariants in simulations, from the states of all nodes: no node replaces a version by an older one, no
-/// two writes have the same [`Tag`], and a majority stores each completed write.
+/// Checks ABD's invariants in simulations, from the states of all nodes: no node replaces a version by an
+/// older one, no two writes have the same [`Tag`], and a majority stores each completed write.
 #[derive(Debug, Default)]
 pub struct Invariants {
-    /// The last observed tag of each node and register; for a node that is down, the tag at the time of its crash.
+    /// The last observed tag of each node and register; for a node that is down, the tag at the time of its
+    /// crash.
     tags: BTreeMap<(NodeId, Key), Tag>,
     /// The nodes that are up.
     up: BTreeSet<NodeId>,

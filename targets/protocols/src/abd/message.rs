@@ -4,8 +4,9 @@ use super::tag::{ExecutionId, Version};
 use history::Key;
 use serde::{Deserialize, Serialize};
 
-/// A message between ABD nodes. Every response repeats the `execution` of its request, which identifies the sender's
-/// execution of a client's call, so that late or duplicated responses are not counted for another request.
+/// A message between ABD nodes. Every response repeats the `execution` of its request, which identifies the
+/// sender's execution of a client's call, so that late or duplicated responses are not counted for another
+/// request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// First phase of a read or write: requests the version of a register that the receiver stores.
@@ -22,7 +23,8 @@ pub enum Message {
         /// The newest version that the sender has received, or the initial one.
         version: Version,
     },
-    /// Second phase of a read or write: requests that the receiver stores a version, unless it has a newer one.
+    /// Second phase of a read or write: requests that the receiver stores a version, unless it has a newer
+    /// one.
     Store {
         /// Identifies the client's call that the sender executes.
         execution: ExecutionId,
@@ -41,7 +43,8 @@ pub enum Message {
 /// A record that an ABD node writes to disk. All records together, in order, give the node's registers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The node has started. Each [`ExecutionId`] includes the number of starts, so none is used again after a crash.
+    /// The node has started. Each [`ExecutionId`] includes the number of starts, so none is used again after
+    /// a crash.
     Boot {
         /// How often the node has started, this time included.
         number: u64,

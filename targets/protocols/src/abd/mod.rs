@@ -1,62 +1,64 @@
 //! # ABD: registers without a leader
 //!
-//! Registers that any node can read and write, and that never block while a majority of the nodes is up, without a
-//! leader and without consensus. After Attiya, Bar-Noy and Dolev, *Sharing Memory Robustly in Message-Passing
-//! Systems* (Journal of the ACM, 1995), extended to many writers as by Lynch and Shvartsman (*Robust emulation of
-//! shared memory using dynamic quorum-acknowledged broadcasts*, FTCS 1997).
+//! Registers that any node can read and write, and that never block while a majority of the nodes is up,
+//! without a leader and without consensus. After Attiya, Bar-Noy and Dolev, *Sharing Memory Robustly in
+//! Message-Passing Systems* (Journal of the ACM, 1995), extended to many writers as by Lynch and Shvartsman
+//! (*Robust emulation of shared memory using dynamic quorum-acknowledged broadcasts*, FTCS 1997).
 //!
 //! ## Two phases
 //!
-//! Every node stores the newest [`Version`] of each register that it has received: a value and the [`Tag`] of its
-//! write. Tags are totally ordered, and no two writes have the same tag. The node that receives a client's call
-//! executes it in two rounds:
+//! Every node stores the newest [`Version`] of each register that it has received: a value and the [`Tag`] of
+//! its write. Tags are totally ordered, and no two writes have the same tag. The node that receives a
+//! client's call executes it in two rounds:
 //!
-//! 1. **Query.** It requests the versions of all nodes and waits for a majority of responses. Let *m* be the newest
-//!    of them.
-//! 2. **Propagate.** A write creates a new version with a tag greater than that of *m*; a read takes *m* itself. The
-//!    node sends this version to all nodes and waits until a majority stores it or a newer one. Then it responds to
-//!    the client.
+//! 1. **Query.** It requests the versions of all nodes and waits for a majority of responses. Let *m* be the
+//!    newest of them.
+//! 2. **Propagate.** A write creates a new version with a tag greater than that of *m*; a read takes *m*
+//!    itself. The node sends this version to all nodes and waits until a majority stores it or a newer one.
+//!    Then it responds to the client.
 //!
-//! Two majorities share a node. So a query that starts after some call has ended receives that call's version or a
-//! newer one: tags never decrease from a call to one that starts after its end, and they increase if the latter is a
-//! write. This order of tags is a linearization (Lynch, *Distributed Algorithms*, 1996, lemma 13.16).
+//! Two majorities share a node. So a query that starts after some call has ended receives that call's version
+//! or a newer one: tags never decrease from a call to one that starts after its end, and they increase if the
+//! latter is a write. This order of tags is a linearization (Lynch, *Distributed Algorithms*, 1996, lemma
+//! 13.16).
 //!
-//! It is essential that a *read also writes*. A version that a slow or crashed writer has brought to a minority may
-//! be found by one read and not by the next, so the first read must bring it to a majority before it returns. Nodes
-//! that responded to the query with this version store it already; if they are a majority, the second round is
-//! skipped. Reads of registers that are not being written take one round.
+//! It is essential that a *read also writes*. A version that a slow or crashed writer has brought to a
+//! minority may be found by one read and not by the next, so the first read must bring it to a majority
+//! before it returns. Nodes that responded to the query with this version store it already; if they are a
+//! majority, the second round is skipped. Reads of registers that are not being written take one round.
 //!
 //! ## Why not everything is built like this
 //!
-//! There is no election and no outage after one; a node that is slow, paused or partitioned delays no other; nothing
-//! depends on clocks. The price is that registers can be read and written and *nothing else*: a compare-and-set needs
-//! consensus, which is impossible in this way (Herlihy, *Wait-Free Synchronization*, 1991; Fischer, Lynch and
-//! Paterson, 1985), so it is rejected. For the same reason a retried call is executed again: no node can reliably
-//! recognise it. A write that is executed twice may undo writes in between.
+//! There is no election and no outage after one; a node that is slow, paused or partitioned delays no other;
+//! nothing depends on clocks. The price is that registers can be read and written and *nothing else*: a
+//! compare-and-set needs consensus, which is impossible in this way (Herlihy, *Wait-Free Synchronization*,
+//! 1991; Fischer, Lynch and Paterson, 1985), so it is rejected. For the same reason a retried call is
+//! executed again: no node can reliably recognise it. A write that is executed twice may undo writes in
+//! between.
 //!
 //! ## Calls that find no majority
 //!
 //! The node repeats its requests and gives up after a time limit. A read, or a write in its first phase, has
-//! certainly had no effect: it *fails*. A write in its second phase may be stored at some node, and a later read may
-//! complete it: its outcome is *unknown*.
+//! certainly had no effect: it *fails*. A write in its second phase may be stored at some node, and a later
+//! read may complete it: its outcome is *unknown*.
 //!
 //! ## What is persisted, and when
 //!
-//! The paper's nodes never restart; ours do. [`Record::Version`] is persisted before the [`Message::StoreReply`] that
-//! depends on it: an acknowledgement must survive a crash. A node may report a version that it holds only in memory,
-//! because effects are performed in order, so the report waits for the disk. A node counts itself only by its own
-//! response, which it sends to itself like to all others.
+//! The paper's nodes never restart; ours do. [`Record::Version`] is persisted before the
+//! [`Message::StoreReply`] that depends on it: an acknowledgement must survive a crash. A node may report a
+//! version that it holds only in memory, because effects are performed in order, so the report waits for the
+//! disk. A node counts itself only by its own response, which it sends to itself like to all others.
 //!
 //! [`Record::Boot`] numbers the node's incarnations and is durable before any message is sent. It makes an
-//! [`ExecutionId`] identify one call for ever: a response to an earlier incarnation is ignored, and a writer that
-//! crashed after it had brought a tag to a few nodes does not reuse this tag for another value. When there are many
-//! records, they are replaced by the current state.
+//! [`ExecutionId`] identify one call for ever: a response to an earlier incarnation is ignored, and a writer
+//! that crashed after it had brought a tag to a few nodes does not reuse this tag for another value. When
+//! there are many records, they are replaced by the current state.
 //!
 //! ## Where to look
 //!
 //! `calls.rs` the two phases · `tag.rs` tags, executions, versions · `message.rs` messages and records ·
-//! `invariants.rs` the invariants. Comments that begin with `Planted bug` mark every branch where a [`Bug`] can be
-//! planted. `testscripts/abd/` has examples of all this.
+//! `invariants.rs` the invariants. Comments that begin with `Planted bug` mark every branch where a [`Bug`]
+//! can be planted. `testscripts/abd/` has examples of all this.
 //!
 //! ## What we left out
 //!
@@ -82,7 +84,8 @@ use std::collections::BTreeMap;
 /// The effects that a node requests.
 type Output = Vec<Effect<Message, Record>>;
 
-/// A node of the ABD protocol (Attiya, Bar-Noy and Dolev): registers replicated by majorities, without a leader.
+/// A node of the ABD protocol (Attiya, Bar-Noy and Dolev): registers replicated by majorities, without a
+/// leader.
 #[derive(Debug)]
 pub struct Abd {
     me: NodeId,
@@ -123,8 +126,8 @@ impl Protocol for Abd {
         name: "abd",
         about: "ABD: registers replicated by majorities, without a leader; no compare-and-set",
         serves: &[CallKind::Read, CallKind::Write],
-        // Linearizability is a local property: if it holds for each register, it holds for all of them, as long as
-        // each call is about one register.
+        // Linearizability is a local property: if it holds for each register, it holds for all of them, as
+        // long as each call is about one register.
         guarantees: &["linearizable", "strict-serializable"],
         tolerates: TOLERATED_BY_QUORUMS,
         detects_retries: false,
@@ -133,7 +136,9 @@ impl Protocol for Abd {
         &[("held", "query-reply"), ("stored", "store-reply")];
 
     fn boot(me: NodeId, founders: &[NodeId], disk: Vec<Record>, options: Options, _: Time, _: Rng) -> Abd {
-        let (mut boot, mut versions, records) = (0, BTreeMap::new(), disk.len() as u64);
+        let mut boot = 0;
+        let mut versions = BTreeMap::new();
+        let records = disk.len() as u64;
         for record in disk {
             match record {
                 Record::Boot { number } => boot = number,
@@ -180,8 +185,8 @@ impl Protocol for Abd {
         self.calls.values().map(Pending::due).min()
     }
 
-    /// Every node executes the calls that it receives, so each of them counts as a leader, and its incarnations as
-    /// terms.
+    /// Every node executes the calls that it receives, so each of them counts as a leader, and its
+    /// incarnations as terms.
     fn status(&self) -> Status {
         Status {
             role: Role::Leader,
@@ -224,7 +229,8 @@ impl Abd {
         }
     }
 
-    /// Stores a version, unless a newer one is stored already. `written_back` means that it comes from a read.
+    /// Stores a version, unless a newer one is stored already. `written_back` means that it comes from a
+    /// read.
     fn store(&mut self, key: Key, version: Version, written_back: bool, out: &mut Output) {
         let stored = self.version(key).tag;
         let newer = match self.options.bug {

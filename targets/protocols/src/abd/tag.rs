@@ -4,8 +4,8 @@ use history::{NodeId, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Identifies one execution of a client's call among all those of the same node: by how often the node has started, and the
-/// number of the call since the last start.
+/// Identifies one execution of a client's call among all those of the same node: by how often the node has
+/// started, and the number of the call since the last start.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ExecutionId {
     /// How often the node had started when it began the call, that start included.
@@ -14,21 +14,22 @@ pub struct ExecutionId {
     pub call: u64,
 }
 
-/// The tag of a write, which orders the versions of a register. Tags are compared by number, then writer, then the
-/// writer's call, so no two writes have the same tag.
+/// The tag of a write, which orders the versions of a register. Tags are compared by number, then writer,
+/// then the writer's call, so no two writes have the same tag.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Tag {
-    /// One more than the largest number among the versions that a majority returned to the writer; 0 if the register
-    /// was never written.
+    /// One more than the largest number among the versions that a majority returned to the writer; 0 if the
+    /// register was never written.
     pub number: u64,
     /// The node that wrote; `None` if the register was never written.
     pub writer: Option<NodeId>,
-    /// The call that wrote. It is needed because a node may execute two writes at a time, or crash during one and lose
-    /// all memory of it.
+    /// The call that wrote. It is needed because a node may execute two writes at a time, or crash during one
+    /// and lose all memory of it.
     pub execution: ExecutionId,
 }
 
-/// A version of a register: a value, and the tag that orders it. The initial version has no value and the smallest tag.
+/// A version of a register: a value, and the tag that orders it. The initial version has no value and the
+/// smallest tag.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
     /// The tag of the write, which is greater than those of all earlier versions.

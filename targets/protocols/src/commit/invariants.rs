@@ -12,14 +12,14 @@ pub trait HasParticipant {
     fn participant(&self) -> &Participant;
 }
 
-/// Checks the invariants of each node of an atomic commitment protocol in simulations. It does not check that all nodes
-/// decide alike, which some protocols violate by design. A checker decides that from the nodes' ledgers, their lists of
-/// votes and decisions.
+/// Checks the invariants of each node of an atomic commitment protocol in simulations. It does not check that
+/// all nodes decide alike, which some protocols violate by design. A checker decides that from the nodes'
+/// ledgers, their lists of votes and decisions.
 ///
-/// * **Decisions stand** (Bernstein, Hadzilacos and Goodman 1987, §7.3, rule AC2): a node reverses no decision while it
-///   is up.
-/// * **Strict two-phase locking** (the same, §3.5): the transactions that hold locks are exactly those for which the
-///   node has voted yes and has no decision.
+/// * **Decisions stand** (Bernstein, Hadzilacos and Goodman 1987, §7.3, rule AC2): a node reverses no
+///   decision while it is up.
+/// * **Strict two-phase locking** (the same, §3.5): the transactions that hold locks are exactly those for
+///   which the node has voted yes and has no decision.
 #[derive(Debug, Default)]
 pub struct Invariants {
     /// For each node, its decisions since it booted and how many of them have been checked.
@@ -46,7 +46,8 @@ impl<P: Protocol + HasParticipant> ClusterInvariants<P> for Invariants {
         *checked = participant.decided().len();
         let holders = participant.shard.holders();
         if holders != *participant.in_doubt() {
-            let (held, doubt) = (holders.len(), participant.in_doubt().len());
+            let held = holders.len();
+            let doubt = participant.in_doubt().len();
             return violated(
                 "locks are held until the decision, and no longer",
                 "Bernstein, Hadzilacos and Goodman 1987, §3.5",

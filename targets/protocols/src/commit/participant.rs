@@ -1,5 +1,6 @@
-//! One node as a participant, which the literature on atomic commitment calls a *site*: its keys, its votes, the
-//! clients that wait for it, and its *ledger*, the list of its steps in each transaction, which a checker reads.
+//! One node as a participant, which the literature on atomic commitment calls a *site*: its keys, its votes,
+//! the clients that wait for it, and its *ledger*, the list of its steps in each transaction, which a checker
+//! reads.
 
 use super::record::{Record, RecordKind};
 use super::shard::{MopResults, Shard};
@@ -24,7 +25,8 @@ pub enum TxnState {
 }
 
 impl TxnState {
-    /// Returns the decision: `true` for commit, `false` for abort, `None` if the participant has not received it.
+    /// Returns the decision: `true` for commit, `false` for abort, `None` if the participant has not received
+    /// it.
     pub fn decision(self) -> Option<bool> {
         match self {
             TxnState::Committed => Some(true),
@@ -43,11 +45,11 @@ pub struct LocalTxn {
     pub state: TxnState,
     /// The results of the transaction's operations at this node.
     pub results: MopResults,
-    /// When this node voted, or applied the decision if it has one; the time of the last start if that was later. It
-    /// gives the age of the transaction's locks.
+    /// When this node voted, or applied the decision if it has one; the time of the last start if that was
+    /// later. It gives the age of the transaction's locks.
     pub since: Time,
-    /// Whether the transaction was undecided when the node last restarted. In three-phase commit, such a participant
-    /// must not help to find the decision.
+    /// Whether the transaction was undecided when the node last restarted. In three-phase commit, such a
+    /// participant must not help to find the decision.
     pub recovered: bool,
 }
 
@@ -60,16 +62,16 @@ enum CallState {
     Done(Outcome),
 }
 
-/// One node as a participant in transactions: its keys, votes, decisions and waiting clients. All atomic commitment
-/// protocols share this part.
+/// One node as a participant in transactions: its keys, votes, decisions and waiting clients. All atomic
+/// commitment protocols share this part.
 #[derive(Debug)]
 pub struct Participant {
     /// This node.
     pub me: NodeId,
     /// All nodes. The keys are divided among them, and this division never changes.
     pub nodes: Vec<NodeId>,
-    /// The age up to which a lock makes other calls on its key fail as *aborted*. If the lock is older, the error says
-    /// instead that the transaction holding it has no decision yet.
+    /// The age up to which a lock makes other calls on its key fail as *aborted*. If the lock is older, the
+    /// error says instead that the transaction holding it has no decision yet.
     pub lock_age_limit: Duration,
     /// The node's keys, with their values and locks.
     pub shard: Shard,
@@ -95,8 +97,8 @@ pub struct Participant {
 }
 
 impl Participant {
-    /// Recovers the state of the node `me` from the records of its earlier runs, when it starts. The keys are divided
-    /// among `nodes`.
+    /// Recovers the state of the node `me` from the records of its earlier runs, when it starts. The keys are
+    /// divided among `nodes`.
     pub fn boot<'r>(
         (me, nodes): (NodeId, &[NodeId]),
         records: impl Iterator<Item = &'r Record>,
@@ -184,8 +186,8 @@ impl Participant {
         self.add_to_ledger(&record);
     }
 
-    /// Persists that the node has started, unless that has been done since the start. It must precede all other
-    /// records: each [`TxnId`] includes the number of starts, so none is used again after a crash.
+    /// Persists that the node has started, unless that has been done since the start. It must precede all
+    /// other records: each [`TxnId`] includes the number of starts, so none is used again after a crash.
     pub fn persist_boot<M, R: From<Record>>(&mut self, now: Time, out: &mut Vec<Effect<M, R>>) {
         if !std::mem::replace(&mut self.boot_persisted, true) {
             self.write(now, RecordKind::Booted, out);
@@ -216,7 +218,9 @@ impl Participant {
             RecordKind::Booted | RecordKind::Ended(_) | RecordKind::ExecutedLocally { .. } => return,
         };
         let Some(txn) = id.name else { return };
-        let (node, attempt, time) = (self.me, id.attempt(), Some(*at));
+        let node = self.me;
+        let attempt = id.attempt();
+        let time = Some(*at);
         let record = |step| ledger::Record { node, txn, attempt, step, time };
         self.ledger.extend(steps.into_iter().map(record));
     }
@@ -226,12 +230,14 @@ impl Participant {
         self.txns.get(&id)
     }
 
-    /// Returns the transactions that are in doubt here: this node voted yes and has not received the decision.
+    /// Returns the transactions that are in doubt here: this node voted yes and has not received the
+    /// decision.
     pub fn in_doubt(&self) -> &BTreeSet<TxnId> {
         &self.undecided
     }
 
-    /// Returns how many transactions on keys of several nodes this node has committed, including those before restarts.
+    /// Returns how many transactions on keys of several nodes this node has committed, including those before
+    /// restarts.
     pub fn committed(&self) -> u64 {
         self.committed
     }
@@ -241,9 +247,9 @@ impl Participant {
         &self.decided
     }
 
-    /// Handles a client's call. If it is a transaction on keys of several nodes, returns this transaction, and the
-    /// protocol must coordinate it. Otherwise returns `None`: the call was answered, or it repeats one that is in
-    /// progress.
+    /// Handles a client's call. If it is a transaction on keys of several nodes, returns this transaction,
+    /// and the protocol must coordinate it. Otherwise returns `None`: the call was answered, or it repeats
+    /// one that is in progress.
     pub fn request<M, R: From<Record>>(
         &mut self,
         now: Time,
@@ -363,8 +369,9 @@ impl Participant {
         }
     }
 
-    /// Votes on a transaction. Returns the results of its operations at this node for a yes, `None` for a no. After a
-    /// yes the keys are locked, and the vote is durable before any effect that follows in `out` is performed.
+    /// Votes on a transaction. Returns the results of its operations at this node for a yes, `None` for a no.
+    /// After a yes the keys are locked, and the vote is durable before any effect that follows in `out` is
+    /// performed.
     pub fn vote<M, R: From<Record>>(
         &mut self,
         now: Time,
@@ -372,7 +379,7 @@ impl Participant {
         out: &mut Vec<Effect<M, R>>,
     ) -> Option<MopResults> {
         if let Some(known) = self.txns.get(&txn.id) {
-            return (known.state != TxnState::Aborted).then(|| known.results.clone());
+            return if known.state != TxnState::Aborted { Some(known.results.clone()) } else { None };
         }
         if self.vote_yes(now, txn).is_some() {
             self.write(now, RecordKind::Voted(txn.clone()), out);
@@ -383,8 +390,8 @@ impl Participant {
         None
     }
 
-    /// Ensures that this node will never vote yes on a transaction, and persists that. Does nothing if the node has
-    /// already voted.
+    /// Ensures that this node will never vote yes on a transaction, and persists that. Does nothing if the
+    /// node has already voted.
     pub fn refuse_to_vote<M, R: From<Record>>(&mut self, now: Time, id: TxnId, out: &mut Vec<Effect<M, R>>) {
         if !self.txns.contains_key(&id) {
             self.vote_no(now, id);
@@ -413,7 +420,8 @@ impl Participant {
         self.decided.push((id, false));
     }
 
-    /// Persists that all participants voted yes (three-phase commit), if this node voted yes and has no decision.
+    /// Persists that all participants voted yes (three-phase commit), if this node voted yes and has no
+    /// decision.
     pub fn pre_commit<M, R: From<Record>>(&mut self, now: Time, id: TxnId, out: &mut Vec<Effect<M, R>>) {
         let uncertain = self.txns.get_mut(&id).filter(|known| known.state == TxnState::Uncertain);
         if let Some(known) = uncertain {
@@ -422,9 +430,9 @@ impl Participant {
         }
     }
 
-    /// Applies the decision to commit a transaction, or to abort it if `commit` is false. A waiting client receives the
-    /// outcome, with the results of all participants if `results` are known. The first decision is final; later ones
-    /// are ignored.
+    /// Applies the decision to commit a transaction, or to abort it if `commit` is false. A waiting client
+    /// receives the outcome, with the results of all participants if `results` are known. The first decision
+    /// is final; later ones are ignored.
     pub fn decide<M, R: From<Record>>(
         &mut self,
         now: Time,
@@ -465,8 +473,8 @@ impl Participant {
         if id.coordinator != self.me {
             return;
         }
-        // A retry of the client's call receives this outcome, but the values that it read are known only until the
-        // next restart.
+        // A retry of the client's call receives this outcome, but the values that it read are known only
+        // until the next restart.
         let Some(txn) = known.txn.clone() else { return };
         if commit {
             self.call_ids.entry(txn.call_id).and_modify(|call_state| {

@@ -35,7 +35,8 @@ impl fmt::Debug for Record {
 /// An event in a transaction, or of the node itself, that a node writes to disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecordKind {
-    /// The node has started. Each [`TxnId`] includes the number of starts, so none is used again after a crash.
+    /// The node has started. Each [`TxnId`] includes the number of starts, so none is used again after a
+    /// crash.
     Booted,
     /// The node executed a client's call on its own keys, without any other node.
     ExecutedLocally {
@@ -54,7 +55,8 @@ pub enum RecordKind {
     Voted(Txn),
     /// The node voted no, or has recorded that it will never vote yes.
     Refused(TxnId),
-    /// The coordinator has received every yes, with the results of all participants: the transaction is committed.
+    /// The coordinator has received every yes, with the results of all participants: the transaction is
+    /// committed.
     Resolved(TxnId, MopResults),
     /// All participants have acknowledged the commit, so the coordinator stops sending it.
     Ended(TxnId),

@@ -21,13 +21,13 @@ enum Lock {
     Exclusive(TxnId),
 }
 
-/// The results of a transaction's operations at one node, each with the operation's position, which is 0 for the first
-/// operation of the transaction.
+/// The results of a transaction's operations at one node, each with the operation's position, which is 0 for
+/// the first operation of the transaction.
 pub type MopResults = Vec<(u32, MopResult)>;
 
-/// The keys of one node, with strict two-phase locking that never waits. A lock is acquired when the node votes and
-/// released when the decision is applied. An operation on a locked key is rejected at once, so there are no
-/// deadlocks.
+/// The keys of one node, with strict two-phase locking that never waits. A lock is acquired when the node
+/// votes and released when the decision is applied. An operation on a locked key is rejected at once, so
+/// there are no deadlocks.
 #[derive(Debug, Clone, Default)]
 pub struct Shard {
     held: BTreeMap<Key, Held>,
@@ -43,8 +43,8 @@ impl Shard {
         Shard { bug, ..Shard::default() }
     }
 
-    /// Locks the keys of `mops` that belong to the node `me`, for the transaction `id`, and returns the results of
-    /// these operations. The keys are divided among `nodes`.
+    /// Locks the keys of `mops` that belong to the node `me`, for the transaction `id`, and returns the
+    /// results of these operations. The keys are divided among `nodes`.
     ///
     /// # Errors
     /// The first key that another transaction has locked, and that transaction. Then nothing is locked.
@@ -70,7 +70,8 @@ impl Shard {
         for (place, mop, key) in &mine {
             results.push((*place, self.step(&mut intent, mop)));
             let locked = match self.bug {
-                // Planted bug read-locks-released-early: a node that only reads keeps no locks after its vote.
+                // Planted bug read-locks-released-early: a node that only reads keeps no locks after its
+                // vote.
                 Some(Bug::ReadLocksReleasedEarly) => !only_reads,
                 // Planted bug absent-keys-unlocked: a read locks only keys that have a value.
                 Some(Bug::AbsentKeysUnlocked) => is_write(mop) || self.held.contains_key(key),
@@ -84,12 +85,14 @@ impl Shard {
         Ok(results)
     }
 
-    /// Planted bug reads-ignore-locks: returns the results of `mops` although other transactions may hold locks.
+    /// Planted bug reads-ignore-locks: returns the results of `mops` although other transactions may hold
+    /// locks.
     pub fn read_without_locks(&self, mops: &[Mop]) -> Vec<MopResult> {
         mops.iter().map(|mop| self.step(&mut BTreeMap::new(), mop)).collect()
     }
 
-    /// Returns a transaction whose lock on the key prevents a change (if `changes`) or a read; `None` if none does.
+    /// Returns a transaction whose lock on the key prevents a change (if `changes`) or a read; `None` if none
+    /// does.
     pub fn conflicting_holder(&self, key: Key, changes: bool) -> Option<TxnId> {
         match self.locks.get(&key)? {
             Lock::Exclusive(holder) => Some(*holder),
@@ -147,8 +150,8 @@ impl Shard {
         self.unlock(id);
     }
 
-    /// Planted bugs locks-not-recovered and commit-applied-twice: applies those of the operations `mops` that change
-    /// keys of the node `me`, without locks. The keys are divided among `nodes`.
+    /// Planted bugs locks-not-recovered and commit-applied-twice: applies those of the operations `mops` that
+    /// change keys of the node `me`, without locks. The keys are divided among `nodes`.
     pub fn apply_without_locks(&mut self, mops: &[Mop], (me, nodes): (NodeId, &[NodeId])) {
         let mine = mops.iter().filter(|mop| key_of(mop).is_some_and(|key| owner(key, nodes) == me));
         let mut intent = BTreeMap::new();
@@ -196,7 +199,8 @@ mod tests {
     fn writes_lock_exclusively_and_reads_share_locks() {
         let mut shard = Shard::default();
         let me = (NodeId(1), &NODES[..]);
-        let (read, write) = (Mop::Read { key: Key(0) }, Mop::Write { key: Key(0), value: Value(7) });
+        let read = Mop::Read { key: Key(0) };
+        let write = Mop::Write { key: Key(0), value: Value(7) };
         assert_eq!(shard.lock(id(1), std::slice::from_ref(&read), me), Ok(vec![(0, MopResult::Value(None))]));
         assert!(shard.lock(id(2), std::slice::from_ref(&read), me).is_ok());
         assert_eq!(shard.lock(id(3), std::slice::from_ref(&write), me), Err((Key(0), id(1))));

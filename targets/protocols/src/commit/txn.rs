@@ -4,8 +4,8 @@ use history::{Call, CallId, Key, Mop, NodeId, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Identifies an attempt to execute a transaction. It is never reused, because a node persists how often it has
-/// started.
+/// Identifies an attempt to execute a transaction. It is never reused, because a node persists how often it
+/// has started.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TxnId {
     /// The coordinator, which numbers the attempt.
@@ -14,12 +14,14 @@ pub struct TxnId {
     pub incarnation: u32,
     /// The number of the attempt since that start, from 1.
     pub number: u32,
-    /// The first value that the transaction writes, which names it in reports and checkers; `None` if it only reads.
+    /// The first value that the transaction writes, which names it in reports and checkers; `None` if it only
+    /// reads.
     pub name: Option<Value>,
 }
 
 impl TxnId {
-    /// Returns a number that is different for each attempt of one coordinator, for the ledger that checkers read.
+    /// Returns a number that is different for each attempt of one coordinator, for the ledger that checkers
+    /// read.
     pub fn attempt(self) -> u64 {
         u64::from(self.incarnation) << 32 | u64::from(self.number)
     }
@@ -43,7 +45,8 @@ impl fmt::Display for TxnId {
     }
 }
 
-/// A transaction as the coordinator sends it to the participants: its operations, and the nodes that take part.
+/// A transaction as the coordinator sends it to the participants: its operations, and the nodes that take
+/// part.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Txn {
     /// Identifies this attempt to execute the transaction.
@@ -79,8 +82,8 @@ pub(crate) fn is_write(mop: &Mop) -> bool {
     !matches!(mop, Mop::Read { .. })
 }
 
-/// Returns the first value that these operations write, which names their transaction in reports; `None` if they only
-/// read.
+/// Returns the first value that these operations write, which names their transaction in reports; `None` if
+/// they only read.
 pub(crate) fn name_of(mops: &[Mop]) -> Option<Value> {
     mops.iter().find_map(|mop| match mop {
         Mop::Write { value, .. } | Mop::Append { value, .. } => Some(*value),
@@ -103,8 +106,8 @@ pub(crate) fn mops_of(call: &Call) -> Option<Vec<Mop>> {
     }
 }
 
-/// Returns the nodes that store a key of the transaction: the coordinator, which stores the first key, then the
-/// others.
+/// Returns the nodes that store a key of the transaction: the coordinator, which stores the first key, then
+/// the others.
 pub(crate) fn participants(mops: &[Mop], nodes: &[NodeId]) -> Vec<NodeId> {
     let mut owners = mops.iter().filter_map(key_of).map(|key| owner(key, nodes));
     let Some(first) = owners.next() else { return Vec::new() };

@@ -14,8 +14,8 @@ pub struct Slot {
     pub down: u64,
 }
 
-/// A replicated counter (a PN-counter): the sums of each node's increments and decrements. A node changes only its own
-/// sums and has copies of the others.
+/// A replicated counter (a PN-counter): the sums of each node's increments and decrements. A node changes
+/// only its own sums and has copies of the others.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PnCounter {
     pub(super) slots: BTreeMap<NodeId, Slot>,

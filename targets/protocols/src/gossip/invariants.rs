@@ -1,15 +1,15 @@
 //! Invariants of the protocol, checked after every step of every node.
 //!
-//! They are checked on a node's memory, which may be ahead of its disk. That causes no false alarm: a node sends only
-//! what is durable.
+//! They are checked on a node's memory, which may be ahead of its disk. That causes no false alarm: a node
+//! sends only what is durable.
 
 use super::{Gossip, ObjectId};
 use crate::ClusterInvariants;
 use history::{InvariantViolation, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks the gossip protocol's invariants in simulations, from the states of all nodes: while a node is up, it loses
-/// no change that it has received, and only a node itself changes its own part of a counter or set.
+/// Checks the gossip protocol's invariants in simulations, from the states of all nodes: while a node is up,
+/// it loses no change that it has received, and only a node itself changes its own part of a counter or set.
 #[derive(Debug, Default)]
 pub struct Invariants {
     up: BTreeSet<NodeId>,

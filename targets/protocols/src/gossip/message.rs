@@ -6,7 +6,8 @@ use history::{Key, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Identifies a replicated object by its kind and key. A counter and a set with the same key are different objects.
+/// Identifies a replicated object by its kind and key. A counter and a set with the same key are different
+/// objects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ObjectId {
     /// The counter with this key.
@@ -15,8 +16,8 @@ pub enum ObjectId {
     Set(Key),
 }
 
-/// The state of an object at one node, as it is sent to other nodes and merged there. States form a semilattice: any
-/// two have a join, the least state that contains both.
+/// The state of an object at one node, as it is sent to other nodes and merged there. States form a
+/// semilattice: any two have a join, the least state that contains both.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ObjectState {
     /// The state of a counter.
@@ -40,7 +41,8 @@ pub enum Message {
     },
     /// Acknowledges a [`Message::Push`]: its objects are merged and durable, and need not be sent again.
     Ack {
-        /// The number of starts in the push. If the pushing node has restarted since, it ignores the acknowledgement.
+        /// The number of starts in the push. If the pushing node has restarted since, it ignores the
+        /// acknowledgement.
         boot: u64,
         /// The number of the latest change in the push.
         change: u64,
@@ -50,8 +52,8 @@ pub enum Message {
 /// A record that a gossip node writes to disk. All records together, in order, give the node's objects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The node has started. Messages include the number of starts, because the node numbers its changes from 1 again
-    /// after each start.
+    /// The node has started. Messages include the number of starts, because the node numbers its changes from
+    /// 1 again after each start.
     Boot {
         /// How often the node has started, this time included.
         number: u64,

@@ -1,53 +1,55 @@
 //! # Gossip: highly available, eventually consistent counters and sets
 //!
-//! Every node responds at once from its own state, whether or not it can reach other nodes, and propagates changes
-//! after the response. Nothing is linearizable. The guarantee is *strong eventual consistency* (Shapiro, Preguiça,
-//! Baquero and Zawirski, *Conflict-free Replicated Data Types*, SSS 2011; the types are from the same authors' *A
-//! comprehensive study of Convergent and Commutative Replicated Data Types*, INRIA RR-7506, 2011: "the report"):
-//! nodes that have received the same changes are in the same state, and once all nodes can communicate for a while,
-//! all have received all changes.
+//! Every node responds at once from its own state, whether or not it can reach other nodes, and propagates
+//! changes after the response. Nothing is linearizable. The guarantee is *strong eventual consistency*
+//! (Shapiro, Preguiça, Baquero and Zawirski, *Conflict-free Replicated Data Types*, SSS 2011; the types are
+//! from the same authors' *A comprehensive study of Convergent and Commutative Replicated Data Types*, INRIA
+//! RR-7506, 2011: "the report"): nodes that have received the same changes are in the same state, and once
+//! all nodes can communicate for a while, all have received all changes.
 //!
 //! ## States with a join
 //!
 //! The states of an object form a semilattice: any two have a *join*, and every change moves up. Joining is
-//! commutative, associative and idempotent, so the order, the path and the number of deliveries do not matter:
-//! messages may be lost, duplicated and reordered.
+//! commutative, associative and idempotent, so the order, the path and the number of deliveries do not
+//! matter: messages may be lost, duplicated and reordered.
 //!
-//! * **Counters** (`counter.rs`): each node counts its own increments and decrements, and stores copies of the other
-//!   nodes' counts. The join takes the larger number of each; the value is the sum.
-//! * **Sets** (`set.rs`): each addition has a unique *dot*; a removal deletes the dots that the removing node has. So
-//!   an addition wins over a concurrent removal.
+//! * **Counters** (`counter.rs`): each node counts its own increments and decrements, and stores copies of
+//!   the other nodes' counts. The join takes the larger number of each; the value is the sum.
+//! * **Sets** (`set.rs`): each addition has a unique *dot*; a removal deletes the dots that the removing node
+//!   has. So an addition wins over a concurrent removal.
 //!
 //! ## Anti-entropy
 //!
-//! At regular intervals a node chooses another at random and pushes the objects that have changed since the other
-//! last acknowledged a push. It sends the whole state of each object, which the receiver joins with its own (compare
-//! Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018, algorithm 2; here the objects are the
-//! deltas). Received changes are passed on like the node's own, so changes also spread through a third node.
+//! At regular intervals a node chooses another at random and pushes the objects that have changed since the
+//! other last acknowledged a push. It sends the whole state of each object, which the receiver joins with its
+//! own (compare Almeida, Shoker and Baquero, *Delta State Replicated Data Types*, 2018, algorithm 2; here the
+//! objects are the deltas). Received changes are passed on like the node's own, so changes also spread
+//! through a third node.
 //!
 //! ## What is persisted, and when
 //!
 //! A node persists its own change before it responds to the client, and a received state before it sends
-//! [`Message::Ack`], after which the sender does not push it again. So the two numbers that must never decrease are
-//! durable before they are used: the node's own slot in a counter, and the number of its last dot in a set. If a node
-//! lost one that others had received, they would take its next changes for old ones and ignore them.
+//! [`Message::Ack`], after which the sender does not push it again. So the two numbers that must never
+//! decrease are durable before they are used: the node's own slot in a counter, and the number of its last
+//! dot in a set. If a node lost one that others had received, they would take its next changes for old ones
+//! and ignore them.
 //!
-//! [`Record::Boot`] numbers the node's incarnations, because changes are counted in memory: an acknowledgement of a
-//! push from an earlier incarnation must be ignored. When there are many records, they are replaced by the current
-//! state.
+//! [`Record::Boot`] numbers the node's incarnations, because changes are counted in memory: an
+//! acknowledgement of a push from an earlier incarnation must be ignored. When there are many records, they
+//! are replaced by the current state.
 //!
 //! ## Where to look
 //!
 //! `counter.rs`, `set.rs` the types · `objects.rs` all objects, and the order of their changes · `message.rs`
-//! messages and records · `invariants.rs` the invariants. Comments that begin with `Planted bug` mark every branch
-//! where a [`Bug`] can be planted. `testscripts/gossip/` has examples of all this.
+//! messages and records · `invariants.rs` the invariants. Comments that begin with `Planted bug` mark every
+//! branch where a [`Bug`] can be planted. `testscripts/gossip/` has examples of all this.
 //!
 //! ## What we left out
 //!
-//! * Registers: of two concurrent writes either one is dropped (last writer wins) or both are kept (multi-value), and
-//!   neither is what readers of a register expect.
-//! * Recognising retried calls: a second node may not have received the first attempt, so an increment may count
-//!   twice.
+//! * Registers: of two concurrent writes either one is dropped (last writer wins) or both are kept
+//!   (multi-value), and neither is what readers of a register expect.
+//! * Recognising retried calls: a second node may not have received the first attempt, so an increment may
+//!   count twice.
 //! * Membership changes: a slot or a dot belongs to its node permanently.
 //! * Session guarantees: a client that switches to another node may see an older state.
 
@@ -74,8 +76,8 @@ type Output = Vec<Effect<Message, Record>>;
 /// The maximum number of objects in a push.
 const MAX_PUSHED_OBJECTS: usize = 32;
 
-/// A node of the gossip protocol. It answers clients from its own counters and sets, and exchanges changes with the
-/// other nodes afterwards.
+/// A node of the gossip protocol. It answers clients from its own counters and sets, and exchanges changes
+/// with the other nodes afterwards.
 #[derive(Debug)]
 pub struct Gossip {
     me: NodeId,
@@ -130,7 +132,9 @@ impl Protocol for Gossip {
         now: Time,
         rng: Rng,
     ) -> Gossip {
-        let (mut boot, mut objects, records) = (0, Objects::default(), disk.len() as u64);
+        let mut boot = 0;
+        let mut objects = Objects::default();
+        let records = disk.len() as u64;
         for record in disk {
             match record {
                 Record::Boot { number } => boot = number,

@@ -6,7 +6,8 @@ use super::set::OrSet;
 use history::{Key, NodeId};
 use std::collections::BTreeMap;
 
-/// The counters and sets that a node stores, by key. A counter that was never changed is 0, and such a set is empty.
+/// The counters and sets that a node stores, by key. A counter that was never changed is 0, and such a set is
+/// empty.
 #[derive(Debug, Default)]
 pub struct Objects {
     pub(super) counters: BTreeMap<Key, PnCounter>,
@@ -103,8 +104,8 @@ impl Objects {
         self.changed(name);
     }
 
-    /// Returns at most `most` objects that changed after change number `change`, and the number of the latest change
-    /// that these objects cover: a node that receives them lacks no change up to there.
+    /// Returns at most `most` objects that changed after change number `change`, and the number of the latest
+    /// change that these objects cover: a node that receives them lacks no change up to there.
     pub(super) fn changed_since(&self, change: u64, most: usize) -> (Vec<(ObjectId, ObjectState)>, u64) {
         let mut changed = self.order.range(change + 1..);
         let state = |name: &ObjectId| self.state(*name).map(|state| (*name, state));

@@ -1,18 +1,18 @@
-//! A set in which an addition wins over a concurrent removal: an observed-remove set, without tombstones (Bieniusa
-//! and others, *An Optimized Conflict-free Replicated Set*, 2012).
+//! A set in which an addition wins over a concurrent removal: an observed-remove set, without tombstones
+//! (Bieniusa and others, *An Optimized Conflict-free Replicated Set*, 2012).
 //!
-//! Every addition is identified by a [`Dot`]: the node that made it, and a number that counts this node's additions.
-//! An element is in the set as long as it has a dot. A removal deletes only the dots that are known at that node. The
-//! set stores the highest number that it has seen of each node, so it can distinguish a dot that was removed
-//! elsewhere (seen, but missing) from one that is new.
+//! Every addition is identified by a [`Dot`]: the node that made it, and a number that counts this node's
+//! additions. An element is in the set as long as it has a dot. A removal deletes only the dots that are
+//! known at that node. The set stores the highest number that it has seen of each node, so it can distinguish
+//! a dot that was removed elsewhere (seen, but missing) from one that is new.
 
 use history::{NodeId, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// Identifies one addition of an element to a set. A removal deletes the dots that the removing node has, and so no
-/// concurrent addition.
+/// Identifies one addition of an element to a set. A removal deletes the dots that the removing node has, and
+/// so no concurrent addition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Dot {
     /// The node that made the addition.
@@ -59,7 +59,8 @@ impl OrSet {
         self.removed_values.insert(value);
     }
 
-    /// Merges another copy: keeps all additions that either has seen, except those that either has seen removed.
+    /// Merges another copy: keeps all additions that either has seen, except those that either has seen
+    /// removed.
     pub(super) fn join(&mut self, other: &OrSet) {
         let news: Vec<(Value, Dot)> =
             other.entries.iter().filter(|(_, dot)| !self.has_seen(*dot)).copied().collect();

@@ -12,8 +12,8 @@ impl MultiPaxos {
     /// The maximum number of chosen slots in a message.
     pub(super) const MAX_SLOTS: u64 = 256;
 
-    /// Returns the lowest ballot that this node does not refuse: the one that it has promised, or the higher one of
-    /// the leader that it follows.
+    /// Returns the lowest ballot that this node does not refuse: the one that it has promised, or the higher
+    /// one of the leader that it follows.
     pub(super) fn lowest_ballot(&self) -> Ballot {
         match &self.role {
             RoleState::Follower(Some(following)) => self.promised.max(following.ballot),
@@ -21,8 +21,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Handles a prepare request (phase 1a) of the candidate `from`: promises not to accept lower ballots, and replies
-    /// with what this node has accepted after slot `after`.
+    /// Handles a prepare request (phase 1a) of the candidate `from`: promises not to accept lower ballots,
+    /// and replies with what this node has accepted after slot `after`.
     pub(super) fn handle_prepare(
         &mut self,
         now: Time,
@@ -34,7 +34,8 @@ impl MultiPaxos {
             return self.refuse(from, ballot, out);
         }
         if self.prefix() > after + Self::MAX_SLOTS {
-            // The chosen commands do not fit into one message: the candidate must learn them before it can lead.
+            // The chosen commands do not fit into one message: the candidate must learn them before it can
+            // lead.
             return self.send_chosen(from, after, out);
         }
         if ballot > self.promised {
@@ -52,7 +53,8 @@ impl MultiPaxos {
     /// Returns the promise for a ballot, with everything chosen or accepted after slot `after`.
     pub(super) fn promise(&self, ballot: Ballot, after: u64) -> Message {
         let mut chosen: Vec<Command> = self.log.iter().skip(after as usize).cloned().collect();
-        // Planted bug promise-omits-chosen: it reports what it has accepted, but not what it knows to be chosen.
+        // Planted bug promise-omits-chosen: it reports what it has accepted, but not what it knows to be
+        // chosen.
         if self.has(Bug::PromiseOmitsChosen) {
             chosen.clear();
         }
@@ -65,8 +67,8 @@ impl MultiPaxos {
         Message::Promise { ballot, after, chosen, accepted: accepted.collect() }
     }
 
-    /// Handles an accept request (phase 2a): accepts the commands, unless this node has promised a higher ballot. All
-    /// slots up to `chosen` are chosen.
+    /// Handles an accept request (phase 2a): accepts the commands, unless this node has promised a higher
+    /// ballot. All slots up to `chosen` are chosen.
     pub(super) fn handle_accept(
         &mut self,
         now: Time,

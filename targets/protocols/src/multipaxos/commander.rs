@@ -1,9 +1,9 @@
-//! Phase 2: the leader proposes commands and a majority accepts them (PMS §2.2 and §3; PMMC calls phase 2 of one slot
-//! a *commander*).
+//! Phase 2: the leader proposes commands and a majority accepts them (PMS §2.2 and §3; PMMC calls phase 2 of
+//! one slot a *commander*).
 //!
-//! A client's request takes the next free slot at once, without waiting for earlier slots to be chosen. When a few
-//! batches are in flight, further requests are collected and proposed together as soon as one of them is done.
-//! Proposals that a node has not accepted are sent to it again with the heartbeat after the next.
+//! A client's request takes the next free slot at once, without waiting for earlier slots to be chosen. When
+//! a few batches are in flight, further requests are collected and proposed together as soon as one of them
+//! is done. Proposals that a node has not accepted are sent to it again with the heartbeat after the next.
 
 use super::leader::{Leader, Proposal};
 use super::message::{Command, Message};
@@ -48,8 +48,9 @@ impl MultiPaxos {
         self.propose(batch, out);
     }
 
-    /// Proposes commands for the next free slots (phase 2a), each with the client's request to reply to, if there is
-    /// one. They are sent before they are durable on the leader's own disk; the leader counts itself only afterwards.
+    /// Proposes commands for the next free slots (phase 2a), each with the client's request to reply to, if
+    /// there is one. They are sent before they are durable on the leader's own disk; the leader counts itself
+    /// only afterwards.
     pub(super) fn propose(&mut self, batch: Vec<(Command, Option<RequestId>)>, out: &mut Output) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let ballot = leader.ballot;
@@ -104,7 +105,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Does what may have become possible: chooses slots, proposes requests, serves reads, transfers leadership.
+    /// Does what may have become possible: chooses slots, proposes requests, serves reads, transfers
+    /// leadership.
     pub(super) fn make_progress(&mut self, now: Time, out: &mut Output) {
         self.choose_accepted(out);
         self.propose_queued(out);
@@ -112,8 +114,8 @@ impl MultiPaxos {
         self.transfer_leadership(now, out);
     }
 
-    /// Sends heartbeats. A leader that has received no replies from a majority within an election timeout steps down
-    /// instead, so that its clients try another node.
+    /// Sends heartbeats. A leader that has received no replies from a majority within an election timeout
+    /// steps down instead, so that its clients try another node.
     pub(super) fn send_heartbeats(&mut self, now: Time, out: &mut Output) {
         let timing = self.options.timing;
         // Planted bug reads-alone: it does not check its quorum.
@@ -146,7 +148,9 @@ impl MultiPaxos {
                 });
             }
         }
-        leader.proposals.values_mut().for_each(|proposal| proposal.fresh = false);
+        for proposal in leader.proposals.values_mut() {
+            proposal.fresh = false;
+        }
     }
 }
 

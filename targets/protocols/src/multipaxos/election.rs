@@ -25,8 +25,8 @@ impl MultiPaxos {
         self.count_pre_vote(now, self.me, ballot, out);
     }
 
-    /// Replies to a pre-vote for a ballot. A node with a live leader rejects it, so that a node that was isolated
-    /// cannot disturb the cluster when it reconnects.
+    /// Replies to a pre-vote for a ballot. A node with a live leader rejects it, so that a node that was
+    /// isolated cannot disturb the cluster when it reconnects.
     pub(super) fn handle_pre_vote(
         &self,
         now: Time,
@@ -72,8 +72,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Starts phase 1. The node's own promise is durable before it sends the ballot to others, so that it never uses
-    /// the same ballot again.
+    /// Starts phase 1. The node's own promise is durable before it sends the ballot to others, so that it
+    /// never uses the same ballot again.
     pub(super) fn start_election(&mut self, now: Time, ballot: Ballot, out: &mut Output) {
         self.restart_election_timer(now);
         self.promised = ballot;
@@ -88,8 +88,8 @@ impl MultiPaxos {
         self.broadcast(&Message::Prepare { ballot, after }, out);
     }
 
-    /// Counts a promise (phase 1b), and becomes leader when a majority has promised. For each slot the accepted command
-    /// with the highest ballot is kept (PMS §2.2, phase 2a).
+    /// Counts a promise (phase 1b), and becomes leader when a majority has promised. For each slot the
+    /// accepted command with the highest ballot is kept (PMS §2.2, phase 2a).
     pub(super) fn count_promise(
         &mut self,
         now: Time,
@@ -102,7 +102,9 @@ impl MultiPaxos {
             return;
         }
         self.learn(after, chosen, out);
-        let (quorum, me, bug) = (self.quorum(), self.me, self.options.bug);
+        let quorum = self.quorum();
+        let me = self.me;
+        let bug = self.options.bug;
         let RoleState::Candidate(scout) = &mut self.role else { return };
         if !scout.promised.add(from) {
             return;
@@ -118,13 +120,15 @@ impl MultiPaxos {
         }
     }
 
-    /// Becomes leader after a majority has promised. For each open slot it proposes the command that it found, and a
-    /// no-op for each gap, so that later slots can be applied (PMS §3).
+    /// Becomes leader after a majority has promised. For each open slot it proposes the command that it
+    /// found, and a no-op for each gap, so that later slots can be applied (PMS §3).
     fn become_leader(&mut self, now: Time, out: &mut Output) {
         let known = self.prefix();
         let RoleState::Candidate(scout) = &mut self.role else { return };
         let Scout { ballot, promised, found } = scout;
-        let (ballot, promised, found) = (*ballot, promised.clone(), std::mem::take(found));
+        let ballot = *ballot;
+        let promised = promised.clone();
+        let found = std::mem::take(found);
         let barrier = found.keys().next_back().map_or(known, |last| known.max(*last));
         let open = (known + 1..=barrier).map(|slot| {
             let command = found.get(&slot).map_or(Command::NoOp, |best| best.command.clone());
@@ -159,14 +163,14 @@ impl MultiPaxos {
             let assumed = match (self.options.bug, found.get(slot)) {
                 // Planted bug gap-filled-alone: it counts the no-op as accepted by all nodes.
                 (Some(Bug::GapFilledAlone), None) => &self.nodes[..],
-                // Planted bug acks-of-any-ballot: it counts the nodes that have accepted the same command under earlier
-                // ballots.
+                // Planted bug acks-of-any-ballot: it counts the nodes that have accepted the same command
+                // under earlier ballots.
                 (Some(Bug::AcksOfAnyBallot), Some(best)) => best.by.nodes(),
                 _ => continue,
             };
-            assumed.iter().for_each(|node| {
+            for node in assumed.iter() {
                 proposal.accepted.add(*node);
-            });
+            }
         }
         self.choose_accepted(out);
     }
@@ -185,9 +189,9 @@ impl MultiPaxos {
         }
     }
 
-    /// Becomes a follower without a leader. A deposed leader replies to its clients: the result of a proposed command
-    /// is unknown, because another leader may still choose it; commands that were not yet proposed, and reads, fail,
-    /// because they had no effect.
+    /// Becomes a follower without a leader. A deposed leader replies to its clients: the result of a proposed
+    /// command is unknown, because another leader may still choose it; commands that were not yet proposed,
+    /// and reads, fail, because they had no effect.
     pub(super) fn step_down(&mut self, now: Time, out: &mut Output) {
         let role = std::mem::replace(&mut self.role, RoleState::Follower(None));
         let RoleState::Leader(mut leader) = role else { return };

@@ -1,9 +1,10 @@
 //! Checks the properties P1 and P2 of PMS, and what they depend on, over a whole cluster while it runs.
 //!
-//! The checks read a node's memory, which may be ahead of its disk, and what is only in memory may be lost in a crash
-//! without a violation. So a promise or acceptance counts as *durable* only when another node has counted it, because
-//! the reply is sent after the disk write. The other checks do not need this: a node accepts only what was proposed,
-//! and a proposal stays valid even if the acceptor crashes; and a slot becomes chosen only through durable replies.
+//! The checks read a node's memory, which may be ahead of its disk, and what is only in memory may be lost in
+//! a crash without a violation. So a promise or acceptance counts as *durable* only when another node has
+//! counted it, because the reply is sent after the disk write. The other checks do not need this: a node
+//! accepts only what was proposed, and a proposal stays valid even if the acceptor crashes; and a slot
+//! becomes chosen only through durable replies.
 
 use super::role::RoleState;
 use super::{Command, MultiPaxos};
@@ -13,8 +14,8 @@ use history::{InvariantViolation, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// Checks the invariants of Multi-Paxos in simulations, from the states of all nodes: promises are kept, and a chosen
-/// command stays chosen.
+/// Checks the invariants of Multi-Paxos in simulations, from the states of all nodes: promises are kept, and
+/// a chosen command stays chosen.
 #[derive(Debug, Default)]
 pub struct Invariants {
     nodes: BTreeMap<NodeId, Observed>,
@@ -143,8 +144,8 @@ impl Invariants {
         Ok(())
     }
 
-    /// No two proposals have the same number (PMS §2.2, §2.5), so no ballot is used twice. A ballot that no node has
-    /// promised does not count: it may have existed only in memory.
+    /// No two proposals have the same number (PMS §2.2, §2.5), so no ballot is used twice. A ballot that no
+    /// node has promised does not count: it may have existed only in memory.
     fn ballots_are_made_once(
         &mut self,
         node: NodeId,

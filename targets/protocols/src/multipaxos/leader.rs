@@ -60,8 +60,8 @@ impl Leader {
     /// The maximum number of batches in flight; further requests are collected for the next one.
     pub(super) const WINDOW: usize = 8;
 
-    /// Records that a message from `node` has arrived, and returns the leader's view of that node; `None` if it is not
-    /// a peer.
+    /// Records that a message from `node` has arrived, and returns the leader's view of that node; `None` if
+    /// it is not a peer.
     pub(super) fn record_reply(&mut self, node: NodeId, now: Time) -> Option<&mut Peer> {
         let peer = self.peers.iter_mut().find(|peer| peer.node == node)?;
         peer.last_contact = peer.last_contact.max(now);

@@ -1,8 +1,9 @@
 //! The learner: learns chosen commands and applies them in order (PMS §2.3 and §3).
 //!
-//! The leader announces the slot up to which everything is chosen. If a follower has accepted a command for such a
-//! slot *under that leader's ballot*, that command is the chosen one, since a ballot has only one value for each
-//! slot. Other commands it requests from the leader, many slots at a time, and persists them as chosen.
+//! The leader announces the slot up to which everything is chosen. If a follower has accepted a command for
+//! such a slot *under that leader's ballot*, that command is the chosen one, since a ballot has only one
+//! value for each slot. Other commands it requests from the leader, many slots at a time, and persists them
+//! as chosen.
 
 use super::message::{Command, Message};
 use super::record::Record;
@@ -39,7 +40,8 @@ impl MultiPaxos {
     pub(super) fn learn_up_to(&mut self, ballot: Ballot, chosen: u64, out: &mut Output) {
         while self.prefix() < chosen {
             let Some((by, command)) = self.accepted.get(&(self.prefix() + 1)) else { return };
-            // Planted bug learns-any-ballot: it takes the accepted command for the chosen one, whatever its ballot.
+            // Planted bug learns-any-ballot: it takes the accepted command for the chosen one, whatever its
+            // ballot.
             if *by != ballot && !self.has(Bug::LearnsAnyBallot) {
                 return;
             }
@@ -67,15 +69,15 @@ impl MultiPaxos {
         }
     }
 
-    /// Persists and applies chosen commands from another node, as far as this node lacks them. They begin with the
-    /// command of the slot after `after`.
+    /// Persists and applies chosen commands from another node, as far as this node lacks them. They begin
+    /// with the command of the slot after `after`.
     pub(super) fn learn(&mut self, after: u64, commands: Vec<Command>, out: &mut Output) {
         let known = self.prefix();
         if after > known {
             return;
         }
-        // A leader may get a late reply with what a higher ballot has chosen in place of its own proposal. It would acknowledge that to
-        // its client, and announce the slot as chosen under its ballot.
+        // A leader may get a late reply with what a higher ballot has chosen in place of its own proposal. It
+        // would acknowledge that to its client, and announce the slot as chosen under its ballot.
         let fits = |(command, slot): &(Command, u64)| match &self.role {
             RoleState::Leader(leader) => {
                 leader.proposals.get(slot).is_some_and(|own| own.command == *command)
@@ -86,17 +88,20 @@ impl MultiPaxos {
         let new_entries: Vec<Command> = new_entries.take_while(fits).map(|(command, _)| command).collect();
         if !new_entries.is_empty() {
             out.push(Effect::Persist(Record::Chosen { after: known, commands: new_entries.clone() }));
-            new_entries.into_iter().for_each(|command| self.choose(command, out));
+            for command in new_entries {
+                self.choose(command, out);
+            }
         }
     }
 
-    /// Handles the chosen commands that this node has requested, and requests more if it still lacks some. They begin
-    /// with the command of the slot after `after`.
+    /// Handles the chosen commands that this node has requested, and requests more if it still lacks some.
+    /// They begin with the command of the slot after `after`.
     pub(super) fn handle_chosen(&mut self, now: Time, after: u64, commands: Vec<Command>, out: &mut Output) {
         let before = self.prefix();
         self.learn(after, commands, out);
         if let RoleState::Follower(Some(following)) = &self.role {
-            let (ballot, chosen) = (following.ballot, following.chosen);
+            let ballot = following.ballot;
+            let chosen = following.chosen;
             self.learn_up_to(ballot, chosen, out);
         }
         if self.prefix() > before {

@@ -9,7 +9,8 @@ use std::fmt;
 /// A command that the nodes choose for a slot of the log, and then execute in the order of the slots.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
-    /// No operation: a new leader proposes this for a slot that would otherwise remain a gap (*Paxos Made Simple* §3).
+    /// No operation: a new leader proposes this for a slot that would otherwise remain a gap (*Paxos Made
+    /// Simple* §3).
     NoOp,
     /// A client's call.
     Call {
@@ -36,7 +37,8 @@ pub struct Pvalue {
 /// A message between Multi-Paxos nodes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// Requests a pre-vote: whether the receiver would promise this ballot. It changes no state on either node.
+    /// Requests a pre-vote: whether the receiver would promise this ballot. It changes no state on either
+    /// node.
     PreVote {
         /// The ballot that the sender would use in an election.
         ballot: Ballot,
@@ -57,8 +59,8 @@ pub enum Message {
         /// The slot up to which the candidate has the chosen commands. The promise covers the slots after it.
         after: u64,
     },
-    /// Phase 1b: promises the ballot and returns what the sender has accepted. A candidate also sends it to itself,
-    /// after the [`crate::Effect::Persist`] of its own promise.
+    /// Phase 1b: promises the ballot and returns what the sender has accepted. A candidate also sends it to
+    /// itself, after the [`crate::Effect::Persist`] of its own promise.
     Promise {
         /// The promised ballot.
         ballot: Ballot,
@@ -93,15 +95,15 @@ pub enum Message {
         /// The ballot that the sender has promised.
         promised: Ballot,
     },
-    /// The leader's heartbeat, which prevents elections, announces chosen slots and confirms that the leader may serve
-    /// reads.
+    /// The leader's heartbeat, which prevents elections, announces chosen slots and confirms that the leader
+    /// may serve reads.
     Heartbeat {
         /// The leader's ballot.
         ballot: Ballot,
         /// The slot up to which everything is chosen.
         chosen: u64,
-        /// The number of this heartbeat round. The leader serves a read once a majority has replied to a round that
-        /// started after the read arrived.
+        /// The number of this heartbeat round. The leader serves a read once a majority has replied to a
+        /// round that started after the read arrived.
         round: u64,
     },
     /// The reply to a heartbeat: the sender has promised no higher ballot.

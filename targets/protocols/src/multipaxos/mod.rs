@@ -1,46 +1,49 @@
 //! # Multi-Paxos
 //!
-//! A few nodes agree on one command for each slot of a log, and so replicate one state that survives the failure of a
-//! minority of them. This is Lamport's algorithm as described in *Paxos Made Simple* (2001, "PMS"): one instance of
-//! consensus for each slot, with a distinguished proposer, the *leader*, which runs phase 1 once for all slots. The
-//! terms *slot*, *scout*, *commander* and *pvalue* are from van Renesse and Altinbuken (*Paxos Made Moderately
-//! Complex*, 2015, "PMMC"); here every node has all the roles. Practical additions are from Chandra, Griesemer and
-//! Redstone (*Paxos Made Live*, 2007). `paxos/` has the algorithm for a single value; it is the better place to
-//! start.
+//! A few nodes agree on one command for each slot of a log, and so replicate one state that survives the
+//! failure of a minority of them. This is Lamport's algorithm as described in *Paxos Made Simple* (2001,
+//! "PMS"): one instance of consensus for each slot, with a distinguished proposer, the *leader*, which runs
+//! phase 1 once for all slots. The terms *slot*, *scout*, *commander* and *pvalue* are from van Renesse and
+//! Altinbuken (*Paxos Made Moderately Complex*, 2015, "PMMC"); here every node has all the roles. Practical
+//! additions are from Chandra, Griesemer and Redstone (*Paxos Made Live*, 2007). `paxos/` has the algorithm
+//! for a single value; it is the better place to start.
 //!
 //! ## Ballots and promises
 //!
-//! A ballot is a round number and the node that created it, so no two nodes create the same ballot. *Phase 1*: a
-//! candidate requests that all nodes promise its ballot ([`Message::Prepare`]), that is, to accept no lower one from
-//! then on. Each promise contains what the node has accepted for every slot for which the candidate lacks the chosen
-//! command ([`Message::Promise`]). With promises from a majority the candidate becomes leader. *Phase 2*: the leader
-//! proposes a command for a slot under its ballot ([`Message::Accept`]), and every node that has promised no higher
-//! ballot accepts it ([`Message::Accepted`]). A command that a majority has accepted **under one ballot** is chosen,
+//! A ballot is a round number and the node that created it, so no two nodes create the same ballot. *Phase
+//! 1*: a candidate requests that all nodes promise its ballot ([`Message::Prepare`]), that is, to accept no
+//! lower one from then on. Each promise contains what the node has accepted for every slot for which the
+//! candidate lacks the chosen command ([`Message::Promise`]). With promises from a majority the candidate
+//! becomes leader. *Phase 2*: the leader proposes a command for a slot under its ballot
+//! ([`Message::Accept`]), and every node that has promised no higher ballot accepts it
+//! ([`Message::Accepted`]). A command that a majority has accepted **under one ballot** is chosen,
 //! permanently.
 //!
-//! It is permanent because a later leader needs promises from a majority, and one node of that majority has accepted
-//! the command. Of the commands that it finds for a slot, the leader must propose the one with the **highest
-//! ballot**, and by induction that is the chosen command (P2c). If no node of the majority has accepted anything for
-//! a slot, nothing was chosen there, and nothing can be chosen under a lower ballot any more. If later slots have
-//! commands, such a slot is a gap, and the leader proposes a no-op for it (PMS §3); otherwise it is free for the next
-//! request. So, unlike in Raft, slots are chosen concurrently and in any order; they are only applied in order.
+//! It is permanent because a later leader needs promises from a majority, and one node of that majority has
+//! accepted the command. Of the commands that it finds for a slot, the leader must propose the one with the
+//! **highest ballot**, and by induction that is the chosen command (P2c). If no node of the majority has
+//! accepted anything for a slot, nothing was chosen there, and nothing can be chosen under a lower ballot any
+//! more. If later slots have commands, such a slot is a gap, and the leader proposes a no-op for it (PMS §3);
+//! otherwise it is free for the next request. So, unlike in Raft, slots are chosen concurrently and in any
+//! order; they are only applied in order.
 //!
 //! ## Leader election
 //!
-//! Safety holds with any number of candidates, but progress needs a single one (PMS §2.4). If a node receives nothing
-//! from a leader for its election timeout, which is drawn at random each time, it first starts a *pre-vote*: the
-//! other nodes reply whether they would promise its ballot. A node with a live leader refuses. A pre-vote changes no
-//! state on either side, so a node that was isolated does not return with a ballot that deposes a working leader.
-//! (The pre-vote is from Raft; the papers leave this open.) A leader that receives no replies from a majority within
-//! an election timeout steps down, so that its clients try another node. Safety depends on none of this.
+//! Safety holds with any number of candidates, but progress needs a single one (PMS §2.4). If a node receives
+//! nothing from a leader for its election timeout, which is drawn at random each time, it first starts a
+//! *pre-vote*: the other nodes reply whether they would promise its ballot. A node with a live leader
+//! refuses. A pre-vote changes no state on either side, so a node that was isolated does not return with a
+//! ballot that deposes a working leader. (The pre-vote is from Raft; the papers leave this open.) A leader
+//! that receives no replies from a majority within an election timeout steps down, so that its clients try
+//! another node. Safety depends on none of this.
 //!
 //! ## Learning
 //!
 //! All messages of a leader announce the slot up to which everything is chosen. Followers have most of these
 //! commands, because they have accepted them; missing ones they request in batches, however many there are
-//! (`learner.rs`). A candidate learns chosen commands from the promises, up to a few hundred slots. If it is further
-//! behind, it is sent the commands instead and cannot lead yet. The most advanced node of any majority is never
-//! refused for this reason.
+//! (`learner.rs`). A candidate learns chosen commands from the promises, up to a few hundred slots. If it is
+//! further behind, it is sent the commands instead and cannot lead yet. The most advanced node of any
+//! majority is never refused for this reason.
 //!
 //! ## Reads
 //!
@@ -48,16 +51,16 @@
 //!
 //! ## What is persisted, and when
 //!
-//! Promises ([`Record::Promised`]), accepted commands ([`Record::Accepted`]) and chosen commands learnt from other
-//! nodes ([`Record::Chosen`]): read in order, these records are a node's whole durable state. "An acceptor records
-//! its intended response in stable storage before actually sending the response" (PMS §2.5): the response comes after
-//! the [`Effect::Persist`]. A candidate also persists its own ballot before it sends it, so that it never uses a
-//! ballot twice. And a node counts *itself* through a message to itself after the Persist, like any other node: a
-//! chosen command is durable on a majority.
+//! Promises ([`Record::Promised`]), accepted commands ([`Record::Accepted`]) and chosen commands learnt from
+//! other nodes ([`Record::Chosen`]): read in order, these records are a node's whole durable state. "An
+//! acceptor records its intended response in stable storage before actually sending the response" (PMS §2.5):
+//! the response comes after the [`Effect::Persist`]. A candidate also persists its own ballot before it sends
+//! it, so that it never uses a ballot twice. And a node counts *itself* through a message to itself after the
+//! Persist, like any other node: a chosen command is durable on a majority.
 //!
-//! The slot up to which everything is known to be chosen is persisted together with the next accepted command. Losing
-//! it would be safe, since phase 1 would find the commands again, but then a restarted cluster would have to choose
-//! its whole log again.
+//! The slot up to which everything is known to be chosen is persisted together with the next accepted
+//! command. Losing it would be safe, since phase 1 would find the commands again, but then a restarted
+//! cluster would have to choose its whole log again.
 //!
 //! ## Source files
 //!
@@ -71,8 +74,8 @@
 //! * `message.rs`, `record.rs`: messages and disk format
 //! * `invariants.rs`: the properties checked over the whole cluster
 //!
-//! Comments that begin with `Planted bug` mark the branches of planted bugs ([`Bug`]). `testscripts/multipaxos/` has
-//! annotated transcripts.
+//! Comments that begin with `Planted bug` mark the branches of planted bugs ([`Bug`]).
+//! `testscripts/multipaxos/` has annotated transcripts.
 //!
 //! ## What we left out
 //!
@@ -263,7 +266,8 @@ impl MultiPaxos {
     /// Handles a client's request.
     fn request(&mut self, now: Time, id: RequestId, (call_id, call): (CallId, Call), out: &mut Output) {
         if call == Call::Leader {
-            // A ballot that it knows only from heartbeats is not durable, and after a restart it could report an older one.
+            // A ballot that it knows only from heartbeats is not durable, and after a restart it could report
+            // an older one.
             if self.lowest_ballot() > self.promised {
                 self.promised = self.lowest_ballot();
                 out.push(Effect::Persist(Record::Promised(self.promised)));

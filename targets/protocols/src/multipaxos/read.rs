@@ -1,14 +1,15 @@
 //! Linearizable reads without slots, confirmed by a quorum.
 //!
 //! A leader may serve a read from its local state if that includes everything that was chosen before the read
-//! arrived. Commands chosen under lower ballots are not beyond the barrier, the last slot for which phase 1 found a
-//! command, because a majority reported its accepted commands. Commands that this leader has chosen *and announced*
-//! are applied. And no higher ballot can have chosen anything yet if a majority replies, to a heartbeat sent after
-//! the read arrived, that it has promised none: any higher ballot needs a promise from one of these nodes first. So a
-//! read waits for such a heartbeat round, and until the state includes the barrier. This does not depend on clocks.
+//! arrived. Commands chosen under lower ballots are not beyond the barrier, the last slot for which phase 1
+//! found a command, because a majority reported its accepted commands. Commands that this leader has chosen
+//! *and announced* are applied. And no higher ballot can have chosen anything yet if a majority replies, to a
+//! heartbeat sent after the read arrived, that it has promised none: any higher ballot needs a promise from
+//! one of these nodes first. So a read waits for such a heartbeat round, and until the state includes the
+//! barrier. This does not depend on clocks.
 //!
-//! The alternative, a slot for every read, is simpler but needs a disk write for every read. (*Paxos Made Live*,
-//! §5.2, introduces master leases to avoid that cost, but they rely on clocks.)
+//! The alternative, a slot for every read, is simpler but needs a disk write for every read. (*Paxos Made
+//! Live*, §5.2, introduces master leases to avoid that cost, but they rely on clocks.)
 //!
 //! All reads that arrive during one round share the next.
 
@@ -50,9 +51,11 @@ impl MultiPaxos {
             out.push(Effect::Reply { id, outcome: self.store.read(&call) });
             return;
         }
-        let (known, no_barrier) = (self.prefix(), self.has(Bug::ReadsBeforeBarrier));
+        let known = self.prefix();
+        let no_barrier = self.has(Bug::ReadsBeforeBarrier);
         let RoleState::Leader(leader) = &mut self.role else { return };
-        // Planted bug reads-before-barrier: it does not wait for commands that earlier leaders may have chosen.
+        // Planted bug reads-before-barrier: it does not wait for commands that earlier leaders may have
+        // chosen.
         let slot = if no_barrier { known } else { known.max(leader.barrier) };
         let reads = &mut leader.reads;
         reads.waiting.push_back(Read { id, call, round: reads.round + 1, slot });
@@ -89,8 +92,8 @@ impl MultiPaxos {
         self.transfer_leadership(now, out);
     }
 
-    /// Updates the confirmed round after a reply: serves the reads that waited for it, and starts the next round if
-    /// more reads are waiting.
+    /// Updates the confirmed round after a reply: serves the reads that waited for it, and starts the next
+    /// round if more reads are waiting.
     fn confirm_rounds(&mut self, out: &mut Output) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let confirmed = leader.confirmed();
@@ -107,8 +110,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Replies to the reads that need not wait any more: a majority has replied to their heartbeat round, and their
-    /// slot is applied.
+    /// Replies to the reads that need not wait any more: a majority has replied to their heartbeat round, and
+    /// their slot is applied.
     pub(super) fn serve_reads(&mut self, out: &mut Output) {
         let applied = self.prefix();
         let RoleState::Leader(leader) = &mut self.role else { return };

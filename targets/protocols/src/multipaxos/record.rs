@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A record that a Multi-Paxos node writes to disk. All records together, in order, give what the node has promised and
-/// accepted, and which commands are chosen.
+/// A record that a Multi-Paxos node writes to disk. All records together, in order, give what the node has
+/// promised and accepted, and which commands are chosen.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The node has promised this ballot: it accepts nothing under lower ones any more.

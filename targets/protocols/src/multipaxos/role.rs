@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 pub(super) enum RoleState {
     /// Learns from a leader what is chosen; `None` while it waits for a leader.
     Follower(Option<Following>),
-    /// Requests pre-votes for this ballot, without changing any state. The tally has the nodes that granted one.
+    /// Requests pre-votes for this ballot, without changing any state. The tally has the nodes that granted
+    /// one.
     PreCandidate(Ballot, Tally),
     /// Requests promises (phase 1).
     Candidate(Scout),
@@ -36,7 +37,8 @@ pub(super) struct Scout {
     pub(super) ballot: Ballot,
     /// The nodes that have promised the ballot.
     pub(super) promised: Tally,
-    /// The accepted command with the highest ballot for each slot for which the candidate lacks the chosen command.
+    /// The accepted command with the highest ballot for each slot for which the candidate lacks the chosen
+    /// command.
     pub(super) found: BTreeMap<u64, Found>,
 }
 
@@ -50,8 +52,8 @@ pub(super) struct Found {
 }
 
 impl Scout {
-    /// Records what `node` has accepted. For each slot the command with the highest ballot is kept (PMS §2.2, phase
-    /// 2a).
+    /// Records what `node` has accepted. For each slot the command with the highest ballot is kept (PMS §2.2,
+    /// phase 2a).
     pub(super) fn record_accepted(&mut self, node: NodeId, pvalue: Pvalue, bug: Option<Bug>) {
         let Pvalue { slot, ballot, command } = pvalue;
         let best = self.found.entry(slot).or_insert_with(|| Found {

@@ -1,8 +1,8 @@
 //! Graceful shutdown with leadership transfer.
 //!
-//! When its shutdown is requested, a leader accepts no more requests, waits until all current ones are done, and
-//! requests that the node that replied last starts an election at once. That node may lack the latest chosen
-//! commands; it learns them in phase 1. Other nodes can stop immediately.
+//! When its shutdown is requested, a leader accepts no more requests, waits until all current ones are done,
+//! and requests that the node that replied last starts an election at once. That node may lack the latest
+//! chosen commands; it learns them in phase 1. Other nodes can stop immediately.
 
 use super::message::Message;
 use super::role::RoleState;
@@ -18,8 +18,9 @@ impl MultiPaxos {
         self.transfer_leadership(now, out);
     }
 
-    /// Requests that another node takes over, once all requests are done, at most once per heartbeat interval. Steps
-    /// down without a successor if there is no other node, or if none took over within two election timeouts.
+    /// Requests that another node takes over, once all requests are done, at most once per heartbeat
+    /// interval. Steps down without a successor if there is no other node, or if none took over within two
+    /// election timeouts.
     pub(super) fn transfer_leadership(&mut self, now: Time, out: &mut Output) {
         let Some(since) = self.stopping else { return };
         let RoleState::Leader(leader) = &mut self.role else { return };
@@ -37,7 +38,8 @@ impl MultiPaxos {
         }
     }
 
-    /// Starts an election at once, without waiting for the election timeout, because the leader has requested it.
+    /// Starts an election at once, without waiting for the election timeout, because the leader has requested
+    /// it.
     pub(super) fn handle_take_over(&mut self, now: Time, ballot: Ballot, out: &mut Output) {
         let follows =
             matches!(&self.role, RoleState::Follower(Some(following)) if following.ballot == ballot);

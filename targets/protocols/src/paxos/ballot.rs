@@ -4,8 +4,8 @@ use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A ballot, the number of a proposal: a round, then the node that created it. No two nodes ever create the same
-/// ballot, and no node creates one twice (*Paxos Made Simple* §2.5).
+/// A ballot, the number of a proposal: a round, then the node that created it. No two nodes ever create the
+/// same ballot, and no node creates one twice (*Paxos Made Simple* §2.5).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
     /// The round: higher than every round that the node had received.
@@ -18,8 +18,8 @@ impl Ballot {
     /// Stands for no ballot: it is lower than every ballot that a node creates.
     pub const NONE: Ballot = Ballot { round: 0, node: NodeId(0) };
 
-    /// Returns the ballot as a single number with the same order, for [`crate::Status::term`]. The last five digits are
-    /// the node.
+    /// Returns the ballot as a single number with the same order, for [`crate::Status::term`]. The last five
+    /// digits are the node.
     pub fn number(self) -> u64 {
         self.round.saturating_mul(100_000).saturating_add(u64::from(self.node.0))
     }

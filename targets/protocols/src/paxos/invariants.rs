@@ -1,8 +1,8 @@
 //! Invariants of a whole cluster, checked after every step: P1 and P2 of PMS, and their preconditions.
 //!
-//! They are checked on a node's memory, which may be ahead of its disk. That a node *durably* promised or accepted
-//! something is therefore concluded only from another node's tally, because responses are sent after the record is
-//! durable.
+//! They are checked on a node's memory, which may be ahead of its disk. That a node *durably* promised or
+//! accepted something is therefore concluded only from another node's tally, because responses are sent after
+//! the record is durable.
 
 use super::message::Proposal;
 use super::{Ballot, Paxos};
@@ -10,8 +10,8 @@ use crate::ClusterInvariants;
 use history::{InvariantViolation, Key, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks the invariants of Paxos in simulations, from the states of all nodes: promises are kept, and only one value
-/// is chosen for each key.
+/// Checks the invariants of Paxos in simulations, from the states of all nodes: promises are kept, and only
+/// one value is chosen for each key.
 #[derive(Debug, Default)]
 pub struct Invariants {
     nodes: BTreeMap<NodeId, Observed>,
@@ -91,10 +91,14 @@ impl Invariants {
             {
                 // A ballot without promises may have existed in memory only, so it does not count as used.
                 instance.ballots_are_made_once((node, seen.incarnations), key, ballot)?;
-                acceptors.iter().for_each(|node| instance.record_durable(*node, (ballot, Ballot::NONE)));
+                for node in acceptors.iter() {
+                    instance.record_durable(*node, (ballot, Ballot::NONE));
+                }
             }
             if let Some((ballot, acceptors)) = proposer.accepted() {
-                acceptors.iter().for_each(|node| instance.record_durable(*node, (ballot, ballot)));
+                for node in acceptors.iter() {
+                    instance.record_durable(*node, (ballot, ballot));
+                }
             }
         }
         match state.chosen.get(&key) {
@@ -154,8 +158,8 @@ impl Instance {
         (key, promised): (Key, Ballot),
         (ballot, value): (Ballot, Proposal),
     ) -> CheckResult {
-        // P1a: an acceptor accepts a proposal if and only if it has responded to no prepare request with a higher
-        // number.
+        // P1a: an acceptor accepts a proposal if and only if it has responded to no prepare request with a
+        // higher number.
         if ballot < promised {
             let explanation =
                 format!("{node} promised ballot {promised} for {key}, but accepted {value:?} in {ballot}");
@@ -201,8 +205,8 @@ impl Instance {
                 higher_ballots_agree(key, (*ballot, value), (*higher, *accepted))
             })
         };
-        // Some acceptors may have lost their acceptance in a crash, before it was durable. So the value may have been chosen
-        // under a higher ballot than the first that a majority seems to have accepted.
+        // Some acceptors may have lost their acceptance in a crash, before it was durable. So the value may
+        // have been chosen under a higher ballot than the first that a majority seems to have accepted.
         let ballot = under.iter().find(|ballot| check(ballot).is_ok());
         let checked = ballot.map_or_else(|| check(&first), |_| Ok(()));
         self.chosen = Some((*ballot.unwrap_or(&first), value));

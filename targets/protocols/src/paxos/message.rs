@@ -1,13 +1,13 @@
-//! The messages and persisted records of Paxos, each about one instance of consensus, that is, one key. 1a, 1b, 2a
-//! and 2b are the names in Lamport's papers.
+//! The messages and persisted records of Paxos, each about one instance of consensus, that is, one key. 1a,
+//! 1b, 2a and 2b are the names in Lamport's papers.
 
 use super::ballot::Ballot;
 use history::{CallId, Key, Value};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A proposed value, with the client's call that proposed it: a retry of the successful call succeeds, while another
-/// client's proposal of the same value fails.
+/// A proposed value, with the client's call that proposed it: a retry of the successful call succeeds, while
+/// another client's proposal of the same value fails.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
     /// The client and the number of its call.
@@ -30,12 +30,13 @@ pub struct Message {
 pub enum Body {
     /// Phase 1a: requests a promise to accept nothing under lower ballots than this one.
     Prepare(Ballot),
-    /// Phase 1b: promises the ballot, and reports the ballot and value that the sender accepted last, if any. A
-    /// proposer also sends this to itself, after the [`crate::Effect::Persist`] of its own promise.
+    /// Phase 1b: promises the ballot, and reports the ballot and value that the sender accepted last, if any.
+    /// A proposer also sends this to itself, after the [`crate::Effect::Persist`] of its own promise.
     Promise(Ballot, Option<(Ballot, Proposal)>),
     /// Phase 2a: requests that the receiver accepts this value under this ballot.
     Accept(Ballot, Proposal),
-    /// Phase 2b: the sender has durably accepted the value of this ballot. A proposer also sends this to itself.
+    /// Phase 2b: the sender has durably accepted the value of this ballot. A proposer also sends this to
+    /// itself.
     Accepted(Ballot),
     /// Refuses a request with the first ballot, because the sender has promised the second, a higher one.
     Refuse(Ballot, Ballot),

@@ -1,45 +1,46 @@
 //! # Paxos
 //!
-//! A set of nodes agrees on one value, and no failure ever makes them agree on another one. This is the algorithm of
-//! Lamport's *Paxos Made Simple* (2001, "PMS"), first published as *The Part-Time Parliament* (1998), for a single
-//! value; `synod.rs` contains all of it, with quotations from the paper. The other files make a service of it: each
-//! **key** is an instance of its own, a register that is written once.
+//! A set of nodes agrees on one value, and no failure ever makes them agree on another one. This is the
+//! algorithm of Lamport's *Paxos Made Simple* (2001, "PMS"), first published as *The Part-Time Parliament*
+//! (1998), for a single value; `synod.rs` contains all of it, with quotations from the paper. The other files
+//! make a service of it: each **key** is an instance of its own, a register that is written once.
 //!
-//! * `cas k nil→v` proposes `v`. It succeeds if `v` is chosen for this very call, and otherwise fails with the value
-//!   that was found.
-//! * `read k` returns the chosen value. If a value may have been chosen without any node knowing it, the reader
-//!   completes its instance first, like any proposer: a read cannot be passive.
+//! * `cas k nil→v` proposes `v`. It succeeds if `v` is chosen for this very call, and otherwise fails with
+//!   the value that was found.
+//! * `read k` returns the chosen value. If a value may have been chosen without any node knowing it, the
+//!   reader completes its instance first, like any proposer: a read cannot be passive.
 //! * `cas k u→v` is impossible, because a chosen value is final. It fails and acts as a read.
 //!
 //! Any node can propose; there is no leader. `multipaxos/` extends the algorithm to a sequence of values.
 //!
 //! ## Correctness
 //!
-//! A value is *chosen* when a majority has accepted it under one ballot. Before a node proposes under a higher
-//! ballot, it obtains the promises of a majority to accept nothing lower any more, with their last acceptances. One
-//! of these nodes has accepted the chosen value. The proposer must use the value with the highest ballot among those
-//! reported; by induction over the ballots this is the chosen value (P2c).
+//! A value is *chosen* when a majority has accepted it under one ballot. Before a node proposes under a
+//! higher ballot, it obtains the promises of a majority to accept nothing lower any more, with their last
+//! acceptances. One of these nodes has accepted the chosen value. The proposer must use the value with the
+//! highest ballot among those reported; by induction over the ballots this is the chosen value (P2c).
 //!
-//! If no node of a majority has accepted anything, then no value was chosen when the first of them responded, and a
-//! read that started before may return *nothing*. A node that has the chosen value may respond at once, because it
-//! never changes.
+//! If no node of a majority has accepted anything, then no value was chosen when the first of them responded,
+//! and a read that started before may return *nothing*. A node that has the chosen value may respond at once,
+//! because it never changes.
 //!
 //! ## What is persisted, and when
 //!
-//! An acceptor persists its promises and acceptances ([`Record`]) before it responds (PMS §2.5). A proposer durably
-//! promises its own ballot to itself before it sends it, so that it never creates a ballot twice, and counts itself
-//! by a message to itself. Chosen values are not persisted: a node that has forgotten one runs the protocol again.
+//! An acceptor persists its promises and acceptances ([`Record`]) before it responds (PMS §2.5). A proposer
+//! durably promises its own ballot to itself before it sends it, so that it never creates a ballot twice, and
+//! counts itself by a message to itself. Chosen values are not persisted: a node that has forgotten one runs
+//! the protocol again.
 //!
 //! ## Where to look
 //!
-//! `synod.rs` the algorithm · `proposer.rs` proposers, their clients, and how two proposers avoid duelling for ever ·
-//! `ballot.rs` · `message.rs` · `invariants.rs`. Comments that begin with `Planted bug` mark every branch where a
-//! [`Bug`] can be planted. `testscripts/paxos/` has examples.
+//! `synod.rs` the algorithm · `proposer.rs` proposers, their clients, and how two proposers avoid duelling
+//! for ever · `ballot.rs` · `message.rs` · `invariants.rs`. Comments that begin with `Planted bug` mark every
+//! branch where a [`Bug`] can be planted. `testscripts/paxos/` has examples.
 //!
 //! ## What we left out
 //!
-//! * Separate learners: a proposer counts acceptances and informs all nodes once. A node that misses that runs the
-//!   protocol.
+//! * Separate learners: a proposer counts acceptances and informs all nodes once. A node that misses that
+//!   runs the protocol.
 //! * A distinguished proposer: with one, and an instance for each slot of a log, this is Multi-Paxos.
 //! * Garbage collection: instances are kept for ever.
 
@@ -121,7 +122,8 @@ impl Protocol for Paxos {
                 }
             }
         }
-        let (chosen, proposers) = (BTreeMap::new(), BTreeMap::new());
+        let chosen = BTreeMap::new();
+        let proposers = BTreeMap::new();
         let nodes = founders.to_vec();
         Paxos { me, nodes, options, rng, acceptors, chosen, proposers, touched: Vec::new(), stopping: false }
     }

@@ -1,8 +1,9 @@
 //! The proposer of an instance, with the clients that wait for its result.
 //!
-//! Each node makes one attempt at a time for each instance. An attempt that is rejected or receives no responses for
-//! too long is given up. The next one has a higher ballot and starts after a random pause, which grows with the
-//! number of attempts: two proposers that always outbid each other would never finish (PMS §2.4).
+//! Each node makes one attempt at a time for each instance. An attempt that is rejected or receives no
+//! responses for too long is given up. The next one has a higher ballot and starts after a random pause,
+//! which grows with the number of attempts: two proposers that always outbid each other would never finish
+//! (PMS §2.4).
 
 use super::message::{Body, Message, Proposal, Record};
 use super::synod::{Attempt, Phase};
@@ -42,10 +43,12 @@ impl Paxos {
     /// The time limit of a client's call: by then the client has given up long ago.
     const TIME_LIMIT: Duration = Duration::from_secs(3);
 
-    /// The pause between attempts grows at least to this. With shorter ones, attempts would be given up before a slow disk has synced.
+    /// The pause between attempts grows at least to this. With shorter ones, attempts would be given up
+    /// before a slow disk has synced.
     const LONGEST_PAUSE: Duration = Duration::from_millis(400);
 
-    /// Handles a client's call on an instance for which this node has no chosen value: the client waits for one.
+    /// Handles a client's call on an instance for which this node has no chosen value: the client waits for
+    /// one.
     pub(super) fn start_call(
         &mut self,
         now: Time,
@@ -76,15 +79,17 @@ impl Paxos {
         }
     }
 
-    /// Starts an attempt to learn the chosen value of this key (phase 1a). The node's own promise is durable before the
-    /// ballot is sent, so that the ballot is never created again.
+    /// Starts an attempt to learn the chosen value of this key (phase 1a). The node's own promise is durable
+    /// before the ballot is sent, so that the ballot is never created again.
     pub(super) fn attempt(&mut self, now: Time, key: Key, out: &mut Output) {
         let promised = self.acceptors.get(&key).map_or(Ballot::NONE, |acceptor| acceptor.promised);
         let Some(proposer) = self.proposers.get_mut(&key) else { return };
         let ballot = Ballot { round: proposer.highest.max(promised).round + 1, node: self.me };
         proposer.highest = ballot;
         proposer.tries += 1;
-        proposer.waiting.iter_mut().for_each(|waiting| waiting.before_attempt = true);
+        for waiting in proposer.waiting.iter_mut() {
+            waiting.before_attempt = true;
+        }
         proposer.attempt = Some(Attempt::new(ballot));
         self.schedule_retry(now, key);
         // Planted bug ballot-reused: the node's own promise is not persisted.
@@ -101,8 +106,8 @@ impl Paxos {
         proposer.retry_at = now + self.rng.span(beat, longest);
     }
 
-    /// Counts a promise (phase 1b). When a majority has promised, proposes a value, or ends the attempt if there is
-    /// none to propose.
+    /// Counts a promise (phase 1b). When a majority has promised, proposes a value, or ends the attempt if
+    /// there is none to propose.
     pub(super) fn count_promise(
         &mut self,
         now: Time,
@@ -110,14 +115,16 @@ impl Paxos {
         (ballot, accepted): (Ballot, Option<(Ballot, Proposal)>),
         out: &mut Output,
     ) {
-        let (quorum, bug) = (self.quorum(), self.options.bug);
+        let quorum = self.quorum();
+        let bug = self.options.bug;
         let Some(proposer) = self.proposers.get_mut(&key) else { return };
         let Some(attempt) = proposer.attempt.as_mut().filter(|attempt| attempt.ballot == ballot) else {
             return;
         };
         let Some(found) = attempt.count_promise(from, accepted, quorum, bug) else { return };
         let own_value = proposer.waiting.iter().find_map(Waiting::own_value);
-        // Planted bug read-not-completed: a read returns an accepted value without having a majority accept it.
+        // Planted bug read-not-completed: a read returns an accepted value without having a majority accept
+        // it.
         if let (Some(Bug::ReadNotCompleted), None, Some(value)) = (bug, own_value, found) {
             return self.answer_waiting(key, value, out);
         }
@@ -139,13 +146,16 @@ impl Paxos {
         let ballot = attempt.ballot;
         attempt.propose(value);
         let proposed_by = proposer.waiting.iter_mut().filter(|waiting| waiting.call_id == value.call_id);
-        proposed_by.for_each(|waiting| waiting.proposed = true);
+        for waiting in proposed_by {
+            waiting.proposed = true;
+        }
         self.broadcast(key, &Body::Accept(ballot, value), out);
         self.answer_accept(self.me, key, (ballot, value), out);
     }
 
-    /// Ends an attempt in which a majority has accepted nothing and no client here proposes a value. Nothing was
-    /// chosen when these nodes responded, which answers the calls that arrived before the attempt started.
+    /// Ends an attempt in which a majority has accepted nothing and no client here proposes a value. Nothing
+    /// was chosen when these nodes responded, which answers the calls that arrived before the attempt
+    /// started.
     fn end_without_value(&mut self, now: Time, key: Key, out: &mut Output) {
         let Some(proposer) = self.proposers.get_mut(&key) else { return };
         proposer.attempt = None;
@@ -166,8 +176,8 @@ impl Paxos {
         }
     }
 
-    /// Counts an acceptance (phase 2b). "A value is chosen when a majority of acceptors has accepted it"; then all
-    /// nodes are informed.
+    /// Counts an acceptance (phase 2b). "A value is chosen when a majority of acceptors has accepted it";
+    /// then all nodes are informed.
     pub(super) fn count_accepted(&mut self, from: NodeId, key: Key, ballot: Ballot, out: &mut Output) {
         let quorum = self.quorum();
         let Some(proposer) = self.proposers.get_mut(&key) else { return };
@@ -218,7 +228,9 @@ impl Paxos {
             let (expired, left): (Vec<_>, _) = proposer.waiting.drain(..).partition(expired);
             proposer.waiting = left;
             let refusal = FailReason::NotLeader { hint: None };
-            expired.into_iter().for_each(|waiting| out.push(waiting.give_up(&refusal)));
+            for waiting in expired {
+                out.push(waiting.give_up(&refusal));
+            }
             if proposer.waiting.is_empty() {
                 self.proposers.remove(&key);
             } else {
@@ -242,8 +254,8 @@ impl Waiting {
         }
     }
 
-    /// Returns the reply to a client for which no result was found. If its value was proposed, it may still be chosen,
-    /// so the outcome is unknown. Otherwise the call had no effect and fails with `refusal`.
+    /// Returns the reply to a client for which no result was found. If its value was proposed, it may still
+    /// be chosen, so the outcome is unknown. Otherwise the call had no effect and fails with `refusal`.
     pub(super) fn give_up(self, refusal: &FailReason) -> Effect<Message, Record> {
         let outcome = if self.proposed {
             Outcome::Unknown(UnknownReason::Other(
@@ -282,7 +294,8 @@ impl Proposer {
         }
     }
 
-    /// Returns the ballot and the nodes that have accepted its value, if an attempt is in phase 2; otherwise `None`.
+    /// Returns the ballot and the nodes that have accepted its value, if an attempt is in phase 2; otherwise
+    /// `None`.
     pub(super) fn accepted(&self) -> Option<(Ballot, &[NodeId])> {
         match self.attempt.as_ref()? {
             Attempt { ballot, phase: Phase::Two { accepted, .. } } => Some((*ballot, accepted.nodes())),

@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 /// An acceptor's state for one transaction: it covers one Paxos instance for each participant.
 #[derive(Debug, Default)]
 pub(super) struct AcceptorState {
-    /// The highest ballot that the acceptor has promised, initially 0. It accepts nothing under lower ballots.
+    /// The highest ballot that the acceptor has promised, initially 0. It accepts nothing under lower
+    /// ballots.
     pub promised: u64,
     /// The last accepted vote on behalf of each participant, if any: its ballot, and `true` for *prepared*.
     pub accepted: BTreeMap<NodeId, (u64, bool)>,
@@ -46,7 +47,8 @@ impl PaxosCommit {
                 out.push(Effect::Persist(Record::Accepted(id, ballot, votes.clone())));
             }
         }
-        // In ballot 0 a participant proposes and the coordinator counts; in other ballots the leader does both.
+        // In ballot 0 a participant proposes and the coordinator counts; in other ballots the leader does
+        // both.
         let counts = if ballot == 0 { id.coordinator } else { from };
         out.push(Effect::Send { to: counts, message: Message::Accepted(id, ballot, votes) });
     }

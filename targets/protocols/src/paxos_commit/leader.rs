@@ -1,5 +1,5 @@
-//! The leader counts the acceptances. The coordinator leads ballot 0; a participant that is in doubt for long leads
-//! another ballot.
+//! The leader counts the acceptances. The coordinator leads ballot 0; a participant that is in doubt for long
+//! leads another ballot.
 
 use super::{Message, Output, PaxosCommit, Record, Votes};
 use crate::commit::{MopResults, Txn, TxnId};
@@ -12,7 +12,8 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(super) struct Leading {
     pub txn: Txn,
-    /// The ballot of this attempt to reach a decision: 0 for the coordinator's first attempt, otherwise higher.
+    /// The ballot of this attempt to reach a decision: 0 for the coordinator's first attempt, otherwise
+    /// higher.
     pub ballot: u64,
     /// The results of the transaction's operations at each participant that has sent them.
     pub results: BTreeMap<NodeId, MopResults>,
@@ -23,16 +24,17 @@ pub(super) struct Leading {
     pub deadline: Time,
 }
 
-/// What the acceptors have reported: for each of them, the votes that it accepted last, each as participant, ballot and
-/// vote (`true` for *prepared*).
+/// What the acceptors have reported: for each of them, the votes that it accepted last, each as participant,
+/// ballot and vote (`true` for *prepared*).
 pub(super) type Reports = BTreeMap<NodeId, Vec<(NodeId, u64, bool)>>;
 
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// Phase 1: waiting for promises from a majority. Contains the reports of the acceptors that have promised.
+    /// Phase 1: waiting for promises from a majority. Contains the reports of the acceptors that have
+    /// promised.
     Preparing(Reports),
-    /// Phase 2: the vote that is proposed for each participant (`true` for *prepared*), and the acceptors that have
-    /// accepted it.
+    /// Phase 2: the vote that is proposed for each participant (`true` for *prepared*), and the acceptors
+    /// that have accepted it.
     Proposing(BTreeMap<NodeId, bool>, BTreeMap<NodeId, BTreeSet<NodeId>>),
 }
 
@@ -43,7 +45,8 @@ impl PaxosCommit {
         out.extend(txn.nodes.iter().map(prepare));
         let proposed = txn.nodes.iter().map(|node| (*node, true)).collect();
         let phase = Phase::Proposing(proposed, BTreeMap::new());
-        let (repeat_at, deadline) = (now + self.interval(0), now + 2 * self.options.timing.election);
+        let repeat_at = now + self.interval(0);
+        let deadline = now + 2 * self.options.timing.election;
         let results = BTreeMap::new();
         self.leading.insert(txn.id, Leading { txn, ballot: 0, results, phase, repeat_at, deadline });
     }
@@ -56,7 +59,8 @@ impl PaxosCommit {
         results: BTreeMap<NodeId, MopResults>,
         out: &mut Output,
     ) {
-        let (id, count) = (txn.id, self.participant.nodes.len() as u64);
+        let id = txn.id;
+        let count = self.participant.nodes.len() as u64;
         let place =
             self.participant.nodes.iter().position(|node| *node == self.participant.me).unwrap_or(0) as u64;
         let promised = self.ballots.entry(id).or_default().promised;
@@ -86,8 +90,8 @@ impl PaxosCommit {
         );
     }
 
-    /// Handles a promise (phase 1b). Once a majority has promised, proposes for each participant the value that was
-    /// accepted in the highest ballot, or *aborted* if none was.
+    /// Handles a promise (phase 1b). Once a majority has promised, proposes for each participant the value
+    /// that was accepted in the highest ballot, or *aborted* if none was.
     pub(super) fn receive_promise(
         &mut self,
         from: NodeId,
@@ -127,8 +131,8 @@ impl PaxosCommit {
         );
     }
 
-    /// Handles an acceptance (phase 2b): the transaction is decided once a majority has accepted a value for every
-    /// participant.
+    /// Handles an acceptance (phase 2b): the transaction is decided once a majority has accepted a value for
+    /// every participant.
     pub(super) fn receive_accepted(
         &mut self,
         now: Time,
@@ -150,7 +154,8 @@ impl PaxosCommit {
             return;
         }
         let commit = proposed.values().all(|prepared| *prepared);
-        // The client's outcome needs the results of all participants; in ballot 0 they may arrive a little later.
+        // The client's outcome needs the results of all participants; in ballot 0 they may arrive a little
+        // later.
         let missing = leading.txn.nodes.iter().any(|node| !leading.results.contains_key(node));
         if commit && ballot == 0 && missing {
             return;
@@ -158,7 +163,8 @@ impl PaxosCommit {
         self.conclude(now, id, commit, out);
     }
 
-    /// Handles the results of a participant that has voted yes. The client's outcome needs those of all participants.
+    /// Handles the results of a participant that has voted yes. The client's outcome needs those of all
+    /// participants.
     pub(super) fn receive_prepared(
         &mut self,
         now: Time,
@@ -175,7 +181,8 @@ impl PaxosCommit {
         }
     }
 
-    /// Persists the decision to commit, or to abort if `commit` is false, and informs the client and the participants.
+    /// Persists the decision to commit, or to abort if `commit` is false, and informs the client and the
+    /// participants.
     pub(super) fn conclude(&mut self, now: Time, id: TxnId, commit: bool, out: &mut Output) {
         let Some(Leading { txn, results, .. }) = self.leading.remove(&id) else { return };
         let results: MopResults = results.into_values().flatten().collect();
@@ -190,8 +197,10 @@ impl PaxosCommit {
 
     /// Repeats messages without a response, and starts a new ballot at the deadline.
     pub(super) fn check_timeouts(&mut self, now: Time, out: &mut Output) {
-        let (mut leading, enough) = (std::mem::take(&mut self.leading), self.majority());
-        let (mut overdue, mut repeated) = (Vec::new(), Vec::new());
+        let mut leading = std::mem::take(&mut self.leading);
+        let enough = self.majority();
+        let mut overdue = Vec::new();
+        let mut repeated = Vec::new();
         for (id, Leading { txn, ballot, results, phase, repeat_at, deadline }) in &mut leading {
             if now >= *deadline {
                 overdue.push(*id);
@@ -235,7 +244,8 @@ impl PaxosCommit {
             match self.decision(id) {
                 // This node had not voted and now never will, so the decision is known.
                 Some(commit) => {
-                    let (ballot, phase) = (0, Phase::Preparing(Reports::new()));
+                    let ballot = 0;
+                    let phase = Phase::Preparing(Reports::new());
                     let leading = Leading { txn, ballot, results, phase, repeat_at: now, deadline: now };
                     self.leading.insert(id, leading);
                     self.conclude(now, id, commit, out);
@@ -257,9 +267,11 @@ mod tests {
         let nodes = NodeId::all(3);
         let mops: Vec<Mop> = (0..6).map(|key| Mop::Write { key: Key(key), value: Value(1) }).collect();
         let timing = Timing { heartbeat: Duration::from_millis(3), election: Duration::from_millis(20) };
-        let (me, options) = (nodes[0], Options { timing, ..Options::default() });
+        let me = nodes[0];
+        let options = Options { timing, ..Options::default() };
         let mut leader = PaxosCommit::boot(me, &nodes, Vec::new(), options, Time::ZERO, Rng::new(0));
-        let (call_id, mut out) = (CallId { process: ProcessId(0), number: 0 }, Vec::new());
+        let call_id = CallId { process: ProcessId(0), number: 0 };
+        let mut out = Vec::new();
         leader.handle(
             Time::ZERO,
             Input::Request { id: RequestId(0), call_id, call: Call::Txn { mops } },
@@ -267,7 +279,8 @@ mod tests {
         );
 
         // Only its messages to itself arrive.
-        let (mut now, mut ballots) = (Time::ZERO, Vec::new());
+        let mut now = Time::ZERO;
+        let mut ballots = Vec::new();
         while now < Time::from_secs(4) {
             if out.is_empty() {
                 now = leader.alarm().unwrap();

@@ -8,24 +8,25 @@ use std::fmt;
 /// For each participant, the vote that is proposed or accepted: `true` for *prepared*, `false` for *aborted*.
 pub type Votes = Vec<(NodeId, bool)>;
 
-/// A message about a transaction. Each participant's vote is chosen in a Paxos instance of its own. In ballot 0 the
-/// participant proposes this vote; each higher ballot belongs to one leader, which proposes for all instances at once.
-/// The number after the transaction's id is the ballot.
+/// A message about a transaction. Each participant's vote is chosen in a Paxos instance of its own. In ballot
+/// 0 the participant proposes this vote; each higher ballot belongs to one leader, which proposes for all
+/// instances at once. The number after the transaction's id is the ballot.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// Requests the receiver's vote on a transaction.
     Prepare(Txn),
-    /// Sent to the coordinator: this participant has proposed *prepared*; these are the results of the operations at
-    /// its keys.
+    /// Sent to the coordinator: this participant has proposed *prepared*; these are the results of the
+    /// operations at its keys.
     Prepared(TxnId, MopResults),
     /// Phase 2a: requests that the receiver accepts these votes under this ballot.
     Propose(TxnId, u64, Votes),
     /// Phase 2b: the sender has durably accepted these votes under this ballot.
     Accepted(TxnId, u64, Votes),
-    /// Phase 1a: requests a promise to accept nothing under lower ballots, and what the receiver has accepted.
+    /// Phase 1a: requests a promise to accept nothing under lower ballots, and what the receiver has
+    /// accepted.
     PromiseRequest(TxnId, u64),
-    /// Phase 1b: promises to accept nothing under lower ballots, and reports for each participant the ballot and the
-    /// vote that the sender accepted last.
+    /// Phase 1b: promises to accept nothing under lower ballots, and reports for each participant the ballot
+    /// and the vote that the sender accepted last.
     Promise(TxnId, u64, Vec<(NodeId, u64, bool)>),
     /// From a node that has the decision: the transaction is committed.
     Commit(TxnId),

@@ -1,49 +1,51 @@
 //! # Paxos Commit
 //!
-//! After Gray and Lamport (*Consensus on Transaction Commit*, TODS 31:1, 2006: "GL"). The part that all atomic
-//! commitment protocols share is described in [`crate::commit`].
+//! After Gray and Lamport (*Consensus on Transaction Commit*, TODS 31:1, 2006: "GL"). The part that all
+//! atomic commitment protocols share is described in [`crate::commit`].
 //!
 //! ## One instance of consensus for each vote
 //!
-//! Two-phase commit blocks because a single node makes the decision. Here no single node does: **a transaction is
-//! committed if and only if Paxos chooses *prepared* for every participant**, each in an instance of its own. All
-//! nodes are acceptors (2F+1 of them), so while F+1 are up and can communicate, any node can find out or complete the
-//! decision.
+//! Two-phase commit blocks because a single node makes the decision. Here no single node does: **a
+//! transaction is committed if and only if Paxos chooses *prepared* for every participant**, each in an
+//! instance of its own. All nodes are acceptors (2F+1 of them), so while F+1 are up and can communicate, any
+//! node can find out or complete the decision.
 //!
-//! Ballot 0 of an instance belongs to its participant: after it has locked its keys and persisted its vote, it
-//! proposes *prepared* to all acceptors at once (phase 2a); phase 1 is unnecessary, because no ballot is lower.
-//! Acceptors persist what they accept and inform the coordinator (2b), which counts: when a majority has accepted
-//! *prepared* for every participant, the transaction is committed. That takes one message delay more than two-phase
-//! commit. A participant that cannot commit persists that and reports it; no other node ever proposes *prepared*
-//! where nothing was accepted, so only *aborted* can be chosen for it, and all may abort at once (GL, §4).
+//! Ballot 0 of an instance belongs to its participant: after it has locked its keys and persisted its vote,
+//! it proposes *prepared* to all acceptors at once (phase 2a); phase 1 is unnecessary, because no ballot is
+//! lower. Acceptors persist what they accept and inform the coordinator (2b), which counts: when a majority
+//! has accepted *prepared* for every participant, the transaction is committed. That takes one message delay
+//! more than two-phase commit. A participant that cannot commit persists that and reports it; no other node
+//! ever proposes *prepared* where nothing was accepted, so only *aborted* can be chosen for it, and all may
+//! abort at once (GL, §4).
 //!
 //! ## A participant in doubt becomes leader
 //!
-//! A participant that receives no decision inquires at the others, and then leads a ballot of its own, higher than
-//! all that it has observed: it requests promises from all acceptors (1a, 1b), for all instances together. For each
-//! participant it proposes the value that was accepted in the highest ballot among those reported by a majority, and
-//! ***aborted* where nothing was accepted** (2a); what a majority accepts is chosen. Two majorities have an acceptor
-//! in common, so a value that was chosen before is proposed again. Of several concurrent leaders the one with the
-//! highest ballot succeeds; their timeouts are random.
+//! A participant that receives no decision inquires at the others, and then leads a ballot of its own, higher
+//! than all that it has observed: it requests promises from all acceptors (1a, 1b), for all instances
+//! together. For each participant it proposes the value that was accepted in the highest ballot among those
+//! reported by a majority, and ***aborted* where nothing was accepted** (2a); what a majority accepts is
+//! chosen. Two majorities have an acceptor in common, so a value that was chosen before is proposed again. Of
+//! several concurrent leaders the one with the highest ballot succeeds; their timeouts are random.
 //!
-//! So a crash of the coordinator blocks no participant, and no partition or pause makes two sides decide differently:
-//! only the side with a majority of the acceptors makes progress.
+//! So a crash of the coordinator blocks no participant, and no partition or pause makes two sides decide
+//! differently: only the side with a majority of the acceptors makes progress.
 //!
 //! ## What is persisted, and when
 //!
-//! An acceptor persists promises and acceptances before it responds; a participant persists its vote before it
-//! proposes it; decisions are persisted before they are sent. A leader persists its ballot before it uses it, so that
-//! no later incarnation uses it again.
+//! An acceptor persists promises and acceptances before it responds; a participant persists its vote before
+//! it proposes it; decisions are persisted before they are sent. A leader persists its ballot before it uses
+//! it, so that no later incarnation uses it again.
 //!
 //! ## Where to look
 //!
-//! `participant.rs` · `leader.rs` · `acceptor.rs` · `message.rs`; `crate::commit` for votes, locks, call ids and the
-//! ledger. Comments that begin with `Planted bug` mark every branch where a [`Bug`] can be planted.
+//! `participant.rs` · `leader.rs` · `acceptor.rs` · `message.rs`; `crate::commit` for votes, locks, call ids
+//! and the ledger. Comments that begin with `Planted bug` mark every branch where a [`Bug`] can be planted.
 //! `testscripts/paxos-commit/` has examples of all this.
 //!
 //! ## What we left out
 //!
-//! * Bundling the messages of all instances, and acceptors that are also participants (GL), which save messages.
+//! * Bundling the messages of all instances, and acceptors that are also participants (GL), which save
+//!   messages.
 //! * Garbage collection: acceptors keep every ballot for ever.
 //! * Faster Paxos Commit, in which acceptors inform every participant (GL).
 
@@ -66,8 +68,8 @@ use std::time::Duration;
 /// The effects that a node requests.
 type Output = Vec<Effect<Message, Record>>;
 
-/// A node that runs Paxos Commit. It takes part in a transaction if it stores one of the keys, coordinates it if it
-/// stores the first key, and is an acceptor for all transactions.
+/// A node that runs Paxos Commit. It takes part in a transaction if it stores one of the keys, coordinates it
+/// if it stores the first key, and is an acceptor for all transactions.
 #[derive(Debug)]
 pub struct PaxosCommit {
     participant: Participant,
@@ -75,8 +77,8 @@ pub struct PaxosCommit {
     rng: Rng,
     ballots: BTreeMap<TxnId, AcceptorState>,
     leading: BTreeMap<TxnId, Leading>,
-    /// For each transaction in doubt, when this node acts next, and whether it has inquired at the other participants
-    /// by then.
+    /// For each transaction in doubt, when this node acts next, and whether it has inquired at the other
+    /// participants by then.
     inquire_at: BTreeMap<TxnId, (Time, bool)>,
     /// The time of the boot, until the first step: something may have to be done at once.
     boot_alarm: Option<Time>,
@@ -120,7 +122,8 @@ impl Protocol for PaxosCommit {
                 Record::Participant(_) => {}
             }
         }
-        let (leading, inquire_at) = (BTreeMap::new(), BTreeMap::new());
+        let leading = BTreeMap::new();
+        let inquire_at = BTreeMap::new();
         PaxosCommit { participant, options, rng, ballots, leading, inquire_at, boot_alarm: Some(now) }
     }
 
@@ -160,10 +163,11 @@ impl PaxosCommit {
         self.options.bug == Some(bug)
     }
 
-    /// Returns the timeouts for a ballot. Short ones double with each round until they are the usual ones: if a slow disk made every
-    /// ballot miss them, no transaction would ever be decided.
+    /// Returns the timeouts for a ballot. Short ones double with each round until they are the usual ones: if
+    /// a slow disk made every ballot miss them, no transaction would ever be decided.
     fn timing(&self, ballot: u64) -> Timing {
-        let (own, usual) = (self.options.timing, Timing::default());
+        let own = self.options.timing;
+        let usual = Timing::default();
         let factor = 1 << (ballot / self.participant.nodes.len() as u64).min(10);
         let grown = |own: Duration, usual: Duration| (own * factor).min(usual.max(own));
         Timing {

@@ -8,14 +8,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 impl PaxosCommit {
-    /// Votes on a transaction at the request of `from`. A yes is a proposal of *prepared* to all acceptors, in ballot 0
-    /// of the participant's own instance. A no needs no proposal: only the participant itself can propose *prepared*
-    /// where nothing was accepted, so the transaction is aborted in any case.
+    /// Votes on a transaction at the request of `from`. A yes is a proposal of *prepared* to all acceptors,
+    /// in ballot 0 of the participant's own instance. A no needs no proposal: only the participant itself can
+    /// propose *prepared* where nothing was accepted, so the transaction is aborted in any case.
     pub(super) fn vote(&mut self, now: Time, from: NodeId, txn: &Txn, out: &mut Output) {
         if !txn.nodes.contains(&self.participant.me) {
             return;
         }
-        let (id, before) = (txn.id, out.len());
+        let id = txn.id;
+        let before = out.len();
         let vote = self.participant.vote(now, txn, out);
         // Planted bug prepare-not-persisted: the vote is sent without being persisted.
         if self.has(Bug::PrepareNotPersisted) {
@@ -37,12 +38,14 @@ impl PaxosCommit {
         out.push(Effect::Send { to: from, message: Message::Prepared(id, results) });
     }
 
-    /// Returns the decision on a transaction: `true` for commit, `false` for abort, `None` if this node has none.
+    /// Returns the decision on a transaction: `true` for commit, `false` for abort, `None` if this node has
+    /// none.
     pub(super) fn decision(&self, id: TxnId) -> Option<bool> {
         self.participant.local_txn(id)?.state.decision()
     }
 
-    /// Applies the decision to commit, or to abort if `commit` is false. It may come from any node that has it.
+    /// Applies the decision to commit, or to abort if `commit` is false. It may come from any node that has
+    /// it.
     pub(super) fn apply_decision(&mut self, now: Time, id: TxnId, commit: bool, out: &mut Output) {
         // Planted bug commit-applied-twice: a repeated decision is applied again.
         let committed =
@@ -69,8 +72,8 @@ impl PaxosCommit {
         }
     }
 
-    /// Inquires about transactions that have been in doubt for too long; if no participant has the decision, starts a
-    /// ballot.
+    /// Inquires about transactions that have been in doubt for too long; if no participant has the decision,
+    /// starts a ballot.
     pub(super) fn inquire(&mut self, now: Time, out: &mut Output) {
         let wait = self.options.timing.election / 2;
         for id in self.participant.in_doubt().clone() {

@@ -7,8 +7,8 @@ use crate::{Protocol, Store};
 use history::{NodeId, Time};
 
 impl<const SYNC: bool> PrimaryBackup<SYNC> {
-    /// Handles a message. A message with a later epoch than this node's makes the node a backup in that epoch. A
-    /// message with an earlier one is ignored, and its sender is informed if that is a primary.
+    /// Handles a message. A message with a later epoch than this node's makes the node a backup in that
+    /// epoch. A message with an earlier one is ignored, and its sender is informed if that is a primary.
     pub(super) fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Output) {
         let leads = matches!(message, Message::Heartbeat { .. } | Message::Copy { .. });
         if leads && (from == self.me || from != self.primary_of(message.epoch())) {
@@ -53,8 +53,8 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         }
     }
 
-    /// Returns the request for the missing part of the log. The logs of two epochs are equal only in their stable
-    /// part; everything after that must come from the primary.
+    /// Returns the request for the missing part of the log. The logs of two epochs are equal only in their
+    /// stable part; everything after that must come from the primary.
     fn fetch_request(&self, epoch: u64) -> Message {
         let after = if self.log.is_aligned() { self.log.end() } else { self.log.stable };
         Message::Fetch { epoch, after }
@@ -62,8 +62,8 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
 
     /// Takes the primary's log after the index `after`, up to its end; returns whether it fits.
     ///
-    /// The first copy in an epoch is taken in one piece and persisted as one record: a log that had lost its own end
-    /// and received only a part of the new one would lack entries that were acknowledged long ago.
+    /// The first copy in an epoch is taken in one piece and persisted as one record: a log that had lost its
+    /// own end and received only a part of the new one would lack entries that were acknowledged long ago.
     fn receive_copy(
         &mut self,
         after: u64,
@@ -79,8 +79,8 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
             let epoch = self.log.epoch;
             self.persist(Record::Align { epoch, keep: after, entries, stable }, out);
             if self.applied > after {
-                // Only entries that were not stable can be replaced, and only an asynchronous primary has applied
-                // such entries.
+                // Only entries that were not stable can be replaced, and only an asynchronous primary has
+                // applied such entries.
                 (self.store, self.applied) = (Store::default(), 0);
             }
         } else if after > end {
@@ -105,8 +105,8 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
     /// Enters a later epoch as a backup.
     fn enter_epoch(&mut self, now: Time, epoch: u64, out: &mut Output) {
         self.write_epoch(Record::Follow { epoch }, out);
-        // Planted bug truncates-to-stable: it removes the entries that it does not know to be on all nodes, before it
-        // has received the new primary's log.
+        // Planted bug truncates-to-stable: it removes the entries that it does not know to be on all nodes,
+        // before it has received the new primary's log.
         if self.has(Bug::TruncatesToStable) {
             let stable = self.log.stable;
             self.persist(Record::Align { epoch, keep: stable, entries: Vec::new(), stable }, out);
@@ -149,7 +149,8 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         let due = self.alarm().is_some_and(|due| now >= due);
         match &self.role {
             RoleState::Primary(_) if due => self.send_heartbeat(now, out),
-            // A node that shuts down does not take over. Without a new timeout, it would be woken again at once, for ever.
+            // A node that shuts down does not take over. Without a new timeout, it would be woken again at
+            // once, for ever.
             RoleState::Backup { .. } if due && self.stopping => self.restart_timeout(now),
             RoleState::Backup { .. } if due => self.take_over(now, out),
             _ => {}

@@ -1,7 +1,8 @@
 //! Invariants of both modes, checked after every step of every node.
 //!
-//! They are checked on a node's memory, which may be ahead of its disk. That causes no false alarm: entries count as
-//! stable only after all nodes have acknowledged them from disk, and a node leads only after its epoch is on disk.
+//! They are checked on a node's memory, which may be ahead of its disk. That causes no false alarm: entries
+//! count as stable only after all nodes have acknowledged them from disk, and a node leads only after its
+//! epoch is on disk.
 //!
 //! Logs are compared by a running hash: equal hashes at one index mean equal logs up to there.
 
@@ -11,8 +12,9 @@ use history::{InvariantViolation, NodeId};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// Checks the invariants of primary-backup replication in simulations, from the states of all nodes: no epoch has two
-/// primaries, and entries that a node reports as durable on every node are in all logs and stay there.
+/// Checks the invariants of primary-backup replication in simulations, from the states of all nodes: no epoch
+/// has two primaries, and entries that a node reports as durable on every node are in all logs and stay
+/// there.
 #[derive(Debug, Default)]
 pub struct Invariants {
     nodes: BTreeMap<NodeId, Observed>,

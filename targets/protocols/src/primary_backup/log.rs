@@ -2,8 +2,8 @@
 
 use super::message::{LogEntry, Record};
 
-/// A node's copy of the replicated log, in memory, and its epoch: a number that increases with each takeover and
-/// determines the primary. The last entries may not be durable yet.
+/// A node's copy of the replicated log, in memory, and its epoch: a number that increases with each takeover
+/// and determines the primary. The last entries may not be durable yet.
 #[derive(Debug, Default)]
 pub struct Log {
     /// The current epoch of the node.
@@ -11,8 +11,8 @@ pub struct Log {
     /// The last epoch in which this log was made a copy of the primary's.
     pub(super) aligned: u64,
     entries: Vec<LogEntry>,
-    /// The number of *stable* entries, which every node has on disk, as far as this node has been informed. The number
-    /// on disk may be smaller.
+    /// The number of *stable* entries, which every node has on disk, as far as this node has been informed.
+    /// The number on disk may be smaller.
     pub(super) stable: u64,
     /// The number of entries that the last step left unchanged, for the invariants.
     pub(super) kept: u64,
@@ -22,7 +22,9 @@ impl Log {
     /// Recovers the log from the persisted records, in order.
     pub(super) fn read(disk: Vec<Record>) -> Log {
         let mut log = Log::default();
-        disk.into_iter().for_each(|record| log.apply(record));
+        for record in disk {
+            log.apply(record);
+        }
         log
     }
 
@@ -45,8 +47,8 @@ impl Log {
         }
     }
 
-    /// Records that the first `stable` entries are on the disks of all nodes, as far as this log has them. The number
-    /// never decreases.
+    /// Records that the first `stable` entries are on the disks of all nodes, as far as this log has them.
+    /// The number never decreases.
     pub(super) fn raise_stable(&mut self, stable: u64) {
         self.stable = self.stable.max(stable.min(self.end()));
     }

@@ -25,11 +25,12 @@ impl fmt::Debug for LogEntry {
     }
 }
 
-/// A message between a primary and its backups. Log entries are numbered from 1, so an `end` of 0 means an empty log,
-/// and an `after` of 0 means the whole log.
+/// A message between a primary and its backups. Log entries are numbered from 1, so an `end` of 0 means an
+/// empty log, and an `after` of 0 means the whole log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// From the primary: a heartbeat, which prevents a takeover. By `end`, a backup detects that it misses entries.
+    /// From the primary: a heartbeat, which prevents a takeover. By `end`, a backup detects that it misses
+    /// entries.
     Heartbeat {
         /// The primary's epoch.
         epoch: u64,
@@ -49,8 +50,8 @@ pub enum Message {
         /// The number of the log's entries that are durable on every node.
         stable: u64,
     },
-    /// To the primary: acknowledges that the sender has the primary's log on disk up to an index. The primary also
-    /// sends this to itself.
+    /// To the primary: acknowledges that the sender has the primary's log on disk up to an index. The primary
+    /// also sends this to itself.
     Ack {
         /// The epoch of the primary.
         epoch: u64,
@@ -72,8 +73,8 @@ pub enum Message {
 }
 
 impl Message {
-    /// Returns the epoch that the message belongs to. A receiver in a later epoch does not process the message, and
-    /// replies with [`Message::Stale`] if it is from a primary.
+    /// Returns the epoch that the message belongs to. A receiver in a later epoch does not process the
+    /// message, and replies with [`Message::Stale`] if it is from a primary.
     pub fn epoch(&self) -> u64 {
         match self {
             Message::Heartbeat { epoch, .. }
@@ -85,8 +86,8 @@ impl Message {
     }
 }
 
-/// A record that a node of primary-backup replication writes to disk. All records together, in order, give the node's
-/// epoch and log.
+/// A record that a node of primary-backup replication writes to disk. All records together, in order, give
+/// the node's epoch and log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The node has become a backup in a later epoch.

@@ -1,9 +1,10 @@
 //! # Primary-backup replication, synchronous and asynchronous
 //!
-//! One node executes all operations and the others keep copies: the oldest way to survive a failure, after Alsberg
-//! and Day, *A Principle for Resilient Sharing of Distributed Resources* (ICSE 1976), and Budhiraja, Marzullo,
-//! Schneider and Toueg, *The Primary-Backup Approach* (in Mullender, *Distributed Systems*, 1993). The log and its
-//! reconciliation are close to *PacificA* (Lin and others, MSR-TR-2008-25), without PacificA's configuration manager.
+//! One node executes all operations and the others keep copies: the oldest way to survive a failure, after
+//! Alsberg and Day, *A Principle for Resilient Sharing of Distributed Resources* (ICSE 1976), and Budhiraja,
+//! Marzullo, Schneider and Toueg, *The Primary-Backup Approach* (in Mullender, *Distributed Systems*, 1993).
+//! The log and its reconciliation are close to *PacificA* (Lin and others, MSR-TR-2008-25), without
+//! PacificA's configuration manager.
 //!
 //! Both modes have the same core. They differ only in *when a write is acknowledged*:
 //!
@@ -12,72 +13,76 @@
 //!
 //! ## Epochs
 //!
-//! The primary of an epoch is determined by the epoch's number, round robin, so an epoch never has two (Pb1 of
-//! Budhiraja and others). A backup that receives nothing for its timeout makes itself the primary of its own next
-//! epoch, *without an election*. A node that learns of a later epoch becomes a backup in it, persists that, and
-//! rejects messages of earlier ones.
+//! The primary of an epoch is determined by the epoch's number, round robin, so an epoch never has two (Pb1
+//! of Budhiraja and others). A backup that receives nothing for its timeout makes itself the primary of its
+//! own next epoch, *without an election*. A node that learns of a later epoch becomes a backup in it,
+//! persists that, and rejects messages of earlier ones.
 //!
 //! ## The log
 //!
 //! Changes are entries of the primary's log. An entry is *stable* when every node, including the primary, has
-//! acknowledged that it is durable there. In a new epoch every backup makes its log a copy of the new primary's: it
-//! reports up to where its log is stable, since all logs are equal up to there, and replaces everything after that by
-//! the primary's entries, in one piece. After that, entries are sent as they are created, and a gap is detected by
-//! the next message.
+//! acknowledged that it is durable there. In a new epoch every backup makes its log a copy of the new
+//! primary's: it reports up to where its log is stable, since all logs are equal up to there, and replaces
+//! everything after that by the primary's entries, in one piece. After that, entries are sent as they are
+//! created, and a gap is detected by the next message.
 //!
 //! ## Why the synchronous mode needs no elections
 //!
-//! Quorums must intersect. If writes go to *all* nodes, the other quorum may be *any one* node (Gifford, *Weighted
-//! Voting*, 1979: write all, read one). So:
+//! Quorums must intersect. If writes go to *all* nodes, the other quorum may be *any one* node (Gifford,
+//! *Weighted Voting*, 1979: write all, read one). So:
 //!
 //! * A new primary has everything that was ever acknowledged to a client, because it acknowledged it itself.
-//! * No write can be acknowledged in an earlier epoch any more, because that would need the acknowledgement of the
-//!   new primary.
-//! * Therefore a primary may answer *reads* alone, without checking that it still leads: as long as it has not
-//!   acknowledged a later epoch, no other node acknowledges a write. Two nodes that both consider themselves primary
-//!   return the same.
-//! * A new primary cannot determine which entries at the end of its log were acknowledged to clients. It brings them
-//!   to all nodes before it answers its first read. If its whole log is stable, it need not wait.
+//! * No write can be acknowledged in an earlier epoch any more, because that would need the acknowledgement
+//!   of the new primary.
+//! * Therefore a primary may answer *reads* alone, without checking that it still leads: as long as it has
+//!   not acknowledged a later epoch, no other node acknowledges a write. Two nodes that both consider
+//!   themselves primary return the same.
+//! * A new primary cannot determine which entries at the end of its log were acknowledged to clients. It
+//!   brings them to all nodes before it answers its first read. If its whole log is stable, it need not wait.
 //!
-//! No clock is trusted: a false timeout costs time and nothing else. The price is *availability*: one node that is
-//! down, slow or partitioned stops every write, where a majority protocol would continue. Clients receive an error
-//! then: a primary that has received nothing from a backup for some time rejects writes at once, as if it were not
-//! leader; and while some writes are being replicated, later ones wait at the primary alone, where they can still be
-//! rejected. In Budhiraja and others the primary continues without the failed backup. That needs either failures that
-//! can be distinguished from slowness, or a decision on the membership, which is consensus. With timeouts alone,
-//! continuing without a node means losing what the others have acknowledged.
+//! No clock is trusted: a false timeout costs time and nothing else. The price is *availability*: one node
+//! that is down, slow or partitioned stops every write, where a majority protocol would continue. Clients
+//! receive an error then: a primary that has received nothing from a backup for some time rejects writes at
+//! once, as if it were not leader; and while some writes are being replicated, later ones wait at the primary
+//! alone, where they can still be rejected. In Budhiraja and others the primary continues without the failed
+//! backup. That needs either failures that can be distinguished from slowness, or a decision on the
+//! membership, which is consensus. With timeouts alone, continuing without a node means losing what the
+//! others have acknowledged.
 //!
 //! ## What the asynchronous mode loses
 //!
-//! The primary continues alone. It responds as soon as an entry is on its own disk and sends it to the backups
-//! afterwards; a backup that receives nothing takes over with the entries that it has. The new primary serves clients
-//! as soon as all nodes have joined its epoch or had time to: when a cluster starts, two nodes may take over at once,
-//! and neither may serve before it learns of the other. Entries that had not been replicated are *lost*, although
-//! they were acknowledged, as soon as the old primary's log is made a copy of the new one's; and while the two are
-//! partitioned, both serve clients. This is not a bug in the code but a property of the mode: compare Redis with
-//! Sentinel (Kingsbury, *Call me maybe: Redis*, 2013), and MySQL at GitHub on 21 October 2018, where the repair after
-//! 43 seconds of partition took a day. So it claims to be linearizable only while *nothing* fails, and tolerates no
-//! fault. `--nemesis partition` finds the lost writes.
+//! The primary continues alone. It responds as soon as an entry is on its own disk and sends it to the
+//! backups afterwards; a backup that receives nothing takes over with the entries that it has. The new
+//! primary serves clients as soon as all nodes have joined its epoch or had time to: when a cluster starts,
+//! two nodes may take over at once, and neither may serve before it learns of the other. Entries that had not
+//! been replicated are *lost*, although they were acknowledged, as soon as the old primary's log is made a
+//! copy of the new one's; and while the two are partitioned, both serve clients. This is not a bug in the
+//! code but a property of the mode: compare Redis with Sentinel (Kingsbury, *Call me maybe: Redis*, 2013),
+//! and MySQL at GitHub on 21 October 2018, where the repair after 43 seconds of partition took a day. So it
+//! claims to be linearizable only while *nothing* fails, and tolerates no fault. `--nemesis partition` finds
+//! the lost writes.
 //!
 //! ## What is persisted, and when
 //!
 //! [`Record::Follow`] and [`Record::Lead`] are persisted before any message is sent in the new epoch;
-//! [`Record::Append`] and [`Record::Align`] before the [`Message::Ack`] that depends on them. The stable prefix is
-//! persisted with them: after a boot a node may have a smaller number, and requests more than it needs. A primary
-//! that restarts becomes a backup: it may have sent entries that never reached its disk, and an epoch has only one
-//! log. The primary counts its own disk by a message to itself after the record.
+//! [`Record::Append`] and [`Record::Align`] before the [`Message::Ack`] that depends on them. The stable
+//! prefix is persisted with them: after a boot a node may have a smaller number, and requests more than it
+//! needs. A primary that restarts becomes a backup: it may have sent entries that never reached its disk, and
+//! an epoch has only one log. The primary counts its own disk by a message to itself after the record.
 //!
 //! ## Where to look
 //!
-//! `primary.rs` takeover, writes, replication, reads · `backup.rs` epochs, copies, timeouts · `log.rs` · `message.rs`
-//! messages and records · `invariants.rs` the invariants. Comments that begin with `Planted bug` mark every branch
-//! where a [`Bug`] can be planted. `testscripts/primary-backup/` has examples of all this.
+//! `primary.rs` takeover, writes, replication, reads · `backup.rs` epochs, copies, timeouts · `log.rs` ·
+//! `message.rs` messages and records · `invariants.rs` the invariants. Comments that begin with `Planted bug`
+//! mark every branch where a [`Bug`] can be planted. `testscripts/primary-backup/` has examples of all this.
 //!
 //! ## What we left out
 //!
-//! * Continuing without a failed node, and readmitting it (view changes, a configuration manager, chain replication).
+//! * Continuing without a failed node, and readmitting it (view changes, a configuration manager, chain
+//!   replication).
 //! * Snapshots: the log is never truncated at its beginning.
-//! * Reads at backups. In the synchronous mode any node could answer them, if it had the current stable prefix.
+//! * Reads at backups. In the synchronous mode any node could answer them, if it had the current stable
+//!   prefix.
 
 mod backup;
 mod invariants;
@@ -99,11 +104,12 @@ type Output = Vec<Effect<Message, Record>>;
 
 /// Synchronous primary-backup replication: a write is acknowledged when all nodes have it on disk.
 pub type Synchronous = PrimaryBackup<true>;
-/// Asynchronous primary-backup replication: a write is acknowledged when the primary has it on disk, and may be lost.
+/// Asynchronous primary-backup replication: a write is acknowledged when the primary has it on disk, and may
+/// be lost.
 pub type Asynchronous = PrimaryBackup<false>;
 
-/// A node of primary-backup replication: the primary executes all operations, and the others keep copies of its log.
-/// With `SYNC`, a write is acknowledged only when all nodes have it on disk.
+/// A node of primary-backup replication: the primary executes all operations, and the others keep copies of
+/// its log. With `SYNC`, a write is acknowledged only when all nodes have it on disk.
 #[derive(Debug)]
 pub struct PrimaryBackup<const SYNC: bool> {
     me: NodeId,
@@ -198,7 +204,7 @@ impl<const SYNC: bool> Protocol for PrimaryBackup<SYNC> {
     }
 
     fn alarm(&self) -> Option<Time> {
-        self.nodes.contains(&self.me).then(|| self.due())
+        if self.nodes.contains(&self.me) { Some(self.due()) } else { None }
     }
 
     fn status(&self) -> Status {
@@ -209,10 +215,13 @@ impl<const SYNC: bool> Protocol for PrimaryBackup<SYNC> {
             }
             RoleState::Backup { .. } => (Role::Follower, true),
         };
-        // This node is named only while it serves clients: not after a restart, and not before it has taken over.
-        let primary = (self.log.epoch > 0).then(|| self.primary_of(self.log.epoch));
+        // This node is named only while it serves clients: not after a restart, and not before it has taken
+        // over.
+        let primary = if self.log.epoch > 0 { Some(self.primary_of(self.log.epoch)) } else { None };
         let leader = primary.filter(|primary| role == Role::Leader || *primary != self.me);
-        let (term, committed, stopped) = (self.log.epoch, self.log.stable, self.stopping && done);
+        let term = self.log.epoch;
+        let committed = self.log.stable;
+        let stopped = self.stopping && done;
         Status { role, term, leader, committed, stopped }
     }
 }

@@ -20,8 +20,8 @@ pub(super) struct Primary {
     own: Option<u64>,
     /// The clients' requests that wait for an entry, by its index.
     writes: BTreeMap<u64, RequestId>,
-    /// Changes that arrived while earlier ones were being replicated. They have not been sent to any node, so they
-    /// can still be rejected.
+    /// Changes that arrived while earlier ones were being replicated. They have not been sent to any node, so
+    /// they can still be rejected.
     collected: Vec<(RequestId, LogEntry)>,
     /// Reads that wait until the inherited log is stable, with their time limits.
     reads: Vec<(RequestId, Call, Time)>,
@@ -45,8 +45,9 @@ struct BackupState {
 }
 
 impl<const SYNC: bool> PrimaryBackup<SYNC> {
-    /// Makes this node the primary of the next epoch that belongs to it, after a timeout. It needs no votes: it has
-    /// everything that was acknowledged to clients, and no write can be acknowledged in an earlier epoch without it.
+    /// Makes this node the primary of the next epoch that belongs to it, after a timeout. It needs no votes:
+    /// it has everything that was acknowledged to clients, and no write can be acknowledged in an earlier
+    /// epoch without it.
     pub(super) fn take_over(&mut self, now: Time, out: &mut Output) {
         let count = self.nodes.len() as u64;
         let Some(place) = self.nodes.iter().position(|node| *node == self.me) else { return };
@@ -77,13 +78,15 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
 
     /// Sends itself the length of its log, after the records, to learn when they are durable.
     fn send_own_end(&self, out: &mut Output) {
-        let (epoch, end) = (self.log.epoch, self.log.end());
+        let epoch = self.log.epoch;
+        let end = self.log.end();
         out.push(Effect::Send { to: self.me, message: Message::Ack { epoch, end } });
     }
 
     /// Sends a heartbeat to all backups.
     pub(super) fn send_heartbeat(&mut self, now: Time, out: &mut Output) {
-        let (limit, continues) = (self.silence_limit(), self.has(Bug::SilentBackupLeftOut));
+        let limit = self.silence_limit();
+        let continues = self.has(Bug::SilentBackupLeftOut);
         let RoleState::Primary(primary) = &mut self.role else { return };
         primary.next_heartbeat = now + self.options.timing.heartbeat;
         primary.settled |= now >= primary.serve_alone_at;
@@ -91,7 +94,9 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
             Message::Heartbeat { epoch: self.log.epoch, end: self.log.end(), stable: self.log.stable };
         out.extend(primary.others.keys().map(|to| Effect::Send { to: *to, message: message.clone() }));
         if SYNC && !continues && primary.has_silent_backup(now, limit) {
-            primary.collected.drain(..).for_each(|(id, _)| reject(id, None, out));
+            for (id, _) in primary.collected.drain(..) {
+                reject(id, None, out);
+            }
         }
         let late = |(_, _, end): &(RequestId, Call, Time)| *end <= now;
         for (id, _, _) in primary.reads.extract_if(.., |read| late(read)) {
@@ -100,11 +105,12 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         }
     }
 
-    /// Accepts a change. While earlier changes are being replicated, new ones are collected and then sent together,
-    /// so that few changes are in doubt if a node fails.
+    /// Accepts a change. While earlier changes are being replicated, new ones are collected and then sent
+    /// together, so that few changes are in doubt if a node fails.
     pub(super) fn write(&mut self, now: Time, id: RequestId, call_id: CallId, call: Call, out: &mut Output) {
         // With a planted bug, a deposed primary can have cut this log below its stable part.
-        let (waiting, limit) = (self.log.end().saturating_sub(self.log.stable), self.silence_limit());
+        let waiting = self.log.end().saturating_sub(self.log.stable);
+        let limit = self.silence_limit();
         let continues = self.has(Bug::SilentBackupLeftOut);
         let RoleState::Primary(primary) = &mut self.role else { return };
         // A definite failure ("nothing was done, now or before") would be wrong, because this may be a retry.
@@ -148,7 +154,9 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
     /// Sends each backup the entries that it was not sent yet.
     fn replicate(&mut self, out: &mut Output) {
         let RoleState::Primary(primary) = &mut self.role else { return };
-        let (epoch, end, stable) = (self.log.epoch, self.log.end(), self.log.stable);
+        let epoch = self.log.epoch;
+        let end = self.log.end();
+        let stable = self.log.stable;
         for (to, other) in &mut primary.others {
             let Some(after) = other.sent.filter(|sent| *sent < end) else { continue };
             let entries = self.log.after(after).to_vec();
@@ -157,8 +165,8 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         }
     }
 
-    /// Answers a read. Everything that was acknowledged is stable, and as long as this node has acknowledged no later
-    /// epoch, no write is acknowledged in one. So it need not contact other nodes.
+    /// Answers a read. Everything that was acknowledged is stable, and as long as this node has acknowledged
+    /// no later epoch, no write is acknowledged in one. So it need not contact other nodes.
     pub(super) fn read(&mut self, now: Time, id: RequestId, call: Call, out: &mut Output) {
         let end = now + 2 * self.options.timing.election;
         let RoleState::Primary(primary) = &mut self.role else { return };
@@ -178,13 +186,16 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         // Sent even without entries: the backup must learn that the log ends there.
         let entries = self.log.after(after).to_vec();
         other.sent = Some(self.log.end());
-        let (epoch, stable) = (self.log.epoch, self.log.stable);
+        let epoch = self.log.epoch;
+        let stable = self.log.stable;
         out.push(Effect::Send { to: from, message: Message::Copy { epoch, after, entries, stable } });
     }
 
-    /// Handles the acknowledgement that the log is on disk up to index `end`, at a backup or at this node itself.
+    /// Handles the acknowledgement that the log is on disk up to index `end`, at a backup or at this node
+    /// itself.
     pub(super) fn receive_ack(&mut self, now: Time, from: NodeId, end: u64, out: &mut Output) {
-        let (limit, continues) = (self.silence_limit(), self.has(Bug::SilentBackupLeftOut));
+        let limit = self.silence_limit();
+        let continues = self.has(Bug::SilentBackupLeftOut);
         let RoleState::Primary(primary) = &mut self.role else { return };
         let end = end.min(self.log.end());
         if from == self.me {
@@ -196,12 +207,14 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         }
         primary.settled |= primary.others.values().all(|other| other.sent.is_some());
         let Some(own) = primary.own else { return };
-        // Planted bug silent-backup-left-out: the primary continues without a backup that has been silent for long.
+        // Planted bug silent-backup-left-out: the primary continues without a backup that has been silent for
+        // long.
         let counts = |other: &&BackupState| !continues || now.since(other.last_message) <= limit;
         let least = primary.others.values().filter(counts).map(|other| other.end).fold(own, u64::min);
         self.log.raise_stable(least);
         self.apply_up_to(self.log.stable, out);
-        // Planted bug ack-before-backups: the client receives a response as soon as the primary has the entry on disk.
+        // Planted bug ack-before-backups: the client receives a response as soon as the primary has the entry
+        // on disk.
         if !SYNC || self.has(Bug::AckBeforeBackups) {
             self.apply_up_to(own, out);
             self.replicate(out);
@@ -233,15 +246,15 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
 }
 
 impl Primary {
-    /// Returns whether this primary may serve clients. Its epoch must be on disk, and no other node may be taking over
-    /// at the same time: two primaries that have not yet received messages from each other must not both serve clients
-    /// when nothing has failed.
+    /// Returns whether this primary may serve clients. Its epoch must be on disk, and no other node may be
+    /// taking over at the same time: two primaries that have not yet received messages from each other must
+    /// not both serve clients when nothing has failed.
     pub(super) fn leads(&self) -> bool {
         self.own.is_some() && self.settled
     }
 
-    /// Returns whether this primary has nothing left to do: no client waits for a reply, and the whole log, up to
-    /// `end`, is on the disks of all nodes.
+    /// Returns whether this primary has nothing left to do: no client waits for a reply, and the whole log,
+    /// up to `end`, is on the disks of all nodes.
     pub(super) fn is_done(&self, stable: u64, end: u64) -> bool {
         self.writes.is_empty() && self.collected.is_empty() && self.reads.is_empty() && stable == end
     }
@@ -251,8 +264,9 @@ impl Primary {
         self.others.values().any(|other| now.since(other.last_message) > limit)
     }
 
-    /// Ends this node's role as primary and replies to all waiting clients. The outcome of changes in the log is
-    /// unknown, because the next primary may complete them. Other calls are rejected and redirected to `leader`.
+    /// Ends this node's role as primary and replies to all waiting clients. The outcome of changes in the log
+    /// is unknown, because the next primary may complete them. Other calls are rejected and redirected to
+    /// `leader`.
     pub(super) fn step_down(self, leader: NodeId, out: &mut Output) {
         let writes = self.writes.into_values();
         out.extend(
@@ -260,7 +274,9 @@ impl Primary {
         );
         let unappended = self.collected.into_iter().map(|(id, _)| id);
         let unread = self.reads.into_iter().map(|(id, _, _)| id);
-        unappended.chain(unread).for_each(|id| reject(id, Some(leader), out));
+        for id in unappended.chain(unread) {
+            reject(id, Some(leader), out);
+        }
     }
 }
 

@@ -1,39 +1,41 @@
 //! # Membership changes (thesis, chapter 4)
 //!
-//! **One server at a time.** Raft has two ways to change its configuration at runtime: joint consensus (§6), which
-//! goes from any configuration to any other through one in which majorities of both must agree, and changes of a
-//! single server (thesis 4.1), which need no intermediate configuration because every majority before the change
-//! shares a node with every majority after it. We use the second: all majorities are counted by the same rule, and
-//! each of its four conditions is one line here, which a bug can leave out. Replacing a server takes two changes.
+//! **One server at a time.** Raft has two ways to change its configuration at runtime: joint consensus (§6),
+//! which goes from any configuration to any other through one in which majorities of both must agree, and
+//! changes of a single server (thesis 4.1), which need no intermediate configuration because every majority
+//! before the change shares a node with every majority after it. We use the second: all majorities are
+//! counted by the same rule, and each of its four conditions is one line here, which a bug can leave out.
+//! Replacing a server takes two changes.
 //!
-//! A configuration ([`Members`]) is an entry of the log, and a node **uses the latest one in its log**, committed or
-//! not. The log keeps its configurations in a stack, and truncating the log also removes the configurations in the
-//! removed entries. At the bottom of the stack is the initial configuration. A leader may create a new configuration
-//! under these conditions:
+//! A configuration ([`Members`]) is an entry of the log, and a node **uses the latest one in its log**,
+//! committed or not. The log keeps its configurations in a stack, and truncating the log also removes the
+//! configurations in the removed entries. At the bottom of the stack is the initial configuration. A leader
+//! may create a new configuration under these conditions:
 //!
-//! 1. *The previous one is committed*, so that there are never two uncommitted changes, with majorities that might be
-//!    disjoint.
+//! 1. *The previous one is committed*, so that there are never two uncommitted changes, with majorities that
+//!    might be disjoint.
 //! 2. *An entry of its own term is committed* (Ongaro to raft-dev, 10 July 2015,
-//!    <https://groups.google.com/g/raft-dev/c/t4xj6dJTP6E>).
-//!    Otherwise two successive leaders could each change the same configuration; each result differs from it by one
-//!    server, but they differ from one another by two. A committed entry of its own term proves that the leader's
-//!    configuration is the latest that can be committed, and that no other leader's change can be committed any more.
+//!    <https://groups.google.com/g/raft-dev/c/t4xj6dJTP6E>). Otherwise two successive leaders could each
+//!    change the same configuration; each result differs from it by one server, but they differ from one
+//!    another by two. A committed entry of its own term proves that the leader's configuration is the latest
+//!    that can be committed, and that no other leader's change can be committed any more.
 //! 3. *It differs by one voter.*
-//! 4. *A new node has caught up.* It starts as a learner: it receives the log, is not counted in majorities and does
-//!    not start elections. The leader makes it a voter automatically, once it has all entries that existed when it
-//!    was added and lacks no more than one append can carry (thesis 4.2.1). This is for availability, not for safety.
-//!    A new leader finds the learner in its configuration and continues.
+//! 4. *A new node has caught up.* It starts as a learner: it receives the log, is not counted in majorities
+//!    and does not start elections. The leader makes it a voter automatically, once it has all entries that
+//!    existed when it was added and lacks no more than one append can carry (thesis 4.2.1). This is for
+//!    availability, not for safety. A new leader finds the learner in its configuration and continues.
 //!
-//! A leader that removes itself stays leader until that change is committed, without counting itself. Then it steps
-//! down and lets a voter start an election at once (thesis 4.2.2). A removed node receives no more messages. It will
-//! start pre-votes, but nodes with a live leader reject them, so it does not disturb the cluster (thesis 4.2.3, 9.6).
-//! It may still start elections while its removal may be uncommitted, because until then its vote may be needed
-//! (thesis 4.2.2, figure 4.6).
+//! A leader that removes itself stays leader until that change is committed, without counting itself. Then it
+//! steps down and lets a voter start an election at once (thesis 4.2.2). A removed node receives no more
+//! messages. It will start pre-votes, but nodes with a live leader reject them, so it does not disturb the
+//! cluster (thesis 4.2.3, 9.6). It may still start elections while its removal may be uncommitted, because
+//! until then its vote may be needed (thesis 4.2.2, figure 4.6).
 //!
-//! A node votes for any candidate, whether or not that is a voter, and the candidate counts only the votes of voters:
-//! a new voter may not yet have received the entry that makes it one (tikv/raft-rs #57).
+//! A node votes for any candidate, whether or not that is a voter, and the candidate counts only the votes of
+//! voters: a new voter may not yet have received the entry that makes it one (tikv/raft-rs #57).
 //!
-//! An administrator's request gets no reply: [`crate::Protocol::members`] shows whether the change was committed.
+//! An administrator's request gets no reply: [`crate::Protocol::members`] shows whether the change was
+//! committed.
 
 use super::leader::Participants;
 use super::log::{Command, LogEntry};
@@ -88,15 +90,16 @@ impl Raft {
         }
     }
 
-    /// Whether this node may start elections: it is a voter, or was one before a change that may be uncommitted.
+    /// Whether this node may start elections: it is a voter, or was one before a change that may be
+    /// uncommitted.
     pub(super) fn may_start_election(&self) -> bool {
         let (at, _) = self.log.members();
         let before = || self.log.members_at(at.saturating_sub(1)).1;
         self.members().is_voter(self.me) || (at > self.commit && before().is_voter(self.me))
     }
 
-    /// Handles an administrator's request for a membership change. The request is ignored if this node is not leader or
-    /// may not change the membership yet.
+    /// Handles an administrator's request for a membership change. The request is ignored if this node is not
+    /// leader or may not change the membership yet.
     pub(super) fn change(&mut self, now: Time, change: MembershipChange, out: &mut Output) {
         if self.may_change()
             && let Some(members) = self.log.members().1.after(change)
@@ -136,8 +139,8 @@ impl Raft {
         self.publish(index, out);
     }
 
-    /// Updates a leader's list of followers after a configuration change. A new follower is sent the entries after
-    /// `last`.
+    /// Updates a leader's list of followers after a configuration change. A new follower is sent the entries
+    /// after `last`.
     fn update_followers(&mut self, now: Time, last: u64) {
         let participants = self.participants();
         if let RoleState::Leader(leader) = &mut self.role {

@@ -7,8 +7,8 @@ use crate::{Bug, Effect};
 use history::{Outcome, Time};
 
 impl Raft {
-    /// Commits the entries that are durable on a majority, up to the last one of the leader's own term. This commits
-    /// all earlier entries as well (§5.4.2).
+    /// Commits the entries that are durable on a majority, up to the last one of the leader's own term. This
+    /// commits all earlier entries as well (§5.4.2).
     pub(super) fn advance_commit(&mut self, now: Time, out: &mut Output) {
         let RoleState::Leader(leader) = &self.role else { return };
         let agreed = leader.agreed();
@@ -28,7 +28,7 @@ impl Raft {
         while self.applied < self.commit {
             // Planted bug snapshot-misses-last: the state is saved before the last entry is applied.
             let early = self.is_snapshot_due(self.applied + 1) && self.has(Bug::SnapshotMissesLast);
-            let before = early.then(|| self.store.clone());
+            let before = if early { Some(self.store.clone()) } else { None };
             let Some(entry) = self.log.get(self.applied + 1) else { break };
             self.applied += 1;
             if let Command::Call { call_id, call, at } = &entry.command {

@@ -10,8 +10,8 @@ use crate::{Bug, Effect};
 use history::{FailReason, NodeId, Outcome, Time, UnknownReason};
 
 impl Raft {
-    /// The election timeout has expired: requests pre-votes from the other nodes. A new term starts only after a
-    /// majority has granted them.
+    /// The election timeout has expired: requests pre-votes from the other nodes. A new term starts only
+    /// after a majority has granted them.
     pub(super) fn start_pre_vote(&mut self, now: Time, out: &mut Output) {
         self.restart_election_timer(now);
         if self.stopping.is_some() {
@@ -30,8 +30,8 @@ impl Raft {
         self.count_pre_vote(now, self.me, out);
     }
 
-    /// Replies to a pre-vote for the term after `term`. A node with a live leader rejects it, so that a node that was
-    /// isolated cannot disturb the cluster when it reconnects.
+    /// Replies to a pre-vote for the term after `term`. A node with a live leader rejects it, so that a node
+    /// that was isolated cannot disturb the cluster when it reconnects.
     pub(super) fn handle_pre_vote(
         &mut self,
         now: Time,
@@ -79,8 +79,8 @@ impl Raft {
         self.broadcast(&message, out);
     }
 
-    /// Replies to a vote request of this node's term. `raised` means that this node has just entered the term and has
-    /// not persisted it yet: one record holds term and vote.
+    /// Replies to a vote request of this node's term. `raised` means that this node has just entered the term
+    /// and has not persisted it yet: one record holds term and vote.
     pub(super) fn handle_request_vote(
         &mut self,
         now: Time,
@@ -113,15 +113,15 @@ impl Raft {
         }
     }
 
-    /// Whether a majority of the voters has granted its vote. This node's own vote does not count if it is not a
-    /// voter (thesis 4.2.2).
+    /// Whether a majority of the voters has granted its vote. This node's own vote does not count if it is
+    /// not a voter (thesis 4.2.2).
     fn is_majority(&self) -> bool {
         let (RoleState::PreCandidate(tally) | RoleState::Candidate(tally)) = &self.role else { return false };
         tally.count(|node| self.is_counted(node)) >= self.quorum()
     }
 
-    /// Becomes leader. Appends a no-op entry, since a leader can commit earlier entries only through an entry of its
-    /// own term (§5.4.2), and replicates it at once.
+    /// Becomes leader. Appends a no-op entry, since a leader can commit earlier entries only through an entry
+    /// of its own term (§5.4.2), and replicates it at once.
     fn become_leader(&mut self, now: Time, out: &mut Output) {
         let next_heartbeat = now + self.options.timing.heartbeat;
         let mut leader = Leader::new(self.log.last_index(), next_heartbeat);
@@ -194,8 +194,8 @@ impl Raft {
     /// Whether a log that ends at `last` is at least as up to date as this node's log (§5.4.1).
     fn is_up_to_date(&self, last: LogPosition) -> bool {
         let mut own = self.log.last();
-        // Planted bug compacted-log-has-no-term: the term is that of the last entry, and zero if a snapshot has
-        // replaced all entries.
+        // Planted bug compacted-log-has-no-term: the term is that of the last entry, and zero if a snapshot
+        // has replaced all entries.
         if self.has(Bug::CompactedLogHasNoTerm) && own == self.log.base() {
             own.term = 0;
         }

@@ -1,13 +1,14 @@
-//! Checks Raft's five safety properties (figure 3) and the overlap of majorities over a whole cluster while it runs.
+//! Checks Raft's five safety properties (figure 3) and the overlap of majorities over a whole cluster while
+//! it runs.
 //!
-//! The checks read a node's memory, which may be ahead of its disk, and what is only in memory may be lost in a crash
-//! without a violation. This causes no false alarms: a node's own vote and a leader's own entries count only once
-//! they are durable (see the module documentation), so a leader was elected by durable votes, and a committed entry
-//! is durable on a majority. If a leader loses an entry in a crash, no other entry can get the same term and index:
-//! the leader's vote for itself is durable, and it never leads that term again.
+//! The checks read a node's memory, which may be ahead of its disk, and what is only in memory may be lost in
+//! a crash without a violation. This causes no false alarms: a node's own vote and a leader's own entries
+//! count only once they are durable (see the module documentation), so a leader was elected by durable votes,
+//! and a committed entry is durable on a majority. If a leader loses an entry in a crash, no other entry can
+//! get the same term and index: the leader's vote for itself is durable, and it never leads that term again.
 //!
-//! Logs are compared by a running hash: equal hashes at an index mean equal logs up to that index. The cost of a
-//! check is proportional to what the step changed.
+//! Logs are compared by a running hash: equal hashes at an index mean equal logs up to that index. The cost
+//! of a check is proportional to what the step changed.
 
 use super::log::{LogEntry, LogPosition};
 use super::role::RoleState;
@@ -17,8 +18,8 @@ use history::{InvariantViolation, NodeId};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// Checks Raft's safety properties in simulations, from the states of all nodes: for example, a term has one leader,
-/// and committed entries stay.
+/// Checks Raft's safety properties in simulations, from the states of all nodes: for example, a term has one
+/// leader, and committed entries stay.
 #[derive(Debug, Default)]
 pub struct Invariants {
     nodes: BTreeMap<NodeId, Observed>,
@@ -28,8 +29,8 @@ pub struct Invariants {
     logs: BTreeMap<LogPosition, (Digest, NodeId)>,
     /// By index, from 1.
     committed: Vec<Committed>,
-    /// All configurations that were in any log. When a configuration is committed, its entry may already be replaced
-    /// by a snapshot.
+    /// All configurations that were in any log. When a configuration is committed, its entry may already be
+    /// replaced by a snapshot.
     configurations: BTreeMap<Digest, Members>,
     /// The hash of the snapshot up to each index, and the first node that took it.
     snapshots: BTreeMap<u64, (Digest, NodeId)>,
@@ -123,13 +124,14 @@ impl Invariants {
             observed.applied += 1;
             self.state_machine_safety(node, observed)?;
         }
-        // Otherwise this comes last, since a leader may commit one configuration and append the next in one step.
+        // Otherwise this comes last, since a leader may commit one configuration and append the next in one
+        // step.
         self.quorum_overlap_of_leader(node, observed, raft)
     }
 
-    /// Handles a log that begins at a position that was not observed on this node: it has installed a snapshot or
-    /// started from one. A snapshot may contain only committed entries (§7), so the hashes of the entries that it
-    /// replaces are known.
+    /// Handles a log that begins at a position that was not observed on this node: it has installed a
+    /// snapshot or started from one. A snapshot may contain only committed entries (§7), so the hashes of the
+    /// entries that it replaces are known.
     fn snapshot_stands_for_committed(
         &mut self,
         node: NodeId,
@@ -175,10 +177,10 @@ impl Invariants {
     }
 
     /// Quorum Overlap (thesis 4.1, figure 4.3): the majorities of a leader's configuration and of the latest
-    /// committed configuration share a node, so that neither can decide without the other. This check runs when a
-    /// leader is new or changes its configuration.
+    /// committed configuration share a node, so that neither can decide without the other. This check runs
+    /// when a leader is new or changes its configuration.
     fn quorum_overlap_of_leader(&self, node: NodeId, observed: &mut Observed, raft: &Raft) -> CheckResult {
-        let leads = observed.leads.then(|| raft.members());
+        let leads = if observed.leads { Some(raft.members()) } else { None };
         if observed.members.as_ref() == leads {
             return Ok(());
         }
@@ -193,8 +195,8 @@ impl Invariants {
         }
     }
 
-    /// Checks Quorum Overlap when a configuration is committed: it must overlap that of every leader of this or a
-    /// later term.
+    /// Checks Quorum Overlap when a configuration is committed: it must overlap that of every leader of this
+    /// or a later term.
     fn members_committed(&mut self, term: u64, members: Members) -> CheckResult {
         for (&leader, observed) in self.nodes.iter().filter(|(_, other)| other.leads && other.term >= term) {
             quorum_overlap(leader, observed, &members)?;
@@ -217,8 +219,8 @@ impl Invariants {
         violated("election safety", "Raft §5.2", explanation)
     }
 
-    /// Log Matching: if two logs contain an entry with the same index and term, then the logs are identical in
-    /// all entries up through the given index (§5.3).
+    /// Log Matching: if two logs contain an entry with the same index and term, then the logs are identical
+    /// in all entries up through the given index (§5.3).
     fn log_matching(&mut self, node: NodeId, position: LogPosition, log: Digest) -> CheckResult {
         let &mut (first, witness) = self.logs.entry(position).or_insert((log, node));
         if first == log {
@@ -231,8 +233,9 @@ impl Invariants {
         violated("log matching", "Raft §5.3", explanation)
     }
 
-    /// Leader Completeness: if a log entry is committed in a given term, then that entry will be present in the
-    /// logs of the leaders of all higher-numbered terms (§5.4). Here: a leader is elected after the commit.
+    /// Leader Completeness: if a log entry is committed in a given term, then that entry will be present in
+    /// the logs of the leaders of all higher-numbered terms (§5.4). Here: a leader is elected after the
+    /// commit.
     fn leader_completeness_of_new_leader(&self, node: NodeId, observed: &Observed) -> CheckResult {
         let Some(last) = self.committed.iter().rposition(|entry| entry.term < observed.term) else {
             return Ok(());
@@ -240,8 +243,8 @@ impl Invariants {
         leader_completeness(node, observed, last, &self.committed[last])
     }
 
-    /// State Machine Safety: if a server has applied a log entry at a given index to its state machine, no other
-    /// server will ever apply a different log entry for the same index (§5.4.3).
+    /// State Machine Safety: if a server has applied a log entry at a given index to its state machine, no
+    /// other server will ever apply a different log entry for the same index (§5.4.3).
     fn state_machine_safety(&mut self, node: NodeId, observed: &Observed) -> CheckResult {
         let offset = observed.applied as usize - 1;
         let Some(&log) = observed.log.get(offset) else { return Ok(()) };
@@ -353,7 +356,8 @@ mod tests {
 
     /// Returns the leader of a cluster of one, with two entries, and the invariants that observed it.
     fn observed_leader() -> (Raft, Invariants) {
-        let (mut raft, mut invariants) = (boot(), Invariants::default());
+        let mut raft = boot();
+        let mut invariants = Invariants::default();
         let write = Call::Write { key: Key(0), value: Value(1) };
         let call_id = CallId { process: ProcessId(0), number: 1 };
         let mut inputs = vec![Input::Request { id: RequestId(1), call_id, call: write }, Input::Wake];

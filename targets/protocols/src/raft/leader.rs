@@ -28,7 +28,8 @@ pub(super) struct Leader {
     pub(super) next_heartbeat: Time,
     /// Whether a leadership transfer was requested since the last heartbeat.
     pub(super) transfer_requested: bool,
-    /// Planted bug commit-old-term: the number of heartbeats for which entries of its own term are still held back.
+    /// Planted bug commit-old-term: the number of heartbeats for which entries of its own term are still held
+    /// back.
     pub(super) held_back: u8,
     /// Planted bug lease-reads: until when, by its own clock, it assumes that there is no other leader.
     pub(super) lease: Time,
@@ -48,9 +49,9 @@ pub(super) struct Participants {
 }
 
 impl Leader {
-    /// Planted bug commit-old-term: the number of heartbeats for which only old entries are replicated. Fewer would
-    /// do for the bug, but figure 8 needs two successive leaders that fail within this time; with 20, a test finds it
-    /// in minutes instead of years.
+    /// Planted bug commit-old-term: the number of heartbeats for which only old entries are replicated. Fewer
+    /// would do for the bug, but figure 8 needs two successive leaders that fail within this time; with 20, a
+    /// test finds it in minutes instead of years.
     pub(super) const HOLD_BACK_HEARTBEATS: u8 = 20;
 
     /// Creates the state of a new leader with a log that ends at `last`.
@@ -121,8 +122,8 @@ impl Leader {
         self.majority(Time::NEVER.0, |follower| follower.last_contact.0) >= since.0
     }
 
-    /// Returns the highest value that a majority of the voters reaches. This is quadratic in the small number of
-    /// nodes, but allocates nothing.
+    /// Returns the highest value that a majority of the voters reaches. This is quadratic in the small number
+    /// of nodes, but allocates nothing.
     fn majority(&self, own: u64, of: impl Fn(&Progress) -> u64) -> u64 {
         let voters = self.followers.iter().filter(|follower| follower.votes);
         let numbers = || voters.clone().map(&of).chain(self.votes.then_some(own));
@@ -140,7 +141,9 @@ mod tests {
         let quorum = matched.len().div_ceil(2) + 1;
         let mut leader = Leader::new(0, Time::ZERO);
         leader.set_participants(Participants { followers, votes: true, quorum }, 0, Time::ZERO);
-        leader.followers.iter_mut().zip(matched).for_each(|(follower, &index)| follower.matched = index);
+        for (follower, &index) in leader.followers.iter_mut().zip(matched) {
+            follower.matched = index;
+        }
         leader.persisted = persisted;
         leader
     }

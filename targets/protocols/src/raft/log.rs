@@ -30,12 +30,14 @@ pub enum Command {
     },
     /// A new cluster configuration: which nodes are voters and which are learners.
     Members(Members),
-    /// Opaque data of a layer above Raft, which derives its own state from this log ([`super::Raft::append_opaque`]).
+    /// Opaque data of a layer above Raft, which derives its own state from this log
+    /// ([`super::Raft::append_opaque`]).
     Opaque(Vec<u8>),
 }
 
-/// A position in the log: an index, and the term of the entry there. Positions are ordered as the Raft paper (§5.4.1)
-/// compares logs by their last entry: the later term is more up to date, and within one term the longer log.
+/// A position in the log: an index, and the term of the entry there. Positions are ordered as the Raft paper
+/// (§5.4.1) compares logs by their last entry: the later term is more up to date, and within one term the
+/// longer log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogPosition {
     /// The entry's term; zero before the first entry.
@@ -49,10 +51,10 @@ pub struct LogPosition {
 /// * Indexes begin at 1 and have no gaps.
 /// * It begins after its base, the last position that a snapshot replaces.
 /// * Terms never decrease along the log, unless a bug is planted.
-/// * It only grows at its end, except when it is truncated. Truncations are counted, so that the invariants need not
-///   compare the whole log.
-/// * It holds every configuration since its base, with the index of its entry. Truncating entries removes their
-///   configurations.
+/// * It only grows at its end, except when it is truncated. Truncations are counted, so that the invariants
+///   need not compare the whole log.
+/// * It holds every configuration since its base, with the index of its entry. Truncating entries removes
+///   their configurations.
 #[derive(Debug, Default)]
 pub struct Log {
     base: LogPosition,
@@ -68,8 +70,8 @@ impl Log {
         Log { members: vec![(0, founders)], ..Log::default() }
     }
 
-    /// Creates the log after a snapshot that ends at `base`, where `members` was the configuration, with the index of
-    /// its entry.
+    /// Creates the log after a snapshot that ends at `base`, where `members` was the configuration, with the
+    /// index of its entry.
     pub(super) fn after(base: LogPosition, members: (u64, Members)) -> Log {
         Log { base, members: vec![members], ..Log::default() }
     }
@@ -110,8 +112,8 @@ impl Log {
         self.entries.get(offset)
     }
 
-    /// Returns the term of the entry at `index`: zero before the first entry, `None` after the last one. Of the
-    /// entries that a snapshot replaces, only the last one's term is known.
+    /// Returns the term of the entry at `index`: zero before the first entry, `None` after the last one. Of
+    /// the entries that a snapshot replaces, only the last one's term is known.
     pub fn term_at(&self, index: u64) -> Option<u64> {
         if index == self.base.index { Some(self.base.term) } else { self.get(index).map(|entry| entry.term) }
     }

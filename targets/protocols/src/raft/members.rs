@@ -5,8 +5,8 @@ use history::{Membership, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A cluster configuration: the voters, which elect leaders and commit entries, and the learners, which only receive
-/// the log.
+/// A cluster configuration: the voters, which elect leaders and commit entries, and the learners, which only
+/// receive the log.
 ///
 /// * Both lists are sorted, and no node is in both.
 /// * There is at least one voter.
@@ -55,8 +55,8 @@ impl Members {
         self.quorum() + other.quorum() > self.voters.len() + additional
     }
 
-    /// Returns the configuration after this change; `None` if it changes nothing or would leave no voter. A new node
-    /// starts as a learner.
+    /// Returns the configuration after this change; `None` if it changes nothing or would leave no voter. A
+    /// new node starts as a learner.
     pub(super) fn after(&self, change: MembershipChange) -> Option<Members> {
         let mut after = self.clone();
         match change {
@@ -67,7 +67,7 @@ impl Members {
                 after.learners.retain(|known| *known != node);
             }
         }
-        (after != *self && !after.voters.is_empty()).then_some(after)
+        if after != *self && !after.voters.is_empty() { Some(after) } else { None }
     }
 
     /// Returns the configuration in which this learner is a voter.
@@ -78,7 +78,8 @@ impl Members {
         after
     }
 
-    /// Returns the membership as reported to administrators. `version` is the index of the configuration's log entry.
+    /// Returns the membership as reported to administrators. `version` is the index of the configuration's
+    /// log entry.
     pub(super) fn as_membership(&self, version: u64) -> Membership {
         Membership { version, voters: self.voters.clone(), learners: self.learners.clone() }
     }

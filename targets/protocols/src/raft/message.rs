@@ -3,12 +3,12 @@
 use super::log::{LogEntry, LogPosition};
 use serde::{Deserialize, Serialize};
 
-/// A message between Raft nodes. `term` is the sender's term, or in a pre-vote reply the term of the request. § refers
-/// to the Raft paper ([`crate::raft`]).
+/// A message between Raft nodes. `term` is the sender's term, or in a pre-vote reply the term of the request.
+/// § refers to the Raft paper ([`crate::raft`]).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// Requests a pre-vote: whether the receiver would vote for the sender in the term after `term`. It changes no
-    /// state on either node (Ongaro's thesis, 9.6).
+    /// Requests a pre-vote: whether the receiver would vote for the sender in the term after `term`. It
+    /// changes no state on either node (Ongaro's thesis, 9.6).
     PreVote {
         /// The sender's current term.
         term: u64,
@@ -29,16 +29,16 @@ pub enum Message {
         /// The last position of the candidate's log.
         last: LogPosition,
     },
-    /// The reply to a [`Message::RequestVote`], which grants or refuses the vote. A candidate also sends it to itself,
-    /// after the [`crate::Effect::Persist`] of its own vote.
+    /// The reply to a [`Message::RequestVote`], which grants or refuses the vote. A candidate also sends it
+    /// to itself, after the [`crate::Effect::Persist`] of its own vote.
     Vote {
         /// The term of the election.
         term: u64,
         /// Whether the sender votes for the candidate.
         granted: bool,
     },
-    /// Replicates entries (AppendEntries, §5.3); without entries it is a heartbeat. In both cases the receiver checks
-    /// that its log has the entry at `previous`, and so detects that it lacks entries.
+    /// Replicates entries (AppendEntries, §5.3); without entries it is a heartbeat. In both cases the
+    /// receiver checks that its log has the entry at `previous`, and so detects that it lacks entries.
     Append {
         /// The leader's term.
         term: u64,
@@ -48,8 +48,8 @@ pub enum Message {
         entries: Vec<LogEntry>,
         /// The leader's commit index.
         commit: u64,
-        /// The leader's latest heartbeat round. The leader serves a read once a majority has replied to a round that
-        /// started after the read arrived.
+        /// The leader's latest heartbeat round. The leader serves a read once a majority has replied to a
+        /// round that started after the read arrived.
         round: u64,
     },
     /// The reply to a [`Message::Append`] or a complete snapshot: the sender's log matches the leader's up to
@@ -62,15 +62,15 @@ pub enum Message {
         /// The heartbeat round of the message to which this replies.
         round: u64,
     },
-    /// The reply to a [`Message::Append`] that does not fit: the sender's log has no matching entry at the position
-    /// before the new entries.
+    /// The reply to a [`Message::Append`] that does not fit: the sender's log has no matching entry at the
+    /// position before the new entries.
     Reject {
         /// The leader's term.
         term: u64,
         /// The index of the position that does not match, by which the leader recognises late replies.
         rejected: u64,
-        /// Where to continue: the first entry of the conflicting term, or the position after the log's end, with term
-        /// zero.
+        /// Where to continue: the first entry of the conflicting term, or the position after the log's end,
+        /// with term zero.
         conflict: LogPosition,
         /// The heartbeat round of the message to which this replies.
         round: u64,
@@ -90,8 +90,8 @@ pub enum Message {
         /// The leader's latest heartbeat round.
         round: u64,
     },
-    /// Reports how much of a snapshot has arrived, so that the leader sends the next chunk. The reply to the last chunk
-    /// is an [`Message::Ack`] instead.
+    /// Reports how much of a snapshot has arrived, so that the leader sends the next chunk. The reply to the
+    /// last chunk is an [`Message::Ack`] instead.
     Received {
         /// The leader's term.
         term: u64,
@@ -107,14 +107,14 @@ pub enum Message {
         /// The term of the node that rejects it.
         term: u64,
     },
-    /// From a leader that shuts down or was removed: requests that the receiver starts an election at once (TimeoutNow,
-    /// Ongaro's thesis, 3.10).
+    /// From a leader that shuts down or was removed: requests that the receiver starts an election at once
+    /// (TimeoutNow, Ongaro's thesis, 3.10).
     TimeoutNow {
         /// The term of the leader that steps down.
         term: u64,
     },
-    /// From a leader to itself, after the [`crate::Effect::Persist`] of its entries: they are durable, so the leader
-    /// now counts as one of the nodes that store them.
+    /// From a leader to itself, after the [`crate::Effect::Persist`] of its entries: they are durable, so the
+    /// leader now counts as one of the nodes that store them.
     Persisted {
         /// The leader's term.
         term: u64,
@@ -142,8 +142,8 @@ impl Message {
         }
     }
 
-    /// Whether a receiver with a lower term must adopt this term. A pre-vote must not change terms, and its reply
-    /// only repeats the term of the request.
+    /// Whether a receiver with a lower term must adopt this term. A pre-vote must not change terms, and its
+    /// reply only repeats the term of the request.
     pub(super) fn raises_term(&self) -> bool {
         !matches!(self, Message::PreVote { .. } | Message::PreVoteReply { .. })
     }

@@ -1,72 +1,79 @@
 //! # Raft
 //!
 //! Raft replicates a log to a few nodes, and with it one state, so that the service survives the failure of a
-//! minority of them. This implementation follows the paper (Ongaro and Ousterhout, *In Search of an Understandable
-//! Consensus Algorithm*, extended version, 2014: "§") and Ongaro's thesis (*Consensus: Bridging Theory and Practice*,
-//! 2014: "thesis"). Where names differ: an *ack* is a successful reply to AppendEntries, a *reject* is a failed one.
+//! minority of them. This implementation follows the paper (Ongaro and Ousterhout, *In Search of an
+//! Understandable Consensus Algorithm*, extended version, 2014: "§") and Ongaro's thesis (*Consensus:
+//! Bridging Theory and Practice*, 2014: "thesis"). Where names differ: an *ack* is a successful reply to
+//! AppendEntries, a *reject* is a failed one.
 //!
 //! ## Terms and elections
 //!
-//! Time is divided into terms, each with at most one leader (§5.1, §5.2). If a node receives nothing from a leader
-//! for its election timeout, which is drawn at random each time, it first starts a *pre-vote* ([`Message::PreVote`],
-//! thesis 9.6): the other nodes reply whether they would vote for it. A node with a live leader or a more up-to-date
-//! log refuses. A pre-vote changes no state on either side. So a node that was isolated returns in its old term and
-//! does not disturb the cluster. After a majority has agreed, the node enters the next term, votes for itself and
-//! requests votes. A node votes once in a term, for the first candidate with a log at least as up to date as its own
-//! (§5.4.1); the order of [`LogPosition`] is this comparison.
+//! Time is divided into terms, each with at most one leader (§5.1, §5.2). If a node receives nothing from a
+//! leader for its election timeout, which is drawn at random each time, it first starts a *pre-vote*
+//! ([`Message::PreVote`], thesis 9.6): the other nodes reply whether they would vote for it. A node with a
+//! live leader or a more up-to-date log refuses. A pre-vote changes no state on either side. So a node that
+//! was isolated returns in its old term and does not disturb the cluster. After a majority has agreed, the
+//! node enters the next term, votes for itself and requests votes. A node votes once in a term, for the first
+//! candidate with a log at least as up to date as its own (§5.4.1); the order of [`LogPosition`] is this
+//! comparison.
 //!
-//! A leader that receives no replies from a majority within an election timeout steps down (check-quorum, thesis
-//! 6.2), so that its clients try another node. This only shortens their waiting time: safety never depends on clocks.
+//! A leader that receives no replies from a majority within an election timeout steps down (check-quorum,
+//! thesis 6.2), so that its clients try another node. This only shortens their waiting time: safety never
+//! depends on clocks.
 //!
 //! ## The log
 //!
 //! Clients' writes become entries of the leader's log, which it replicates to all members (§5.3). Each append
-//! contains the position before its entries. A follower with a different entry there rejects the append and returns
-//! where its conflicting term begins, so that the leader steps back by a whole term at a time. Once the logs are
-//! known to match, the leader sends entries without waiting for replies, with several appends in flight; when the
-//! window is full, further entries are collected into one larger append (`progress.rs`, thesis 10.2.1). The follower
-//! detects a lost append at the next append or heartbeat, because both check the position before the next entry.
+//! contains the position before its entries. A follower with a different entry there rejects the append and
+//! returns where its conflicting term begins, so that the leader steps back by a whole term at a time. Once
+//! the logs are known to match, the leader sends entries without waiting for replies, with several appends in
+//! flight; when the window is full, further entries are collected into one larger append (`progress.rs`,
+//! thesis 10.2.1). The follower detects a lost append at the next append or heartbeat, because both check the
+//! position before the next entry.
 //!
-//! An entry is committed once it is durable on a majority and of the leader's own term; this commits all entries
-//! before it (§5.4.2, figure 8). That is why a leader starts its term with a no-op entry. Committed entries are
-//! applied in order, and then the leader replies to the clients. A compare-and-set is evaluated when it is applied,
-//! so a mismatch also comes from the log.
+//! An entry is committed once it is durable on a majority and of the leader's own term; this commits all
+//! entries before it (§5.4.2, figure 8). That is why a leader starts its term with a no-op entry. Committed
+//! entries are applied in order, and then the leader replies to the clients. A compare-and-set is evaluated
+//! when it is applied, so a mismatch also comes from the log.
 //!
 //! ## Reads
 //!
-//! Reads create no entries (ReadIndex, thesis 6.4): the leader notes its commit index, confirms its leadership in a
-//! heartbeat round that starts after the read arrived, waits until it has applied the noted index, and replies. Every
-//! append carries the number of the latest round, and every reply repeats it. All reads that arrive during one round
-//! share the next (`read.rs`).
+//! Reads create no entries (ReadIndex, thesis 6.4): the leader notes its commit index, confirms its
+//! leadership in a heartbeat round that starts after the read arrived, waits until it has applied the noted
+//! index, and replies. Every append carries the number of the latest round, and every reply repeats it. All
+//! reads that arrive during one round share the next (`read.rs`).
 //!
 //! ## What is persisted, and when
 //!
-//! Term and vote ([`Record::TermAndVote`]), new entries ([`Record::Append`]) and truncations ([`Record::Truncate`]): read
-//! in order, these records are a node's whole durable state. The commit index is not persisted: a restarted node
-//! learns it from the next leader.
+//! Term and vote ([`Record::TermAndVote`]), new entries ([`Record::Append`]) and truncations
+//! ([`Record::Truncate`]): read in order, these records are a node's whole durable state. The commit index is
+//! not persisted: a restarted node learns it from the next leader.
 //!
-//! The rule "on stable storage before responding" (figure 2) is kept by the order of the effects: a vote, an ack or a
-//! reply comes after the [`Effect::Persist`] on which it depends, and **callers perform effects in one order across
-//! all inputs**. A caller may write several records with one sync (group commit) and then perform the other effects,
-//! but no effect may be performed before an earlier Persist is durable. The core does not wait for the disk and may
-//! be several records ahead of it.
+//! The rule "on stable storage before responding" (figure 2) is kept by the order of the effects: a vote, an
+//! ack or a reply comes after the [`Effect::Persist`] on which it depends, and **callers perform effects in
+//! one order across all inputs**. A caller may write several records with one sync (group commit) and then
+//! perform the other effects, but no effect may be performed before an earlier Persist is durable. The core
+//! does not wait for the disk and may be several records ahead of it.
 //!
-//! When may a node count *itself*? If a leader counted an entry that it has only in memory, the leader and one
-//! follower of three would commit an entry that a crash of the leader can undo. So a node sends itself a message
-//! after the Persist, which arrives once the record is durable: [`Message::Persisted`] for a leader's entries (one in
-//! flight at a time, for all entries appended so far), and [`Message::Vote`] for a candidate's own vote. So all votes
-//! and copies are counted alike, and a committed entry is durable on a majority, as the invariants rely on. A leader
-//! may still *send* entries before they are on its own disk (thesis 10.2.1); it only may not count itself yet.
+//! When may a node count *itself*? If a leader counted an entry that it has only in memory, the leader and
+//! one follower of three would commit an entry that a crash of the leader can undo. So a node sends itself a
+//! message after the Persist, which arrives once the record is durable: [`Message::Persisted`] for a leader's
+//! entries (one in flight at a time, for all entries appended so far), and [`Message::Vote`] for a
+//! candidate's own vote. So all votes and copies are counted alike, and a committed entry is durable on a
+//! majority, as the invariants rely on. A leader may still *send* entries before they are on its own disk
+//! (thesis 10.2.1); it only may not count itself yet.
 //!
 //! ## Membership
 //!
-//! The members change one at a time while the cluster runs, by entries of the log (thesis, chapter 4; `change.rs`).
+//! The members change one at a time while the cluster runs, by entries of the log (thesis, chapter 4;
+//! `change.rs`).
 //!
 //! ## Shutdown
 //!
-//! When its shutdown is requested, a leader finishes its requests, then requests that a follower with a complete log
-//! starts an election at once (thesis 3.10, `transfer.rs`). A deposed leader reports the result of unfinished writes
-//! as *unknown*, since the next leader may commit them; its unfinished reads fail, since they had no effect.
+//! When its shutdown is requested, a leader finishes its requests, then requests that a follower with a
+//! complete log starts an election at once (thesis 3.10, `transfer.rs`). A deposed leader reports the result
+//! of unfinished writes as *unknown*, since the next leader may commit them; its unfinished reads fail, since
+//! they had no effect.
 //!
 //! ## Source files
 //!
@@ -82,8 +89,8 @@
 //! * `log.rs`, `record.rs`, `message.rs`: log, disk format and messages
 //! * `invariants.rs`: the five properties of figure 3 and the overlap of majorities
 //!
-//! Comments that begin with `Planted bug` mark the branches of planted bugs ([`Bug`]). `testscripts/raft/` has an
-//! annotated transcript for each mechanism and bug.
+//! Comments that begin with `Planted bug` mark the branches of planted bugs ([`Bug`]). `testscripts/raft/`
+//! has an annotated transcript for each mechanism and bug.
 //!
 //! ## What we left out
 //!
@@ -285,9 +292,9 @@ impl Raft {
         self.applied
     }
 
-    /// Appends data of a layer above Raft, such as `sharded`, to the log. Returns the term and index of the new
-    /// entry, which may never be committed; `None` if this node is not leader. Committed entries are those of
-    /// [`Raft::log`] up to [`Raft::applied`].
+    /// Appends data of a layer above Raft, such as `sharded`, to the log. Returns the term and index of the
+    /// new entry, which may never be committed; `None` if this node is not leader. Committed entries are
+    /// those of [`Raft::log`] up to [`Raft::applied`].
     pub fn append_opaque(&mut self, data: Vec<u8>, out: &mut Output) -> Option<(u64, u64)> {
         if self.stopping.is_some() || !matches!(self.role, RoleState::Leader(_)) {
             return None;
@@ -301,8 +308,8 @@ impl Raft {
         self.options.bug == Some(bug)
     }
 
-    /// Handles a message. Terms are compared first (§5.1): a higher one makes this node a follower in that term; the
-    /// sender of a message with a lower one is informed.
+    /// Handles a message. Terms are compared first (§5.1): a higher one makes this node a follower in that
+    /// term; the sender of a message with a lower one is informed.
     fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Output) {
         // Planted bug lease-reads: a node with a live leader ignores vote requests, as leases require.
         if self.has(Bug::LeaseReads)

@@ -10,11 +10,11 @@ use std::sync::Arc;
 
 /// The leader's view of a follower.
 ///
-/// At first the leader *probes* for the position up to which the logs match, with one append at a time. Then it sends
-/// entries without waiting for replies (thesis 10.2.1), with a limited number of appends in flight; further entries
-/// are collected into one larger append. A rejection means that a message was lost: the leader probes again from the
-/// last index that is known to match. If the leader's log no longer has the entry that the follower needs, the leader
-/// first sends a snapshot, one chunk at a time.
+/// At first the leader *probes* for the position up to which the logs match, with one append at a time. Then
+/// it sends entries without waiting for replies (thesis 10.2.1), with a limited number of appends in flight;
+/// further entries are collected into one larger append. A rejection means that a message was lost: the
+/// leader probes again from the last index that is known to match. If the leader's log no longer has the
+/// entry that the follower needs, the leader first sends a snapshot, one chunk at a time.
 #[derive(Debug)]
 pub(super) struct Progress {
     pub(super) node: NodeId,
@@ -38,12 +38,13 @@ pub(super) struct Progress {
 /// How entries are sent to a follower.
 #[derive(Debug)]
 pub(super) enum SendMode {
-    /// The leader searches for the position up to which the logs match. It sends one append at a time, and no other
-    /// while it is `awaiting_reply`.
+    /// The leader searches for the position up to which the logs match. It sends one append at a time, and no
+    /// other while it is `awaiting_reply`.
     Probe { awaiting_reply: bool },
     /// The logs match, so the leader sends further appends without waiting for replies.
     Replicate,
-    /// The leader's log no longer has the entries that the follower needs, so the leader first sends this snapshot.
+    /// The leader's log no longer has the entries that the follower needs, so the leader first sends this
+    /// snapshot.
     Install {
         encoded_snapshot: Arc<EncodedSnapshot>,
         /// The number of bytes that have arrived.
@@ -73,8 +74,8 @@ pub(super) struct AppendHeader {
 impl Progress {
     /// The maximum number of appends in flight to a follower.
     const WINDOW: usize = 8;
-    /// The maximum number of entries in an append. An entry takes at most about 50 bytes, so this limits the size,
-    /// too.
+    /// The maximum number of entries in an append. An entry takes at most about 50 bytes, so this limits the
+    /// size, too.
     const BATCH: u64 = 256;
 
     /// Creates the state of a new follower, where the leader's log ends at `last`.
@@ -92,8 +93,8 @@ impl Progress {
         }
     }
 
-    /// Returns the next append, with entries up to `end`, or the next snapshot chunk, if there is one that may be
-    /// sent now.
+    /// Returns the next append, with entries up to `end`, or the next snapshot chunk, if there is one that
+    /// may be sent now.
     pub(super) fn next_message(
         &mut self,
         source: &Source<'_>,
@@ -132,8 +133,9 @@ impl Progress {
         Some(Message::Append { term, previous, entries, commit, round })
     }
 
-    /// Returns a heartbeat. It checks the position before the next entry, so that a lost append is detected. While
-    /// probing it serves as a probe, and during a snapshot transfer the next missing chunk is sent again.
+    /// Returns a heartbeat. It checks the position before the next entry, so that a lost append is detected.
+    /// While probing it serves as a probe, and during a snapshot transfer the next missing chunk is sent
+    /// again.
     pub(super) fn heartbeat(&mut self, log: &Log, append_header: AppendHeader) -> Message {
         match &mut self.mode {
             SendMode::Probe { awaiting_reply } => *awaiting_reply = true,
@@ -156,8 +158,8 @@ impl Progress {
         }
     }
 
-    /// Whether a learner has the entries that existed when it was added, and lacks no more than one append can carry.
-    /// The log ends at `last` (thesis 4.2.1).
+    /// Whether a learner has the entries that existed when it was added, and lacks no more than one append
+    /// can carry. The log ends at `last` (thesis 4.2.1).
     pub(super) fn has_caught_up(&self, last: u64) -> bool {
         self.matched >= self.catch_up_index.max(1) && self.matched + Self::BATCH > last
     }
@@ -187,9 +189,10 @@ impl Progress {
         is_new
     }
 
-    /// Handles a rejection: looks for a matching position, one term at a time (§5.3, the last paragraphs). Rejections
-    /// of outdated probes are ignored. So are those of a position that the follower has acknowledged before: they
-    /// mean that it has lost durable data, and retrying at once would only flood the network.
+    /// Handles a rejection: looks for a matching position, one term at a time (§5.3, the last paragraphs).
+    /// Rejections of outdated probes are ignored. So are those of a position that the follower has
+    /// acknowledged before: they mean that it has lost durable data, and retrying at once would only flood
+    /// the network.
     pub(super) fn reject(&mut self, rejected: u64, conflict: LogPosition, log: &Log) {
         match self.mode {
             SendMode::Replicate if rejected > self.matched => {
@@ -198,8 +201,8 @@ impl Progress {
                 self.mode = SendMode::Probe { awaiting_reply: false };
             }
             SendMode::Probe { .. } if rejected > self.matched && rejected + 1 == self.next => {
-                // If the leader has entries of the conflicting term, the last of them may match; otherwise no entry
-                // of that term does.
+                // If the leader has entries of the conflicting term, the last of them may match; otherwise no
+                // entry of that term does.
                 let past = log.first_since(conflict.term + 1);
                 let shares = conflict.term > 0 && log.term_at(past - 1) == Some(conflict.term);
                 let next = if shares { past } else { conflict.index };

@@ -1,12 +1,13 @@
 //! Linearizable reads without log entries: ReadIndex (thesis 6.4).
 //!
-//! A leader may serve a read from its local state if it was still leader at some moment after the read arrived, and
-//! if the state includes everything that was committed before that moment. So it notes its commit index when the read
-//! arrives, and waits until a majority has replied to a heartbeat round that started later and until the noted index
-//! is applied. This does not depend on clocks.
+//! A leader may serve a read from its local state if it was still leader at some moment after the read
+//! arrived, and if the state includes everything that was committed before that moment. So it notes its
+//! commit index when the read arrives, and waits until a majority has replied to a heartbeat round that
+//! started later and until the noted index is applied. This does not depend on clocks.
 //!
-//! A new leader cannot determine the commit index before it has committed an entry of its own term, but its log holds
-//! all committed entries, before the first entry of its term. So a read waits at least for that first entry.
+//! A new leader cannot determine the commit index before it has committed an entry of its own term, but its
+//! log holds all committed entries, before the first entry of its term. So a read waits at least for that
+//! first entry.
 //!
 //! All reads that arrive during one round share the next.
 
@@ -41,7 +42,8 @@ pub(super) struct Read {
 impl Raft {
     /// Handles a read at the leader.
     pub(super) fn read(&mut self, now: Time, id: RequestId, call: Call, out: &mut Output) {
-        // Planted bug transactions-read-alone: a transaction that only reads is answered without a heartbeat round.
+        // Planted bug transactions-read-alone: a transaction that only reads is answered without a heartbeat
+        // round.
         let alone = self.has(Bug::TransactionsReadAlone) && matches!(call, Call::Txn { .. });
         if alone || self.has(Bug::ReadsWithoutQuorum) || self.holds_lease(now) {
             out.push(Effect::Reply { id, outcome: self.store.read(&call) });
@@ -76,8 +78,8 @@ impl Raft {
         self.confirm_rounds(out);
     }
 
-    /// Updates the confirmed round after a reply: serves the reads that waited for it, and starts the next round if
-    /// more reads are waiting.
+    /// Updates the confirmed round after a reply: serves the reads that waited for it, and starts the next
+    /// round if more reads are waiting.
     pub(super) fn confirm_rounds(&mut self, out: &mut Output) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let confirmed = leader.confirmed();
@@ -85,8 +87,8 @@ impl Raft {
             return;
         }
         leader.reads.confirmed = confirmed;
-        // Planted bug lease-reads: the lease is 10 % shorter than the election timeout, to allow for a little clock
-        // drift.
+        // Planted bug lease-reads: the lease is 10 % shorter than the election timeout, to allow for a little
+        // clock drift.
         while let Some(&(round, started)) = leader.round_starts.front()
             && round <= confirmed
         {
@@ -102,8 +104,8 @@ impl Raft {
         }
     }
 
-    /// Replies to the reads that need not wait any more: a majority has replied to their heartbeat round, and their
-    /// index is applied.
+    /// Replies to the reads that need not wait any more: a majority has replied to their heartbeat round, and
+    /// their index is applied.
     pub(super) fn serve_reads(&mut self, out: &mut Output) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Reads { confirmed, waiting, .. } = &mut leader.reads;

@@ -6,7 +6,8 @@ use super::snapshot::Snapshot;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// A record that a Raft node writes to disk. All records together, in order, give the node's term, vote and log.
+/// A record that a Raft node writes to disk. All records together, in order, give the node's term, vote and
+/// log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The node's term, and its vote in this term. Replaces all earlier records of this kind.
@@ -23,8 +24,8 @@ pub enum Record {
         /// The entry's term and command.
         entry: LogEntry,
     },
-    /// A snapshot, which replaces the log up to `base`. The log may still have the last few entries that the snapshot
-    /// includes, for followers that are only a little behind.
+    /// A snapshot, which replaces the log up to `base`. The log may still have the last few entries that the
+    /// snapshot includes, for followers that are only a little behind.
     Snapshot {
         /// The state, and the last entry that it includes.
         snapshot: Box<Snapshot>,

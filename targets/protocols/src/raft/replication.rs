@@ -17,8 +17,9 @@ impl Raft {
         index
     }
 
-    /// Replicates and persists the leader's newest entry. It may be sent to followers before it is durable here
-    /// (thesis 10.2.1); the leader counts itself only when its message to itself arrives, after the Persist.
+    /// Replicates and persists the leader's newest entry. It may be sent to followers before it is durable
+    /// here (thesis 10.2.1); the leader counts itself only when its message to itself arrives, after the
+    /// Persist.
     pub(super) fn publish(&mut self, index: u64, out: &mut Output) {
         self.replicate(out);
         // Planted bug no-op-not-persisted: it does not write the no-op entry with which its term begins.
@@ -29,10 +30,11 @@ impl Raft {
         self.request_persisted(out);
     }
 
-    /// Requests a message when the log, as it is now, is durable. Only one such message is in flight at a time: later
-    /// entries share the next one.
+    /// Requests a message when the log, as it is now, is durable. Only one such message is in flight at a
+    /// time: later entries share the next one.
     pub(super) fn request_persisted(&mut self, out: &mut Output) {
-        let (term, index) = (self.term, self.log.last_index());
+        let term = self.term;
+        let index = self.log.last_index();
         let RoleState::Leader(leader) = &mut self.role else { return };
         if leader.persisting <= leader.persisted && index > leader.persisted {
             leader.persisting = index;
@@ -86,7 +88,8 @@ impl Raft {
         for (index, entry) in (previous.index + 1..).zip(entries) {
             self.store_entry(index, entry, out);
         }
-        // Planted bug late-append-truncates: it removes all entries after those of the append, conflicting or not.
+        // Planted bug late-append-truncates: it removes all entries after those of the append, conflicting or
+        // not.
         if self.has(Bug::LateAppendTruncates) && matched < self.log.last_index() {
             self.log.truncate(matched + 1);
             self.write_log(Record::Truncate { from: matched + 1 }, out);
@@ -94,7 +97,8 @@ impl Raft {
         // Planted bug commit-beyond-match: it also commits entries that were not compared with the leader's.
         let compared = if self.has(Bug::CommitBeyondMatch) { self.log.last_index() } else { matched };
         self.commit_up_to(now, commit.min(compared), out);
-        // Planted bug ack-claims-whole-log: it also acknowledges entries that were not compared with the leader's.
+        // Planted bug ack-claims-whole-log: it also acknowledges entries that were not compared with the
+        // leader's.
         let matched = if self.has(Bug::AckClaimsWholeLog) { self.log.last_index() } else { matched };
         out.push(Effect::Send { to: from, message: Message::Ack { term, matched, round } });
     }
@@ -113,8 +117,8 @@ impl Raft {
         term == Some(position.term) || (term.is_some() && self.has(Bug::NoLogMatchingCheck))
     }
 
-    /// Returns where the leader should probe next after a mismatch at `index`: at the first entry of the conflicting
-    /// term (§5.3, the last paragraphs).
+    /// Returns where the leader should probe next after a mismatch at `index`: at the first entry of the
+    /// conflicting term (§5.3, the last paragraphs).
     fn conflict(&self, index: u64) -> LogPosition {
         match self.log.term_at(index) {
             Some(term) => LogPosition { term, index: self.log.first_since(term) },
@@ -122,8 +126,8 @@ impl Raft {
         }
     }
 
-    /// Stores an entry from the leader. An entry that is already in the log is skipped, so that a late or duplicated
-    /// append never truncates newer entries.
+    /// Stores an entry from the leader. An entry that is already in the log is skipped, so that a late or
+    /// duplicated append never truncates newer entries.
     fn store_entry(&mut self, index: u64, entry: LogEntry, out: &mut Output) {
         match self.log.term_at(index) {
             Some(term) if term == entry.term => return,
@@ -191,8 +195,8 @@ impl Raft {
         self.confirm_rounds(out);
     }
 
-    /// Sends heartbeats. A leader that has received no replies from a majority within an election timeout steps down
-    /// instead, so that its clients try another node (check-quorum, thesis 6.2).
+    /// Sends heartbeats. A leader that has received no replies from a majority within an election timeout
+    /// steps down instead, so that its clients try another node (check-quorum, thesis 6.2).
     pub(super) fn send_heartbeats(&mut self, now: Time, out: &mut Output) {
         let timing = self.options.timing;
         let RoleState::Leader(leader) = &mut self.role else { return };
@@ -206,8 +210,8 @@ impl Raft {
         }
         leader.held_back = leader.held_back.saturating_sub(1);
         self.begin_round(out);
-        // Planted bug lease-reads: a follower that replies to this round elects no other leader for an election
-        // timeout.
+        // Planted bug lease-reads: a follower that replies to this round elects no other leader for an
+        // election timeout.
         if self.has(Bug::LeaseReads)
             && let RoleState::Leader(leader) = &mut self.role
         {
@@ -228,7 +232,8 @@ pub(super) struct Append {
 }
 
 impl Append {
-    /// Removes the entries up to `base`, which a snapshot replaces. They are committed, so they match the leader's.
+    /// Removes the entries up to `base`, which a snapshot replaces. They are committed, so they match the
+    /// leader's.
     fn after(mut self, base: LogPosition) -> Append {
         if self.previous.index < base.index {
             let known = (base.index - self.previous.index).min(self.entries.len() as u64);

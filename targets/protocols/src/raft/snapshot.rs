@@ -1,20 +1,21 @@
 //! # Log compaction by snapshots (§7; thesis, chapter 5)
 //!
-//! Each time a node has applied a multiple of [`crate::Compaction::every`] entries, it takes a **snapshot**: its
-//! state, the position of the last applied entry, and the configuration there. All nodes take their own snapshots, of
-//! committed entries only and at the same indexes, so that snapshots of the same index can be compared. The entries
-//! that the snapshot replaces are removed from the log, except the last few, so that a follower that is only a little
-//! behind can still be sent entries. An [`Effect::Rewrite`] atomically replaces everything on disk by term and vote,
-//! the snapshot and the rest of the log.
+//! Each time a node has applied a multiple of [`crate::Compaction::every`] entries, it takes a **snapshot**:
+//! its state, the position of the last applied entry, and the configuration there. All nodes take their own
+//! snapshots, of committed entries only and at the same indexes, so that snapshots of the same index can be
+//! compared. The entries that the snapshot replaces are removed from the log, except the last few, so that a
+//! follower that is only a little behind can still be sent entries. An [`Effect::Rewrite`] atomically
+//! replaces everything on disk by term and vote, the snapshot and the rest of the log.
 //!
-//! If a leader no longer has the entry that a follower needs, it sends its snapshot in **chunks**, each after the
-//! previous one was acknowledged; a heartbeat repeats a lost one. If the leader takes a newer snapshot meanwhile, it
-//! still finishes sending the old one; otherwise a transfer might never end. A new leader starts again from the first
-//! chunk, because chunks of different leaders cannot be combined.
+//! If a leader no longer has the entry that a follower needs, it sends its snapshot in **chunks**, each after
+//! the previous one was acknowledged; a heartbeat repeats a lost one. If the leader takes a newer snapshot
+//! meanwhile, it still finishes sending the old one; otherwise a transfer might never end. A new leader
+//! starts again from the first chunk, because chunks of different leaders cannot be combined.
 //!
-//! The follower replaces its log by the snapshot, unless its log contains the snapshot's last position: then the
-//! entries after it match and stay (§7, figure 13). It ignores snapshots of entries that it has already applied, so
-//! that a late message never reverts its state. As for entries, it acknowledges the snapshot once it is durable.
+//! The follower replaces its log by the snapshot, unless its log contains the snapshot's last position: then
+//! the entries after it match and stay (§7, figure 13). It ignores snapshots of entries that it has already
+//! applied, so that a late message never reverts its state. As for entries, it acknowledges the snapshot once
+//! it is durable.
 
 use super::log::LogPosition;
 use super::members::Members;
@@ -56,7 +57,8 @@ impl EncodedSnapshot {
         let begin = (offset as usize).min(self.bytes.len());
         let end = (begin + size).min(self.bytes.len());
         let AppendHeader { term, round, .. } = append_header;
-        let (data, done) = (self.bytes[begin..end].to_vec(), end == self.bytes.len());
+        let data = self.bytes[begin..end].to_vec();
+        let done = end == self.bytes.len();
         Message::Install { term, last: self.last, offset, data, done, round }
     }
 }
@@ -166,7 +168,8 @@ impl Raft {
         let Snapshot { last, members, store } = snapshot.clone();
         // Planted bug snapshot-sets-back: the newer entries are removed.
         let reverts = last.index <= self.commit;
-        // Planted bug snapshot-keeps-conflicts: it keeps the entries after the snapshot even if they conflict.
+        // Planted bug snapshot-keeps-conflicts: it keeps the entries after the snapshot even if they
+        // conflict.
         let kept = self.has(Bug::SnapshotKeepsConflicts) && self.log.last_index() > last.index;
         if (self.log.term_at(last.index) == Some(last.term) && !reverts) || kept {
             self.log.compact(last.index);

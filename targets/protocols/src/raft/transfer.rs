@@ -1,8 +1,8 @@
 //! Graceful shutdown with leadership transfer (thesis 3.10).
 //!
-//! When its shutdown is requested, a leader accepts no more requests, waits until the current ones are done and a
-//! follower's log is complete, and requests that this follower starts an election at once. Other nodes can stop
-//! immediately.
+//! When its shutdown is requested, a leader accepts no more requests, waits until the current ones are done
+//! and a follower's log is complete, and requests that this follower starts an election at once. Other nodes
+//! can stop immediately.
 
 use super::message::Message;
 use super::role::RoleState;
@@ -18,7 +18,8 @@ impl Raft {
         self.step_down_without_successor(now, out);
     }
 
-    /// Starts an election at once, without waiting for the election timeout, because the leader has requested it.
+    /// Starts an election at once, without waiting for the election timeout, because the leader has requested
+    /// it.
     pub(super) fn handle_timeout_now(&mut self, now: Time, out: &mut Output) {
         if self.stopping.is_none() && matches!(self.role, RoleState::Follower(_)) && self.may_start_election()
         {
@@ -41,8 +42,8 @@ impl Raft {
         }
     }
 
-    /// Steps down without a successor if none took over within two election timeouts, or if there is no other voter
-    /// and nothing left to do.
+    /// Steps down without a successor if none took over within two election timeouts, or if there is no other
+    /// voter and nothing left to do.
     pub(super) fn step_down_without_successor(&mut self, now: Time, out: &mut Output) {
         let Some(since) = self.stopping else { return };
         let others = self.members().voters().iter().any(|node| *node != self.me);

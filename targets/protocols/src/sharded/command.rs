@@ -7,8 +7,8 @@ use std::fmt;
 /// The number of a Raft group, from 0. Each group stores one shard, a part of the keys.
 pub type Group = u16;
 
-/// Identifies a transaction: the client and the number of its call. This protocol does not support retries, so no
-/// transaction is executed twice with the same id.
+/// Identifies a transaction: the client and the number of its call. This protocol does not support retries,
+/// so no transaction is executed twice with the same id.
 pub type TxnCallId = CallId;
 
 /// A command in the log of a Raft group, which all nodes of the group execute in the same order.
@@ -37,7 +37,8 @@ pub enum Command {
         /// `true` to commit the transaction, `false` to abort it.
         commit: bool,
     },
-    /// In a participant's log: ends a transaction. Its changes are applied or discarded, and its locks released.
+    /// In a participant's log: ends a transaction. Its changes are applied or discarded, and its locks
+    /// released.
     Finish {
         /// Identifies the transaction.
         txn: TxnCallId,

@@ -1,8 +1,8 @@
 //! Two-phase commit between groups.
 //!
-//! The coordinator's memory is not needed for safety: the first [`Command::Decide`] in its group's log counts. If the
-//! coordinator fails before that, the transaction can no longer commit, because only it had the votes; the next
-//! leader decides *abort* when a participant inquires (presumed abort).
+//! The coordinator's memory is not needed for safety: the first [`Command::Decide`] in its group's log
+//! counts. If the coordinator fails before that, the transaction can no longer commit, because only it had
+//! the votes; the next leader decides *abort* when a participant inquires (presumed abort).
 
 use super::command::{Command, Group, TxnCallId};
 use super::message::Message;
@@ -61,7 +61,8 @@ impl Sharded {
     fn request_votes(&self, txn: TxnCallId, out: &mut Output) {
         let Some(one) = self.coordinating.get(&txn) else { return };
         for (group, part) in one.parts.iter().filter(|(_, part)| part.results.is_none()) {
-            let (coordinator, mops) = (one.coordinator, part.mops.clone());
+            let coordinator = one.coordinator;
+            let mops = part.mops.clone();
             self.send_to_leader(*group, Message::Prepare { txn, group: *group, coordinator, mops }, out);
         }
     }
@@ -110,7 +111,8 @@ impl Sharded {
         }
     }
 
-    /// Proposes the decision to the coordinator's log; no other node is informed before it is committed there.
+    /// Proposes the decision to the coordinator's log; no other node is informed before it is committed
+    /// there.
     fn decide(&mut self, txn: TxnCallId, commit: bool, out: &mut Output) {
         let Some(one) = self.coordinating.get_mut(&txn) else { return };
         one.deciding = true;
@@ -148,8 +150,8 @@ impl Sharded {
         }
     }
 
-    /// Answers an inquiry about the decision on a transaction, if this node leads the group `coordinator`. If there is
-    /// no decision and no coordinator is working on one, the transaction is aborted.
+    /// Answers an inquiry about the decision on a transaction, if this node leads the group `coordinator`. If
+    /// there is no decision and no coordinator is working on one, the transaction is aborted.
     pub(super) fn answer_inquiry(
         &mut self,
         from: NodeId,
@@ -167,7 +169,8 @@ impl Sharded {
                 out.push(Effect::Send { to: from, message });
             }
             None if self.coordinating.contains_key(&txn) => {}
-            // Planted bug no-decision-means-abort: it answers before it has applied its whole log, and writes nothing.
+            // Planted bug no-decision-means-abort: it answers before it has applied its whole log, and writes
+            // nothing.
             None if self.has(Bug::NoDecisionMeansAbort) => {
                 out.push(Effect::Send { to: from, message: Message::Decision { txn, commit: false } });
             }
@@ -177,8 +180,8 @@ impl Sharded {
         }
     }
 
-    /// Handles the result of the command that was applied at `index` of a group's log: replies to the client, or
-    /// continues the two-phase commit.
+    /// Handles the result of the command that was applied at `index` of a group's log: replies to the client,
+    /// or continues the two-phase commit.
     pub(super) fn handle_result(
         &mut self,
         group: Group,
@@ -192,7 +195,8 @@ impl Sharded {
                 if let Some(Request { term: expected, id, .. }) = self.requests.remove(&(group, index)) {
                     let outcome = match expected == term {
                         true => outcome,
-                        // Planted bug answered-by-index: the entry of another leader is taken for the client's.
+                        // Planted bug answered-by-index: the entry of another leader is taken for the
+                        // client's.
                         false if self.has(Bug::AnsweredByIndex) => Outcome::Ok(Reply::Done),
                         false => Outcome::Unknown(UnknownReason::Deposed),
                     };
@@ -262,8 +266,9 @@ impl Sharded {
         });
         self.coordinating.retain(|_, one| {
             if one.coordinator == group {
-                // If no decision was proposed, only an abort can follow: the votes were in this node's memory alone.
-                // Planted bug undecided-reported-aborted: it reports an abort although a commit may be in the log.
+                // If no decision was proposed, only an abort can follow: the votes were in this node's memory
+                // alone. Planted bug undecided-reported-aborted: it reports an abort although a commit may be
+                // in the log.
                 let outcome = match one.deciding && !reports_abort {
                     true => Outcome::Unknown(UnknownReason::Deposed),
                     false => Outcome::Fail(FailReason::Aborted),

@@ -6,8 +6,8 @@ use crate::{ClusterInvariants, raft};
 use history::{InvariantViolation, NodeId};
 use std::collections::BTreeMap;
 
-/// Checks the invariants of the sharded protocol in simulations, from the states of all nodes: Raft's in every group,
-/// and that no transaction commits at one node and aborts at another.
+/// Checks the invariants of the sharded protocol in simulations, from the states of all nodes: Raft's in
+/// every group, and that no transaction commits at one node and aborts at another.
 #[derive(Debug)]
 pub struct Invariants {
     groups: Vec<raft::Invariants>,
@@ -28,13 +28,16 @@ impl ClusterInvariants<Sharded> for Invariants {
             group.observe(node, state.and_then(|state| state.groups.get(at)))?;
         }
         let ended = state.map_or(&[][..], |state| &state.ended);
-        ended.iter().try_for_each(|(txn, commit)| self.one_end(node, *txn, *commit))
+        for (txn, commit) in ended.iter() {
+            self.one_end(node, *txn, *commit)?;
+        }
+        Ok(())
     }
 }
 
 impl Invariants {
-    /// AC1: all processes that reach a decision reach the same one (Bernstein, Hadzilacos and Goodman, *Concurrency
-    /// Control and Recovery in Database Systems*, 1987, chapter 7).
+    /// AC1: all processes that reach a decision reach the same one (Bernstein, Hadzilacos and Goodman,
+    /// *Concurrency Control and Recovery in Database Systems*, 1987, chapter 7).
     fn one_end(&mut self, node: NodeId, txn: TxnCallId, commit: bool) -> Result<(), Box<InvariantViolation>> {
         let (first, witness) = *self.ended.entry(txn).or_insert((commit, node));
         if first == commit {

@@ -1,49 +1,52 @@
 //! # Sharded: several Raft groups, and transactions across them
 //!
-//! The keys are partitioned by a hash into a few *shards*. Each shard is stored by a **group**: a Raft log of its
-//! own, of which every node is a member, with its own leader. A call on one shard is a single entry of its group's
-//! log. A transaction on several shards uses two-phase commit (Gray, *Notes on Data Base Operating Systems*, 1978),
-//! in which every party is a replicated log and not a single machine, as in Spanner (Corbett et al., 2012, §4.2.1):
-//! so a failed coordinator or participant does not block the others for ever.
+//! The keys are partitioned by a hash into a few *shards*. Each shard is stored by a **group**: a Raft log of
+//! its own, of which every node is a member, with its own leader. A call on one shard is a single entry of
+//! its group's log. A transaction on several shards uses two-phase commit (Gray, *Notes on Data Base
+//! Operating Systems*, 1978), in which every party is a replicated log and not a single machine, as in
+//! Spanner (Corbett et al., 2012, §4.2.1): so a failed coordinator or participant does not block the others
+//! for ever.
 //!
 //! ## A transaction
 //!
-//! 1. The client sends the transaction to the leader of the first of its shards: that group *coordinates*. The leader
-//!    sends each shard's group its part ([`Message::Prepare`]).
-//! 2. A group *prepares* with an entry of its log ([`Command::Prepare`]). When this is applied, the keys are locked,
-//!    the reads are executed and the writes are stored for later; if another transaction holds one of the keys,
-//!    nothing happens. The leader votes accordingly ([`Message::Vote`]) and includes the values read.
-//! 3. With a *yes* from all, or one *no*, the coordinator decides with an entry of its own log ([`Command::Decide`]),
-//!    of which the first counts. Once this is applied, the client receives its response and the other groups the
-//!    decision ([`Message::Decision`]).
-//! 4. Each group then ends the transaction ([`Command::Finish`]): it applies or discards the writes and releases the
-//!    locks.
+//! 1. The client sends the transaction to the leader of the first of its shards: that group *coordinates*.
+//!    The leader sends each shard's group its part ([`Message::Prepare`]).
+//! 2. A group *prepares* with an entry of its log ([`Command::Prepare`]). When this is applied, the keys are
+//!    locked, the reads are executed and the writes are stored for later; if another transaction holds one of
+//!    the keys, nothing happens. The leader votes accordingly ([`Message::Vote`]) and includes the values
+//!    read.
+//! 3. With a *yes* from all, or one *no*, the coordinator decides with an entry of its own log
+//!    ([`Command::Decide`]), of which the first counts. Once this is applied, the client receives its
+//!    response and the other groups the decision ([`Message::Decision`]).
+//! 4. Each group then ends the transaction ([`Command::Finish`]): it applies or discards the writes and
+//!    releases the locks.
 //!
 //! ## Correctness
 //!
-//! *Atomicity*: every group follows the first decision in the coordinator's log. A vote is sent only after it is in a
-//! log, so a new leader has its predecessor's vote.
+//! *Atomicity*: every group follows the first decision in the coordinator's log. A vote is sent only after it
+//! is in a log, so a new leader has its predecessor's vote.
 //!
-//! *Strict serializability*: locks are acquired before anything is read and held until the decision (strict two-phase
-//! locking), and at one moment before the client's response a transaction holds all its locks. Operations on one
-//! shard, including reads, lock and release in one step of its log. A transaction that finds a lock is aborted at
-//! once and never waits, so there are no deadlocks; the client may try again.
+//! *Strict serializability*: locks are acquired before anything is read and held until the decision (strict
+//! two-phase locking), and at one moment before the client's response a transaction holds all its locks.
+//! Operations on one shard, including reads, lock and release in one step of its log. A transaction that
+//! finds a lock is aborted at once and never waits, so there are no deadlocks; the client may try again.
 //!
 //! *Termination*: a group that has prepared and receives no decision inquires at the coordinator's group
-//! ([`Message::Inquire`]). If the decision is in the log, the leader returns it. If not, and the leader is not
-//! coordinating the transaction itself, then the leader that had the votes in memory is gone; *commit* can no longer
-//! be decided, so *abort* is. For the same reason, a leader that is deposed before it has proposed a decision can
-//! report a definite *aborted* to its client; after that it reports *unknown*.
+//! ([`Message::Inquire`]). If the decision is in the log, the leader returns it. If not, and the leader is
+//! not coordinating the transaction itself, then the leader that had the votes in memory is gone; *commit*
+//! can no longer be decided, so *abort* is. For the same reason, a leader that is deposed before it has
+//! proposed a decision can report a definite *aborted* to its client; after that it reports *unknown*.
 //!
 //! ## What is persisted, and when
 //!
-//! Only the records of the Raft cores, each with its group ([`Record`]). All other state is derived from the logs.
+//! Only the records of the Raft cores, each with its group ([`Record`]). All other state is derived from the
+//! logs.
 //!
 //! ## Where to look
 //!
-//! `shard.rs` the state machine of a shard · `command.rs` the log's commands · `coordinator.rs` two-phase commit ·
-//! `message.rs` · `invariants.rs` those of Raft in every group, and that no transaction has two decisions. Comments
-//! that begin with `Planted bug` mark every branch where a [`Bug`] can be planted.
+//! `shard.rs` the state machine of a shard · `command.rs` the log's commands · `coordinator.rs` two-phase
+//! commit · `message.rs` · `invariants.rs` those of Raft in every group, and that no transaction has two
+//! decisions. Comments that begin with `Planted bug` mark every branch where a [`Bug`] can be planted.
 //!
 //! ## What we left out
 //!
@@ -150,7 +153,8 @@ impl Protocol for Sharded {
                 disk.push(record);
             }
         }
-        // Bugs are planted in this layer, not in the Raft cores; and a compacted log could not be applied here.
+        // Bugs are planted in this layer, not in the Raft cores; and a compacted log could not be applied
+        // here.
         let compaction = Compaction { every: u64::MAX, ..options.compaction };
         let inner = Options { bug: None, compaction, ..options };
         let rngs = (0..GROUPS).map(|group| rng.split(&format!("g{group}")));
@@ -208,8 +212,8 @@ impl Protocol for Sharded {
         self.groups.iter().filter_map(Raft::alarm).chain([self.next_tick]).min()
     }
 
-    /// The node counts as a leader if it leads any group. Role, term and leader are those of one group: among the groups that
-    /// it leads, or else among all, the one with the latest term.
+    /// The node counts as a leader if it leads any group. Role, term and leader are those of one group: among
+    /// the groups that it leads, or else among all, the one with the latest term.
     fn status(&self) -> Status {
         let each = || self.groups.iter().map(Raft::status);
         let latest = each().rev().max_by_key(|status| (status.role == Role::Leader, status.term));
@@ -254,7 +258,7 @@ impl Sharded {
         raft.handle(now, input, &mut inner);
         convert_effects(group, inner, out);
         let status = self.groups[at].status();
-        let leads = (status.role == Role::Leader).then_some(status.term);
+        let leads = if status.role == Role::Leader { Some(status.term) } else { None };
         if self.leads[at] != leads {
             self.leads[at] = leads;
             self.discard_leader_state(group, out);
@@ -276,7 +280,8 @@ impl Sharded {
         }
     }
 
-    /// Proposes a command to the log of a group; returns its term and index if this node still leads the group.
+    /// Proposes a command to the log of a group; returns its term and index if this node still leads the
+    /// group.
     fn propose(&mut self, group: Group, command: &Command, out: &mut Output) -> Option<(u64, u64)> {
         let raft = self.groups.get_mut(usize::from(group))?;
         let mut inner = Vec::new();
@@ -353,7 +358,9 @@ mod tests {
 
     #[test]
     fn a_node_that_leads_one_group_reports_the_role_term_and_leader_of_that_group() {
-        let (me, options, mut now) = (NodeId(1), Options::default(), Time::ZERO);
+        let me = NodeId(1);
+        let options = Options::default();
+        let mut now = Time::ZERO;
         let mut node = Sharded::boot(me, &NodeId::all(3), Vec::new(), options, now, Rng::new(1));
         // Only the second group can elect a leader: it has no other members.
         node.groups[1] = Raft::boot(me, &[me], Vec::new(), options, now, Rng::new(2));

@@ -1,6 +1,7 @@
 //! The state machine of a shard: data, locks and prepared transactions.
 //!
-//! Every node of the group applies the same commands in the same order, so this state survives a change of leader.
+//! Every node of the group applies the same commands in the same order, so this state survives a change of
+//! leader.
 
 use super::command::{Command, Group, TxnCallId};
 use crate::Bug;
@@ -15,8 +16,8 @@ pub(super) struct Shard {
     locks: BTreeMap<Key, TxnCallId>,
     /// The transactions that hold locks and wait for the decision.
     pub(super) prepared: BTreeMap<TxnCallId, Prepared>,
-    /// The decisions (`true` for commit) on transactions that have ended here. They are not prepared again, however
-    /// late the request arrives.
+    /// The decisions (`true` for commit) on transactions that have ended here. They are not prepared again,
+    /// however late the request arrives.
     pub(super) finished: BTreeMap<TxnCallId, bool>,
     /// The decisions (`true` for commit) on transactions that this group coordinates.
     pub(super) decided: BTreeMap<TxnCallId, bool>,
@@ -72,7 +73,8 @@ impl Shard {
         }
     }
 
-    /// Returns whether the transaction could be prepared: no other one holds any of its keys, and it has not ended.
+    /// Returns whether the transaction could be prepared: no other one holds any of its keys, and it has not
+    /// ended.
     pub(super) fn could_prepare(&self, txn: TxnCallId, mops: &[Mop]) -> bool {
         !self.finished.contains_key(&txn) && self.could_lock(txn, mops)
     }
@@ -192,7 +194,8 @@ mod tests {
     #[test]
     fn a_transaction_that_has_ended_is_not_applied_again_unless_the_bug_is_planted() {
         let txn = |number| TxnCallId { process: ProcessId(1), number };
-        let (key, write) = (Key(0), |value| Mop::Write { key: Key(0), value: Value(value) });
+        let key = Key(0);
+        let write = |value| Mop::Write { key: Key(0), value: Value(value) };
         let prepare = Command::Prepare { txn: txn(1), coordinator: 1, mops: vec![write(1)] };
         let finish = Command::Finish { txn: txn(1), commit: true };
         let overwrite = Command::Execute { txn: txn(2), call: Call::Write { key, value: Value(2) } };

@@ -5,8 +5,8 @@ use history::{FailReason, Key};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A bank with the accounts `k0` to `k7`, on which the bank workload makes transfers. No balance becomes negative, and
-/// the total is constant.
+/// A bank with the accounts `k0` to `k7`, on which the bank workload makes transfers. No balance becomes
+/// negative, and the total is constant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bank {
     balances: BTreeMap<Key, i64>,
@@ -22,7 +22,8 @@ impl Bank {
         self.balances.iter().map(|(key, balance)| (*key, *balance)).collect()
     }
 
-    /// Transfers an amount from one account to another. Fails if the balance is too low. `bug` is the planted bug.
+    /// Transfers an amount from one account to another. Fails if the balance is too low. `bug` is the planted
+    /// bug.
     pub(super) fn transfer(
         &mut self,
         from: Key,
@@ -50,12 +51,12 @@ impl Bank {
         Ok(())
     }
 
-    /// Planted bug snapshot-forgets-accounts: resets the second half of the accounts to their initial balance.
+    /// Planted bug snapshot-forgets-accounts: resets the second half of the accounts to their initial
+    /// balance.
     pub(super) fn forget_half(&mut self) {
-        self.balances
-            .iter_mut()
-            .skip(Bank::ACCOUNTS as usize / 2)
-            .for_each(|(_, balance)| *balance = Bank::INITIAL_BALANCE);
+        for (_, balance) in self.balances.iter_mut().skip(Bank::ACCOUNTS as usize / 2) {
+            *balance = Bank::INITIAL_BALANCE;
+        }
     }
 }
 

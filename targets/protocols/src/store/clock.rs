@@ -1,23 +1,24 @@
 //! The store's clock.
 //!
-//! Replicas must not read clocks, because each would read another time. So time enters through the log: the node that
-//! proposes a call that depends on time records the reading of its own clock, and all replicas use that.
+//! Replicas must not read clocks, because each would read another time. So time enters through the log: the
+//! node that proposes a call that depends on time records the reading of its own clock, and all replicas use
+//! that.
 //!
-//! Clocks of different nodes are unrelated, so the readings of two leaders cannot be compared. The difference between
-//! two readings of one leader counts as elapsed time, as far as its clock is accurate; the time between one leader's
-//! last reading and the next leader's first is ignored. So the store's clock never goes back, and never runs faster
-//! than the leader's: a lease may last longer than requested, but never expires early (etcd does the same: a new
-//! leader renews every lease for its whole duration).
+//! Clocks of different nodes are unrelated, so the readings of two leaders cannot be compared. The difference
+//! between two readings of one leader counts as elapsed time, as far as its clock is accurate; the time
+//! between one leader's last reading and the next leader's first is ignored. So the store's clock never goes
+//! back, and never runs faster than the leader's: a lease may last longer than requested, but never expires
+//! early (etcd does the same: a new leader renews every lease for its whole duration).
 
 use history::{Call, Time};
 use serde::{Deserialize, Serialize};
 
-/// The time on a leader's clock when it proposed a call. It is stored in the log, so that all nodes agree which leases
-/// have expired.
+/// The time on a leader's clock when it proposed a call. It is stored in the log, so that all nodes agree
+/// which leases have expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ClockReading {
-    /// The term, epoch, view or ballot of the leader. Readings with the same number are from one clock, so they can be
-    /// compared.
+    /// The term, epoch, view or ballot of the leader. Readings with the same number are from one clock, so
+    /// they can be compared.
     pub term: u64,
     /// The time on the leader's clock.
     pub time: Time,
@@ -26,7 +27,10 @@ pub struct ClockReading {
 impl ClockReading {
     /// Returns the reading to store in the log with this call; `None` if the call does not depend on time.
     pub fn of(call: &Call, term: u64, time: Time) -> Option<ClockReading> {
-        matches!(call, Call::Acquire { lease_ms: Some(_), .. }).then_some(ClockReading { term, time })
+        if !matches!(call, Call::Acquire { lease_ms: Some(_), .. }) {
+            return None;
+        }
+        Some(ClockReading { term, time })
     }
 }
 

@@ -1,9 +1,10 @@
 //! A lock. Its holder loses it only by releasing it or when its lease has expired.
 //!
-//! Expiry is determined by the store's clock, and only when another client requests the lock: a late holder keeps it
-//! until then. The real length of a lease depends on the leader's clock, and the holder may be paused, or its writes
-//! in transit, when it expires. Exclusion is therefore ensured by fencing tokens: each is larger than all before it,
-//! and a protected object rejects tokens smaller than the largest one that it has received ([`super::register`]).
+//! Expiry is determined by the store's clock, and only when another client requests the lock: a late holder
+//! keeps it until then. The real length of a lease depends on the leader's clock, and the holder may be
+//! paused, or its writes in transit, when it expires. Exclusion is therefore ensured by fencing tokens: each
+//! is larger than all before it, and a protected object rejects tokens smaller than the largest one that it
+//! has received ([`super::register`]).
 
 use history::{FailReason, ProcessId, Time};
 use serde::{Deserialize, Serialize};
@@ -25,8 +26,9 @@ struct Holder {
 }
 
 impl Lock {
-    /// Gives the lock to `process`, for the length of `lease` or without a limit, and returns a fencing token. Fails
-    /// if it is held, even by `process` itself, which has received the result of its earlier call.
+    /// Gives the lock to `process`, for the length of `lease` or without a limit, and returns a fencing
+    /// token. Fails if it is held, even by `process` itself, which has received the result of its earlier
+    /// call.
     pub(super) fn acquire(
         &mut self,
         process: ProcessId,
@@ -41,8 +43,8 @@ impl Lock {
         Ok(self.token)
     }
 
-    /// Planted bugs snapshot-forgets-tokens and token-goes-with-lock: forgets the last fencing token, so that tokens
-    /// are issued again.
+    /// Planted bugs snapshot-forgets-tokens and token-goes-with-lock: forgets the last fencing token, so that
+    /// tokens are issued again.
     pub(super) fn forget_token(&mut self) {
         self.token = 0;
     }

@@ -1,10 +1,11 @@
 //! The replicated state machine, to which committed calls are applied.
 //!
-//! Its state is a function of the applied calls and their order alone: it uses no clock but the readings in the log
-//! (`clock.rs`), no randomness and no hash maps. An object is created by its first change; before that it reads as
-//! empty. Objects of different kinds are independent, even if their keys are equal. A call that may concern two of them
-//! returns both: the elements of the list and then those of the set, or the changes of the register and of the set in
-//! their order. Only a read in a transaction has a single result: the list, if there is one, otherwise the register.
+//! Its state is a function of the applied calls and their order alone: it uses no clock but the readings in
+//! the log (`clock.rs`), no randomness and no hash maps. An object is created by its first change; before
+//! that it reads as empty. Objects of different kinds are independent, even if their keys are equal. A call
+//! that may concern two of them returns both: the elements of the list and then those of the set, or the
+//! changes of the register and of the set in their order. Only a read in a transaction has a single result:
+//! the list, if there is one, otherwise the register.
 
 mod bank;
 mod clock;
@@ -28,8 +29,8 @@ use set::Set;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// The state that the reference protocols replicate: registers, lists, sets, counters, queues, locks, id generators and
-/// a bank. It executes committed calls.
+/// The state that the reference protocols replicate: registers, lists, sets, counters, queues, locks, id
+/// generators and a bank. It executes committed calls.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Store {
     registers: BTreeMap<Key, Register>,
@@ -110,8 +111,8 @@ impl Store {
     /// Returns the state as it is written to a snapshot: all of it, unless the planted bug omits a part.
     pub fn for_snapshot(mut self, bug: Option<Bug>) -> Store {
         match bug {
-            // Planted bug snapshot-forgets-sessions, -tokens, -ids, -revision, -changes, -accounts: a part of the
-            // state is missing in the snapshot.
+            // Planted bug snapshot-forgets-sessions, -tokens, -ids, -revision, -changes, -accounts: a part of
+            // the state is missing in the snapshot.
             Some(Bug::SnapshotForgetsSessions) => self.sessions = Sessions::default(),
             Some(Bug::SnapshotForgetsTokens) => self.locks.values_mut().for_each(Lock::forget_token),
             Some(Bug::SnapshotForgetsIds) => self.id_generators.clear(),
@@ -125,8 +126,8 @@ impl Store {
         self
     }
 
-    /// Executes a call, once: if it was executed before, returns the same outcome again. `at` is the reading of the
-    /// leader's clock in the log; `None` if the call does not depend on time.
+    /// Executes a call, once: if it was executed before, returns the same outcome again. `at` is the reading
+    /// of the leader's clock in the log; `None` if the call does not depend on time.
     pub fn apply(&mut self, call_id: CallId, call: &Call, at: Option<ClockReading>) -> Outcome {
         self.advance_clock(at);
         if let Some(outcome) = self.sessions.recall(call_id) {
@@ -147,7 +148,9 @@ impl Store {
 
     /// Advances the clock by which leases expire to a reading in the log, if there is one.
     pub fn advance_clock(&mut self, at: Option<ClockReading>) {
-        at.into_iter().for_each(|reading| self.clock.advance(reading));
+        for reading in at {
+            self.clock.advance(reading);
+        }
     }
 
     /// Executes a call, even if it was executed before. [`Store::apply`] calls it only once for each call.
@@ -179,7 +182,8 @@ impl Store {
             Call::Count { key } => Reply::Count(self.counters.get(key).copied().unwrap_or(0)),
             Call::Balances => Reply::Balances(self.bank.balances()),
             Call::Watch { key, after } => {
-                // Planted bug watch-skips-dropped: a watch from a revision that is no longer stored begins later.
+                // Planted bug watch-skips-dropped: a watch from a revision that is no longer stored begins
+                // later.
                 let skips = self.has(Bug::WatchSkipsDropped);
                 let first =
                     |register: &Register| if skips { register.forgotten().max(*after) } else { *after };
@@ -216,8 +220,8 @@ impl Store {
             }
             Call::Add { key, value } => {
                 self.revision += 1;
-                // Planted bug stamps-of-signed-bytes: the last byte is taken for a signed number, so 128 and above come
-                // first.
+                // Planted bug stamps-of-signed-bytes: the last byte is taken for a signed number, so 128 and
+                // above come first.
                 let sign = if self.has(Bug::StampsOfSignedBytes) { 0x80 } else { 0 };
                 Reply::Is(self.sets.entry(key).or_default().add(self.revision ^ sign, value))
             }
@@ -241,8 +245,10 @@ impl Store {
             Call::Dequeue { key } => Reply::Read(self.dequeue(key)),
             Call::Drain { key } => Reply::List(self.queues.remove(&key).unwrap_or_default().into()),
             Call::Acquire { key, lease_ms } => {
-                let (mut lease, now) = (lease_ms.map(Duration::from_millis), self.clock.now());
-                // Planted bug lease-from-whole-second: the time at which the lease begins is rounded down to seconds.
+                let mut lease = lease_ms.map(Duration::from_millis);
+                let now = self.clock.now();
+                // Planted bug lease-from-whole-second: the time at which the lease begins is rounded down to
+                // seconds.
                 if self.has(Bug::LeaseFromWholeSecond) {
                     let fraction = now.since(Time::from_secs(now.since(Time::ZERO).as_secs()));
                     lease = lease.map(|lease| lease.saturating_sub(fraction));
@@ -280,7 +286,7 @@ impl Store {
             return Err(FailReason::Unserved);
         }
         // Planted bug own-appends-unseen: reads return the state from before the transaction.
-        let before = self.has(Bug::OwnAppendsUnseen).then(|| self.lists.clone());
+        let before = if self.has(Bug::OwnAppendsUnseen) { Some(self.lists.clone()) } else { None };
         let mut over = false;
         let results = mops.iter().enumerate().map(|(at, mop)| match *mop {
             Mop::Write { key, value } => {
@@ -336,7 +342,8 @@ impl Store {
     }
 
     fn dequeue(&mut self, key: Key) -> Option<Value> {
-        // Planted bug spilled-first: elements that did not fit into memory are dequeued before those that did.
+        // Planted bug spilled-first: elements that did not fit into memory are dequeued before those that
+        // did.
         let from = if self.has(Bug::SpilledFirst) { IN_MEMORY } else { 0 };
         let queue = self.queues.get_mut(&key)?;
         queue.remove(from).or_else(|| queue.pop_front())

@@ -5,8 +5,8 @@ use crate::Bug;
 use history::{Call, CallId, Outcome, Time};
 
 impl Store {
-    /// Executes a call like [`Store::apply`], but wrongly if a bug of locks, leases or retries is planted. `own` is the
-    /// reading of this node's clock.
+    /// Executes a call like [`Store::apply`], but wrongly if a bug of locks, leases or retries is planted.
+    /// `own` is the reading of this node's clock.
     pub fn apply_with_bug(
         &mut self,
         bug: Option<Bug>,

@@ -1,11 +1,12 @@
-//! A register with its latest writes, which clients can watch. Each write has a *revision*, a number that increases
-//! with every write to any register of the store.
+//! A register with its latest writes, which clients can watch. Each write has a *revision*, a number that
+//! increases with every write to any register of the store.
 
 use history::{FailReason, Value};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
-/// The number of writes that are kept for watching clients. It is small, because they are part of every snapshot.
+/// The number of writes that are kept for watching clients. It is small, because they are part of every
+/// snapshot.
 pub(super) const REMEMBERED: usize = 16;
 
 /// A register.
@@ -49,8 +50,8 @@ impl Register {
         self.forgotten
     }
 
-    /// Returns all writes with a later revision than `after`, each with its revision. Fails if some of them have been
-    /// dropped.
+    /// Returns all writes with a later revision than `after`, each with its revision. Fails if some of them
+    /// have been dropped.
     pub(super) fn changes(&self, after: u64) -> Result<Vec<(u64, Value)>, FailReason> {
         if after < self.forgotten {
             return Err(FailReason::Other(
@@ -60,8 +61,8 @@ impl Register {
         Ok(self.writes.iter().copied().filter(|(revision, _)| *revision > after).collect())
     }
 
-    /// Checks the fencing token of a write. A client with a smaller token than the largest one received has lost its
-    /// lock since (Kleppmann, *How to do distributed locking*, 2016).
+    /// Checks the fencing token of a write. A client with a smaller token than the largest one received has
+    /// lost its lock since (Kleppmann, *How to do distributed locking*, 2016).
     pub(super) fn check_token(&mut self, token: u64) -> Result<(), FailReason> {
         if token < self.token {
             return Err(FailReason::NotHeld);

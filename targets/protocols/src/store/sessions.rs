@@ -1,7 +1,7 @@
 //! The outcome of each client's last call, so that a call that is sent twice is executed once (thesis 6.3).
 //!
-//! A client makes one call at a time, so only its last call can be retried. The table is part of the replicated
-//! state: every node recognises the same retries. Sessions never expire, because runs are short.
+//! A client makes one call at a time, so only its last call can be retried. The table is part of the
+//! replicated state: every node recognises the same retries. Sessions never expire, because runs are short.
 
 use history::{CallId, Outcome, ProcessId, UnknownReason};
 use serde::{Deserialize, Serialize};

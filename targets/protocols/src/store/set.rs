@@ -1,5 +1,5 @@
-//! A set that stores when each element was added, as a *revision*: a number that increases with every addition to any
-//! set of the store.
+//! A set that stores when each element was added, as a *revision*: a number that increases with every
+//! addition to any set of the store.
 
 use history::Value;
 use serde::{Deserialize, Serialize};
@@ -34,8 +34,8 @@ impl Set {
         self.elements.keys().copied().collect()
     }
 
-    /// Returns the elements that were added at a later revision than `after`, each with its revision, in order of their
-    /// addition.
+    /// Returns the elements that were added at a later revision than `after`, each with its revision, in
+    /// order of their addition.
     pub(super) fn additions(&self, after: u64) -> Vec<(u64, Value)> {
         let all = self.elements.iter().map(|(value, revision)| (*revision, *value));
         let mut later: Vec<(u64, Value)> = all.filter(|(revision, _)| *revision > after).collect();

@@ -43,7 +43,8 @@ fn a_failed_compare_and_set_returns_the_value_and_changes_nothing() {
 #[test]
 fn a_transaction_is_executed_completely_or_not_at_all() {
     let mut bench = TestStore::default();
-    let (list, value) = (Key(2), Value(7));
+    let list = Key(2);
+    let value = Value(7);
     let mops = vec![
         Mop::Read { key: list },
         Mop::Append { key: list, value },
@@ -67,7 +68,8 @@ fn a_transaction_is_executed_completely_or_not_at_all() {
 #[test]
 fn only_the_holder_releases_a_lock_and_old_fencing_tokens_are_rejected() {
     let mut bench = TestStore::default();
-    let (acquire, release) = (Call::Acquire { key: KEY, lease_ms: None }, Call::Release { key: KEY });
+    let acquire = Call::Acquire { key: KEY, lease_ms: None };
+    let release = Call::Release { key: KEY };
     let write = |token| Call::Guarded { key: KEY, value: Value(token), token: token as u64 };
     let refused = Outcome::Fail(FailReason::NotHeld);
     assert_eq!(bench.by(1, acquire.clone()), Outcome::Ok(Reply::Held(Some(1))));
@@ -83,7 +85,8 @@ fn only_the_holder_releases_a_lock_and_old_fencing_tokens_are_rejected() {
 
 #[test]
 fn a_lock_can_be_acquired_again_when_its_lease_has_expired() {
-    let (acquire, release) = (Call::Acquire { key: KEY, lease_ms: Some(100) }, Call::Release { key: KEY });
+    let acquire = Call::Acquire { key: KEY, lease_ms: Some(100) };
+    let release = Call::Release { key: KEY };
     let held = |token| Outcome::Ok(Reply::Held(Some(token)));
     let refused = Outcome::Fail(FailReason::NotHeld);
     let mut bench = TestStore::default();
@@ -196,7 +199,9 @@ fn no_object_hides_another_with_the_same_key() {
         "the list, then the set"
     );
     let changes = |after| Call::Watch { key: KEY, after };
-    let (one, two, four) = ((1, Value(1)), (2, Value(2)), (3, Value(4)));
+    let one = (1, Value(1));
+    let two = (2, Value(2));
+    let four = (3, Value(4));
     assert_eq!(bench.call(changes(0)), Outcome::Ok(Reply::Changes(vec![one, two, four])));
     assert_eq!(bench.call(changes(2)), Outcome::Ok(Reply::Changes(vec![four])));
 }
@@ -219,7 +224,8 @@ fn planted_bugs_of_changes_have_the_described_effect() {
             _ => Mop::Append { key: KEY, value: Value(value) },
         }
     });
-    let (read, txn) = (Call::Read { key: KEY }, |mops: &[Mop]| Call::Txn { mops: mops.to_vec() });
+    let read = Call::Read { key: KEY };
+    let txn = |mops: &[Mop]| Call::Txn { mops: mops.to_vec() };
     let value = |value| ok(Reply::Read(Some(Value(value))));
     let put = |value| Call::Write { key: KEY, value: Value(value) };
     let cas = Call::Cas { key: KEY, expected: Some(Value(1)), new: Value(3) };
@@ -241,7 +247,8 @@ fn planted_bugs_of_changes_have_the_described_effect() {
     assert_eq!(both(Bug::Overdraws, &[transfer]), [Outcome::Fail(refusal), done()]);
     let ids = vec![Call::NextId { key: KEY }; NUMBERS as usize + 1];
     assert_eq!(both(Bug::IdsWrap, &ids), [value(NUMBERS + 1), value(1)]);
-    let (acquire, release) = (Call::Acquire { key: KEY, lease_ms: None }, Call::Release { key: KEY });
+    let acquire = Call::Acquire { key: KEY, lease_ms: None };
+    let release = Call::Release { key: KEY };
     let tokens = [2, 1].map(|token| ok(Reply::Held(Some(token))));
     assert_eq!(both(Bug::TokenGoesWithLock, &[acquire.clone(), release, acquire]), tokens);
     let in_memory = IN_MEMORY as i64;
@@ -312,7 +319,9 @@ fn planted_bugs_of_retries_have_the_described_effect() {
     let counts = stores(Bug::RetryCacheFull).map(|mut store| {
         let mut increment =
             |process| store.apply(call_id(process), &Call::Increment { key: KEY, by: 1 }, None);
-        (0..=CACHED_CLIENTS as u32).for_each(|process| drop(increment(process)));
+        for process in 0..=CACHED_CLIENTS as u32 {
+            drop(increment(process));
+        }
         increment(0)
     });
     let clients = CACHED_CLIENTS as i64 + 1;

@@ -1,5 +1,5 @@
-//! The leader of a transaction: the coordinator, and after its failure the participant that leads the termination
-//! protocol.
+//! The leader of a transaction: the coordinator, and after its failure the participant that leads the
+//! termination protocol.
 
 use super::{Message, Output, ThreePhase, UndecidedState};
 use crate::commit::{MopResults, Txn, TxnId, TxnState};
@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug)]
 pub(super) struct Leading {
     pub txn: Txn,
-    /// This node's rank as leader: 0 for the coordinator. A participant that replaces a failed leader has a higher rank
-    /// than that leader.
+    /// This node's rank as leader: 0 for the coordinator. A participant that replaces a failed leader has a
+    /// higher rank than that leader.
     pub rank: u16,
     pub phase: Phase,
     /// The results of all participants, if this node has received them.
@@ -38,7 +38,8 @@ impl ThreePhase {
     pub(super) fn begin(&mut self, now: Time, txn: Txn, out: &mut Output) {
         let prepare = |to: &NodeId| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) };
         out.extend(txn.nodes.iter().map(prepare));
-        let (repeat_at, deadline) = (now + self.interval(), now + 2 * self.options.timing.election);
+        let repeat_at = now + self.interval();
+        let deadline = now + 2 * self.options.timing.election;
         let phase = Phase::Voting(BTreeMap::new());
         self.leading.insert(txn.id, Leading { txn, rank: 0, phase, results: None, repeat_at, deadline });
     }
@@ -63,10 +64,11 @@ impl ThreePhase {
         }
     }
 
-    /// Sends pre-commit to all participants that are not pre-committed; all operational ones must have received it
-    /// before any commits.
+    /// Sends pre-commit to all participants that are not pre-committed; all operational ones must have
+    /// received it before any commits.
     fn pre_commit(&mut self, now: Time, id: TxnId, nodes: Option<BTreeSet<NodeId>>, out: &mut Output) {
-        let (repeat_at, deadline) = (now + self.interval(), now + self.failure_timeout());
+        let repeat_at = now + self.interval();
+        let deadline = now + self.failure_timeout();
         // Planted bug skips-pre-commit: commits as soon as all votes are yes.
         if self.has(Bug::SkipsPreCommit) {
             return self.conclude(now, id, true, out);
@@ -106,7 +108,8 @@ impl ThreePhase {
         }
     }
 
-    /// Persists the decision to commit, or to abort if `commit` is false, then informs the client and the participants.
+    /// Persists the decision to commit, or to abort if `commit` is false, then informs the client and the
+    /// participants.
     pub(super) fn conclude(&mut self, now: Time, id: TxnId, commit: bool, out: &mut Output) {
         let Some(Leading { txn, results, .. }) = self.leading.remove(&id) else { return };
         self.participant.refuse_to_vote(now, id, out);
@@ -123,12 +126,14 @@ impl ThreePhase {
         let id = txn.id;
         let others = txn.nodes.iter().filter(|node| **node != self.participant.me);
         out.extend(others.map(|to| Effect::Send { to: *to, message: Message::StateRequest(id, rank) }));
-        let (repeat_at, deadline) = (now + self.interval(), now + self.failure_timeout());
+        let repeat_at = now + self.interval();
+        let deadline = now + self.failure_timeout();
         let phase = Phase::CollectingStates(BTreeMap::new());
         self.leading.insert(id, Leading { txn, rank, phase, results: None, repeat_at, deadline });
     }
 
-    /// Handles the state of a participant, which this node has requested as leader of the termination protocol.
+    /// Handles the state of a participant, which this node has requested as leader of the termination
+    /// protocol.
     pub(super) fn receive_state_reply(
         &mut self,
         now: Time,
@@ -143,9 +148,10 @@ impl ThreePhase {
         }
     }
 
-    /// Applies the termination rules (BHG §7.5) once every participant has reported its state or is considered
-    /// failed: if none is pre-committed, none has committed, and all abort; otherwise the uncertain ones are
-    /// pre-committed first, and then all commit. A participant that had decided would have reported the decision.
+    /// Applies the termination rules (BHG §7.5) once every participant has reported its state or is
+    /// considered failed: if none is pre-committed, none has committed, and all abort; otherwise the
+    /// uncertain ones are pre-committed first, and then all commit. A participant that had decided would have
+    /// reported the decision.
     fn apply_termination_rules(&mut self, now: Time, id: TxnId, overdue: bool, out: &mut Output) {
         let mine = self.participant.local_txn(id).map(|known| known.state);
         let Some(Leading { txn, phase: Phase::CollectingStates(reports), .. }) = self.leading.get(&id) else {
@@ -183,15 +189,21 @@ impl ThreePhase {
             match phase {
                 Phase::Voting(yes) => {
                     let missing = txn.nodes.iter().filter(|node| !yes.contains_key(node));
-                    missing.for_each(|node| send(*node, Message::Prepare(txn.clone())));
+                    for node in missing {
+                        send(*node, Message::Prepare(txn.clone()));
+                    }
                 }
                 Phase::PreCommitting(left) => {
-                    left.iter().for_each(|node| send(*node, Message::PreCommit(*id, *rank)));
+                    for node in left.iter() {
+                        send(*node, Message::PreCommit(*id, *rank));
+                    }
                 }
                 Phase::CollectingStates(reports) => {
                     let me = self.participant.me;
                     let missing = txn.nodes.iter().filter(|node| **node != me && !reports.contains_key(node));
-                    missing.for_each(|node| send(*node, Message::StateRequest(*id, *rank)));
+                    for node in missing {
+                        send(*node, Message::StateRequest(*id, *rank));
+                    }
                 }
             }
         }

@@ -4,8 +4,8 @@ use crate::commit::{MopResults, Txn, TxnId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The state of a participant that has voted yes and has no decision. It reports this state to a participant that
-/// replaces a failed leader.
+/// The state of a participant that has voted yes and has no decision. It reports this state to a participant
+/// that replaces a failed leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum UndecidedState {
     /// The participant voted yes and has received nothing since.
@@ -14,9 +14,9 @@ pub enum UndecidedState {
     PreCommitted,
 }
 
-/// A message about a transaction. The coordinator leads the transaction first; if a leader fails, the next participant
-/// replaces it. Leaders are numbered by their *rank*, which is 0 for the coordinator and increases with each
-/// replacement. The number after the transaction's id is the rank of the leader.
+/// A message about a transaction. The coordinator leads the transaction first; if a leader fails, the next
+/// participant replaces it. Leaders are numbered by their *rank*, which is 0 for the coordinator and
+/// increases with each replacement. The number after the transaction's id is the rank of the leader.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// Requests the receiver's vote on a transaction.
@@ -37,8 +37,8 @@ pub enum Message {
     Inquire(TxnId),
     /// The reply to an inquiry: there is no decision yet, and the sender has been up since it voted.
     Undecided(TxnId),
-    /// The reply of a participant that has restarted since it voted, and so may not help to decide; with its state
-    /// before the restart.
+    /// The reply of a participant that has restarted since it voted, and so may not help to decide; with its
+    /// state before the restart.
     Restarted(TxnId, UndecidedState),
     /// From a participant that replaces a failed leader: requests the receiver's state, to find the decision.
     StateRequest(TxnId, u16),

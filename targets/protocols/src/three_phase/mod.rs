@@ -1,55 +1,58 @@
 //! # Three-phase commit
 //!
-//! After Skeen (*Nonblocking Commit Protocols*, SIGMOD 1981), as described by Bernstein, Hadzilacos and Goodman
-//! (*Concurrency Control and Recovery in Database Systems*, 1987, §7.5: "BHG"). The part that all atomic commitment
-//! protocols share is described in [`crate::commit`].
+//! After Skeen (*Nonblocking Commit Protocols*, SIGMOD 1981), as described by Bernstein, Hadzilacos and
+//! Goodman (*Concurrency Control and Recovery in Database Systems*, 1987, §7.5: "BHG"). The part that all
+//! atomic commitment protocols share is described in [`crate::commit`].
 //!
 //! ## The additional phase
 //!
-//! Two-phase commit blocks because some node may have committed while all operational ones are uncertain. Therefore,
-//! after all have voted yes, the coordinator first sends them *this fact* (pre-commit), and commits only when all
-//! operational nodes have acknowledged it. Then no operational node is uncertain when any node commits, and the
-//! remaining nodes can derive from their own states what the failed ones may have done.
+//! Two-phase commit blocks because some node may have committed while all operational ones are uncertain.
+//! Therefore, after all have voted yes, the coordinator first sends them *this fact* (pre-commit), and
+//! commits only when all operational nodes have acknowledged it. Then no operational node is uncertain when
+//! any node commits, and the remaining nodes can derive from their own states what the failed ones may have
+//! done.
 //!
 //! ## Termination
 //!
-//! A participant in doubt inquires at its leader, initially the coordinator; every response restarts its timeout. If
-//! no response arrives for long, the leader is considered failed, and the next participant in the list replaces it (a
-//! rank is a place in that list, and a node that has followed a higher rank ignores lower ones). The new leader
-//! requests the states of all participants (`leader.rs`):
+//! A participant in doubt inquires at its leader, initially the coordinator; every response restarts its
+//! timeout. If no response arrives for long, the leader is considered failed, and the next participant in the
+//! list replaces it (a rank is a place in that list, and a node that has followed a higher rank ignores lower
+//! ones). The new leader requests the states of all participants (`leader.rs`):
 //!
 //! 1. if a participant has decided, that decision holds;
 //! 2. if no operational participant is pre-committed, none has committed: abort;
 //! 3. otherwise the uncertain ones are pre-committed first, and then all commit.
 //!
-//! A participant that has restarted since it voted does not take part in this, whatever state it recovered: the
-//! others may have decided without it in the meantime. It inquires until a node returns the decision. If *all*
-//! participants have restarted, none decided in the absence of the others, and their recovered states together are
-//! complete: the same rules are applied to all of them (total failure).
+//! A participant that has restarted since it voted does not take part in this, whatever state it recovered:
+//! the others may have decided without it in the meantime. It inquires until a node returns the decision. If
+//! *all* participants have restarted, none decided in the absence of the others, and their recovered states
+//! together are complete: the same rules are applied to all of them (total failure).
 //!
 //! ## Limits
 //!
-//! All this depends on one assumption: a node that is considered failed *has* failed. If nodes only crash, and
-//! messages arrive, with repetitions, well within the timeouts, that is true, and no operational node ever waits for
-//! a failed one. **A partition violates the assumption**: each side considers the other failed; the side with a
-//! pre-committed participant commits, and the other aborts (BHG §7.5 explicitly assumes that communication never
-//! fails). Long pauses and clocks that run too fast have the same effect. This is not a bug in the code but a
-//! property of the protocol, and the catalogue claims only that it tolerates crashes.
+//! All this depends on one assumption: a node that is considered failed *has* failed. If nodes only crash,
+//! and messages arrive, with repetitions, well within the timeouts, that is true, and no operational node
+//! ever waits for a failed one. **A partition violates the assumption**: each side considers the other
+//! failed; the side with a pre-committed participant commits, and the other aborts (BHG §7.5 explicitly
+//! assumes that communication never fails). Long pauses and clocks that run too fast have the same effect.
+//! This is not a bug in the code but a property of the protocol, and the catalogue claims only that it
+//! tolerates crashes.
 //!
 //! ## What is persisted, and when
 //!
-//! Votes, before they are sent; the pre-committed state, before it is acknowledged; decisions, before they are sent.
+//! Votes, before they are sent; the pre-committed state, before it is acknowledged; decisions, before they
+//! are sent.
 //!
 //! ## Where to look
 //!
-//! `leader.rs` the coordinator and its successors · `participant.rs` · `message.rs`; `crate::commit` for votes, locks,
-//! call ids and the ledger. Comments that begin with `Planted bug` mark every branch where a [`Bug`] can be planted.
-//! `testscripts/three-phase/` has examples of all this.
+//! `leader.rs` the coordinator and its successors · `participant.rs` · `message.rs`; `crate::commit` for
+//! votes, locks, call ids and the ledger. Comments that begin with `Planted bug` mark every branch where a
+//! [`Bug`] can be planted. `testscripts/three-phase/` has examples of all this.
 //!
 //! ## What we left out
 //!
-//! * The quorum-based variant (Skeen 1982; E3PC of Keidar and Dolev 1998), which preserves atomicity under partitions
-//!   and blocks the smaller side.
+//! * The quorum-based variant (Skeen 1982; E3PC of Keidar and Dolev 1998), which preserves atomicity under
+//!   partitions and blocks the smaller side.
 //! * Presumptions: every participant persists every decision.
 
 mod leader;
@@ -70,8 +73,8 @@ use std::time::Duration;
 /// The effects that a node requests.
 type Output = Vec<Effect<Message, Record>>;
 
-/// A node that runs three-phase commit. It takes part in a transaction if it stores one of the keys, and coordinates it
-/// if it stores the first key.
+/// A node that runs three-phase commit. It takes part in a transaction if it stores one of the keys, and
+/// coordinates it if it stores the first key.
 #[derive(Debug)]
 pub struct ThreePhase {
     participant: Participant,
@@ -107,7 +110,8 @@ impl Protocol for ThreePhase {
         _: Rng,
     ) -> ThreePhase {
         let participant = Participant::boot((me, founders), disk.iter(), &options, now);
-        let (leading, follows) = (BTreeMap::new(), BTreeMap::new());
+        let leading = BTreeMap::new();
+        let follows = BTreeMap::new();
         ThreePhase { participant, options, leading, follows, boot_alarm: Some(now) }
     }
 
@@ -147,8 +151,8 @@ impl ThreePhase {
         self.options.bug == Some(bug)
     }
 
-    /// Returns the interval at which messages without a response are repeated. It is short, so that not all of them
-    /// are lost.
+    /// Returns the interval at which messages without a response are repeated. It is short, so that not all
+    /// of them are lost.
     fn interval(&self) -> Duration {
         self.options.timing.heartbeat
     }

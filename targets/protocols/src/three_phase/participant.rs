@@ -9,15 +9,15 @@ use std::collections::BTreeMap;
 /// The leader that this node follows in a transaction that is in doubt.
 #[derive(Debug)]
 pub(super) struct Following {
-    /// The leader's rank: 0 for the coordinator. A participant that replaces a failed leader has a higher rank than
-    /// that leader.
+    /// The leader's rank: 0 for the coordinator. A participant that replaces a failed leader has a higher
+    /// rank than that leader.
     pub rank: u16,
     /// When the leader's last message arrived.
     pub last_message: Time,
     /// When this node inquires about the decision again.
     pub repeat_at: Time,
-    /// The other participants that have restarted since they voted, with their recovered states. Used only if this node
-    /// has restarted, too: if all participants have, these states determine the decision.
+    /// The other participants that have restarted since they voted, with their recovered states. Used only if
+    /// this node has restarted, too: if all participants have, these states determine the decision.
     pub lost: BTreeMap<NodeId, UndecidedState>,
 }
 
@@ -27,7 +27,8 @@ impl ThreePhase {
         if !txn.nodes.contains(&self.participant.me) {
             return;
         }
-        let (id, before) = (txn.id, out.len());
+        let id = txn.id;
+        let before = out.len();
         let message = match self.participant.vote(now, txn, out) {
             Some(results) => Message::Yes(id, results),
             None => Message::No(id),
@@ -63,8 +64,8 @@ impl ThreePhase {
         }
     }
 
-    /// Accepts a leader of this rank, unless this node follows a higher one or has restarted since it voted; returns
-    /// its state then.
+    /// Accepts a leader of this rank, unless this node follows a higher one or has restarted since it voted;
+    /// returns its state then.
     fn accept_leader(
         &mut self,
         now: Time,
@@ -94,7 +95,8 @@ impl ThreePhase {
         Some(report)
     }
 
-    /// Handles a pre-commit, the leader's message that all participants voted yes: persists and acknowledges it.
+    /// Handles a pre-commit, the leader's message that all participants voted yes: persists and acknowledges
+    /// it.
     pub(super) fn receive_pre_commit(
         &mut self,
         now: Time,
@@ -109,8 +111,8 @@ impl ThreePhase {
         }
     }
 
-    /// Reports this node's state to a new leader. If this node has not voted it never will, so the transaction is
-    /// aborted.
+    /// Reports this node's state to a new leader. If this node has not voted it never will, so the
+    /// transaction is aborted.
     pub(super) fn receive_state_request(
         &mut self,
         now: Time,
@@ -125,7 +127,8 @@ impl ThreePhase {
         }
     }
 
-    /// Applies the decision to commit, or to abort if `commit` is false. It may come from any node that has it.
+    /// Applies the decision to commit, or to abort if `commit` is false. It may come from any node that has
+    /// it.
     pub(super) fn apply_decision(&mut self, now: Time, id: TxnId, commit: bool, out: &mut Output) {
         // Planted bug commit-applied-twice: a repeated decision is applied again.
         let committed =
@@ -142,7 +145,8 @@ impl ThreePhase {
         self.follows.remove(&id);
     }
 
-    /// Answers an inquiry with the decision, or that there is none yet. If this node has not voted it never will.
+    /// Answers an inquiry with the decision, or that there is none yet. If this node has not voted it never
+    /// will.
     pub(super) fn answer_inquiry(&mut self, now: Time, to: NodeId, id: TxnId, out: &mut Output) {
         if !self.leading.contains_key(&id) {
             self.participant.refuse_to_vote(now, id, out);
@@ -159,7 +163,8 @@ impl ThreePhase {
         out.push(Effect::Send { to, message });
     }
 
-    /// Handles the response that there is no decision yet. If it is from the leader, the leader has not failed.
+    /// Handles the response that there is no decision yet. If it is from the leader, the leader has not
+    /// failed.
     pub(super) fn receive_undecided(&mut self, now: Time, from: NodeId, id: TxnId) {
         let Some(nodes) =
             self.participant.local_txn(id).and_then(|known| known.txn.as_ref()).map(|txn| &txn.nodes)
@@ -198,8 +203,8 @@ impl ThreePhase {
             return;
         }
         follow.lost.insert(from, report);
-        // Total failure: all participants have restarted, so none has led since, and their recovered states are
-        // complete. A participant that had decided before it went down would have reported the decision.
+        // Total failure: all participants have restarted, so none has led since, and their recovered states
+        // are complete. A participant that had decided before it went down would have reported the decision.
         if nodes.iter().all(|node| *node == me || follow.lost.contains_key(node)) {
             let pre_committed = mine == UndecidedState::PreCommitted
                 || follow.lost.values().any(|report| *report == UndecidedState::PreCommitted);
@@ -209,7 +214,8 @@ impl ThreePhase {
 
     /// Inquires about transactions in doubt, and replaces a leader that has failed.
     pub(super) fn inquire(&mut self, now: Time, out: &mut Output) {
-        let (interval, timeout) = (self.interval(), self.failure_timeout());
+        let interval = self.interval();
+        let timeout = self.failure_timeout();
         for id in self.participant.in_doubt().clone() {
             if self.leading.contains_key(&id) {
                 continue;

@@ -28,12 +28,13 @@ pub(super) enum Phase {
 }
 
 impl TwoPhase {
-    /// Starts a client's transaction on keys of several nodes, as its coordinator. Nothing is persisted: if this node
-    /// crashes, the transaction is aborted.
+    /// Starts a client's transaction on keys of several nodes, as its coordinator. Nothing is persisted: if
+    /// this node crashes, the transaction is aborted.
     pub(super) fn begin(&mut self, now: Time, txn: Txn, out: &mut Output) {
         let prepare = |to: &NodeId| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) };
         out.extend(txn.nodes.iter().map(prepare));
-        let (repeat_at, deadline) = (now + self.options.timing.heartbeat, now + self.vote_timeout());
+        let repeat_at = now + self.options.timing.heartbeat;
+        let deadline = now + self.vote_timeout();
         let phase = Phase::Voting(BTreeMap::new());
         self.coordinating.insert(txn.id, Coordination { txn, phase, repeat_at, deadline });
     }
@@ -47,7 +48,8 @@ impl TwoPhase {
         results: MopResults,
         out: &mut Output,
     ) {
-        // Planted bug own-vote-late: if the coordinator's own vote is the last one missing, the transaction is aborted.
+        // Planted bug own-vote-late: if the coordinator's own vote is the last one missing, the transaction
+        // is aborted.
         let late = self.has(Bug::OwnVoteLate);
         match self.coordinating.get_mut(&id) {
             Some(Coordination { txn, phase: Phase::Voting(yes), .. }) => {
@@ -92,9 +94,9 @@ impl TwoPhase {
         (coordination.phase, coordination.repeat_at) = (Phase::Committed(nodes), repeat_at);
     }
 
-    /// Aborts a transaction after a no or a missing vote, and informs all participants but `except`, which voted no.
-    /// Presumed abort: it is forgotten at once, because the answer to an inquiry about an unknown transaction is that
-    /// it was aborted.
+    /// Aborts a transaction after a no or a missing vote, and informs all participants but `except`, which
+    /// voted no. Presumed abort: it is forgotten at once, because the answer to an inquiry about an unknown
+    /// transaction is that it was aborted.
     pub(super) fn abort(&mut self, id: TxnId, except: Option<NodeId>, out: &mut Output) {
         let voting = matches!(self.coordinating.get(&id), Some(Coordination { phase: Phase::Voting(_), .. }));
         let Some(Coordination { txn, .. }) = voting.then(|| self.coordinating.remove(&id)).flatten() else {
@@ -105,7 +107,8 @@ impl TwoPhase {
         self.participant.respond(&txn, false, None, out);
     }
 
-    /// Handles a participant's acknowledgement of the commit. When none is missing, the coordinator stops sending it.
+    /// Handles a participant's acknowledgement of the commit. When none is missing, the coordinator stops
+    /// sending it.
     pub(super) fn receive_ack(&mut self, now: Time, from: NodeId, id: TxnId, out: &mut Output) {
         let Some(Coordination { phase: Phase::Committed(left), .. }) = self.coordinating.get_mut(&id) else {
             return;
@@ -125,7 +128,8 @@ impl TwoPhase {
             Some(Phase::Committed(_)) => Some(true),
             // Planted bug commit-forgotten-early: a transaction that it has forgotten counts as aborted.
             None if self.has(Bug::CommitForgottenEarly) => Some(false),
-            // Planted bug presumes-commit: the answer to an inquiry about an unknown transaction is that it committed.
+            // Planted bug presumes-commit: the answer to an inquiry about an unknown transaction is that it
+            // committed.
             None if self.has(Bug::PresumesCommit) => {
                 Some(self.participant.local_txn(id).and_then(|known| known.state.decision()).unwrap_or(true))
             }

@@ -1,46 +1,49 @@
 //! # Two-phase commit, presumed abort
 //!
 //! After Gray (*Notes on Data Base Operating Systems*, 1978) and Mohan, Lindsay and Obermarck (*Transaction
-//! Management in the R\* Distributed Database Management System*, TODS 11:4, 1986: "R\*"). The part that all atomic
-//! commitment protocols share is described in [`crate::commit`].
+//! Management in the R\* Distributed Database Management System*, TODS 11:4, 1986: "R\*"). The part that all
+//! atomic commitment protocols share is described in [`crate::commit`].
 //!
 //! ## The two phases
 //!
-//! The coordinator sends *prepare* to every participant, including itself. A participant that can commit locks its
-//! keys, persists its vote with the transaction's operations, and votes yes; from then on it is uncertain. If all
-//! vote yes, the coordinator persists that the transaction is committed ([`crate::commit::RecordKind::Resolved`]):
-//! **this record is the decision**. As soon as it is durable, and not before, the client and the participants are
-//! informed. Each participant persists the decision, applies it and acknowledges it; when all have, the coordinator
-//! stops sending it ([`crate::commit::RecordKind::Ended`]). A single no, or a missing vote at the deadline, aborts
-//! the transaction.
+//! The coordinator sends *prepare* to every participant, including itself. A participant that can commit
+//! locks its keys, persists its vote with the transaction's operations, and votes yes; from then on it is
+//! uncertain. If all vote yes, the coordinator persists that the transaction is committed
+//! ([`crate::commit::RecordKind::Resolved`]): **this record is the decision**. As soon as it is durable, and
+//! not before, the client and the participants are informed. Each participant persists the decision, applies
+//! it and acknowledges it; when all have, the coordinator stops sending it
+//! ([`crate::commit::RecordKind::Ended`]). A single no, or a missing vote at the deadline, aborts the
+//! transaction.
 //!
 //! ## Presumed abort
 //!
-//! The coordinator persists nothing before the decision, and nothing at all if the decision is to abort (R\*). It can
-//! forget an aborted transaction at once, because the answer to an inquiry about an unknown transaction is that it
-//! was aborted. That is correct: the coordinator never forgets a committed transaction, and after a crash it recovers
-//! every one with a durable record; about the others no node was informed.
+//! The coordinator persists nothing before the decision, and nothing at all if the decision is to abort
+//! (R\*). It can forget an aborted transaction at once, because the answer to an inquiry about an unknown
+//! transaction is that it was aborted. That is correct: the coordinator never forgets a committed
+//! transaction, and after a crash it recovers every one with a durable record; about the others no node was
+//! informed.
 //!
 //! ## Transactions in doubt
 //!
-//! A participant that voted yes and receives no decision inquires at the coordinator and at the other participants
-//! (cooperative termination: Bernstein, Hadzilacos and Goodman 1987, §7.4, "BHG"). A participant that has the
-//! decision returns it. One that has not voted durably refuses to vote yes from then on, so that the decision is
-//! certain, too. If all of them are uncertain, they wait until the coordinator is back, and their keys stay locked.
-//! **The protocol blocks**, which no protocol with one coordinator and no more messages can avoid (Skeen 1981).
-//! Clients that access such a key receive an error.
+//! A participant that voted yes and receives no decision inquires at the coordinator and at the other
+//! participants (cooperative termination: Bernstein, Hadzilacos and Goodman 1987, §7.4, "BHG"). A participant
+//! that has the decision returns it. One that has not voted durably refuses to vote yes from then on, so that
+//! the decision is certain, too. If all of them are uncertain, they wait until the coordinator is back, and
+//! their keys stay locked. **The protocol blocks**, which no protocol with one coordinator and no more
+//! messages can avoid (Skeen 1981). Clients that access such a key receive an error.
 //!
 //! ## What is persisted, and when
 //!
 //! Votes, before they are sent; the commit record, before any node is informed; decisions, before they are
-//! acknowledged; the end. At boot the coordinator continues to send the decisions that it persisted and did not end,
-//! and participants in doubt inquire. A coordinator that finds its own vote but no commit record aborts.
+//! acknowledged; the end. At boot the coordinator continues to send the decisions that it persisted and did
+//! not end, and participants in doubt inquire. A coordinator that finds its own vote but no commit record
+//! aborts.
 //!
 //! ## Where to look
 //!
-//! `coordinator.rs` · `participant.rs` · `message.rs`; `crate::commit` for votes, locks, call ids and the ledger.
-//! Comments that begin with `Planted bug` mark every branch where a [`Bug`] can be planted. `testscripts/two-phase/`
-//! has examples of all this.
+//! `coordinator.rs` · `participant.rs` · `message.rs`; `crate::commit` for votes, locks, call ids and the
+//! ledger. Comments that begin with `Planted bug` mark every branch where a [`Bug`] can be planted.
+//! `testscripts/two-phase/` has examples of all this.
 
 mod coordinator;
 mod message;
@@ -59,8 +62,8 @@ use std::time::Duration;
 /// The effects that a node requests.
 type Output = Vec<Effect<Message, Record>>;
 
-/// A node that runs two-phase commit. It takes part in a transaction if it stores one of the keys, and coordinates it
-/// if it stores the first key.
+/// A node that runs two-phase commit. It takes part in a transaction if it stores one of the keys, and
+/// coordinates it if it stores the first key.
 #[derive(Debug)]
 pub struct TwoPhase {
     participant: Participant,

@@ -29,7 +29,8 @@ impl TwoPhase {
         out.push(Effect::Send { to: from, message });
     }
 
-    /// Applies the decision to commit, or to abort if `commit` is false. It may come from any node that has it.
+    /// Applies the decision to commit, or to abort if `commit` is false. It may come from any node that has
+    /// it.
     pub(super) fn apply_decision(&mut self, now: Time, id: TxnId, commit: bool, out: &mut Output) {
         // Planted bug commit-applied-twice: a repeated decision is applied again.
         let committed =
@@ -46,8 +47,8 @@ impl TwoPhase {
     }
 
     /// Answers an inquiry. The coordinator has the decision; another participant may have it (cooperative
-    /// termination, BHG §7.4): if it has applied the decision, or if it has not voted, because then it never will,
-    /// and so the transaction is aborted.
+    /// termination, BHG §7.4): if it has applied the decision, or if it has not voted, because then it never
+    /// will, and so the transaction is aborted.
     pub(super) fn answer_inquiry(&mut self, now: Time, from: NodeId, id: TxnId, out: &mut Output) {
         if id.coordinator == self.participant.me {
             return self.send_decision(from, id, out);
@@ -64,8 +65,8 @@ impl TwoPhase {
         }
     }
 
-    /// Inquires about transactions that have been in doubt for too long. If only a coordinator that is down has the
-    /// decision, this continues until it is back: two-phase commit blocks.
+    /// Inquires about transactions that have been in doubt for too long. If only a coordinator that is down
+    /// has the decision, this continues until it is back: two-phase commit blocks.
     pub(super) fn inquire(&mut self, now: Time, out: &mut Output) {
         let soon = now + 4 * self.options.timing.heartbeat;
         for id in self.participant.in_doubt().clone() {
@@ -76,7 +77,8 @@ impl TwoPhase {
             *due = soon;
             if id.coordinator == self.participant.me {
                 if !self.coordinating.contains_key(&id) {
-                    // This node is the coordinator and has no commit record: the transaction was not committed.
+                    // This node is the coordinator and has no commit record: the transaction was not
+                    // committed.
                     self.apply_decision(now, id, false, out);
                 }
                 continue;

@@ -1,16 +1,17 @@
-//! Crash vectors: the number of starts of each replica (Michael, Ports, Sharma and Szekeres, *Recovering Shared
-//! Objects Without Stable Storage*, DISC 2017).
+//! Crash vectors: the number of starts of each replica (Michael, Ports, Sharma and Szekeres, *Recovering
+//! Shared Objects Without Stable Storage*, DISC 2017).
 //!
-//! A replica that crashed has lost its promises, but messages with these promises may still be in flight. If they
-//! were counted together with messages from after its restart, a quorum could form that lacks committed operations.
-//! So every message carries the number of starts of each replica, as the sender has last received it; each replica
-//! keeps the highest numbers, and messages that a replica sent before its latest known start are ignored.
+//! A replica that crashed has lost its promises, but messages with these promises may still be in flight. If
+//! they were counted together with messages from after its restart, a quorum could form that lacks committed
+//! operations. So every message carries the number of starts of each replica, as the sender has last received
+//! it; each replica keeps the highest numbers, and messages that a replica sent before its latest known start
+//! are ignored.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// How often each replica has started, by its index in the configuration. With it, receivers ignore messages that a
-/// replica sent before a crash.
+/// How often each replica has started, by its index in the configuration. With it, receivers ignore messages
+/// that a replica sent before a crash.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashVector(Vec<u64>);
 

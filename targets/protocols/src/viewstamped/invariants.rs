@@ -10,14 +10,15 @@ use history::{InvariantViolation, NodeId};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// Checks the invariants of Viewstamped Replication in simulations, from the states of all nodes: a view has one
-/// primary, and committed operations stay.
+/// Checks the invariants of Viewstamped Replication in simulations, from the states of all nodes: a view has
+/// one primary, and committed operations stay.
 #[derive(Debug, Default)]
 pub struct Invariants {
     replicas: BTreeMap<NodeId, Observed>,
     /// The primary of each view, and after how many restarts.
     primaries: BTreeMap<u64, (NodeId, u64)>,
-    /// The executed operations: the hash of the log up to each, the first replica that executed it, and its view.
+    /// The executed operations: the hash of the log up to each, the first replica that executed it, and its
+    /// view.
     committed: Vec<(Digest, NodeId, u64)>,
 }
 
@@ -88,11 +89,12 @@ impl Invariants {
         Ok(())
     }
 
-    /// Each view has a single primary, which does not restart within the view, and its log contains everything that
-    /// was committed in earlier views (§8.1). (A later view may have started before: then this primary can no longer
-    /// commit anything.)
+    /// Each view has a single primary, which does not restart within the view, and its log contains
+    /// everything that was committed in earlier views (§8.1). (A later view may have started before: then
+    /// this primary can no longer commit anything.)
     fn check_primary(&mut self, node: NodeId, observed: &mut Observed, replica: &Viewstamped) -> CheckResult {
-        let leads = matches!(replica.status, ReplicaStatus::Primary(_)).then_some(replica.view);
+        let leads =
+            if matches!(replica.status, ReplicaStatus::Primary(_)) { Some(replica.view) } else { None };
         if leads == observed.leads {
             return Ok(());
         }
@@ -108,7 +110,8 @@ impl Invariants {
             return Ok(());
         };
         let (last, witness, _) = self.committed[index];
-        let (mut count, mut all) = (0, None);
+        let mut count = 0;
+        let mut all = None;
         for entry in replica.log.iter().take(index + 1) {
             (count, all) = (count + 1, Some(digest(all, entry)));
         }

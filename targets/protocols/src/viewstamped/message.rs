@@ -42,8 +42,9 @@ impl Tail {
     }
 }
 
-/// The content of a [`Message`]. `op` is the number of an operation in the log, from 1, or the number of operations up
-/// to there; `commit` is the number of committed operations. § refers to *Viewstamped Replication Revisited*.
+/// The content of a [`Message`]. `op` is the number of an operation in the log, from 1, or the number of
+/// operations up to there; `commit` is the number of committed operations. § refers to *Viewstamped
+/// Replication Revisited*.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
     /// From the primary: replicates operation number `op` (§4.1).
@@ -107,8 +108,8 @@ pub enum Body {
         /// The number of this request since the last start.
         round: u64,
     },
-    /// The reply to a [`Body::Recovery`] from a replica with normal status, that is, one that takes part in its view.
-    /// It contains the view, and if the replica is the primary, also the log.
+    /// The reply to a [`Body::Recovery`] from a replica with normal status, that is, one that takes part in
+    /// its view. It contains the view, and if the replica is the primary, also the log.
     RecoveryResponse {
         /// The sender's view.
         view: u64,
@@ -117,16 +118,16 @@ pub enum Body {
         /// From the primary only: its log, and the number of committed operations. `None` from a backup.
         state: Option<(Vec<LogEntry>, usize)>,
     },
-    /// The reply to a [`Body::Recovery`] from a replica that is recovering, too. By these replies a replica detects
-    /// that too many have lost their state.
+    /// The reply to a [`Body::Recovery`] from a replica that is recovering, too. By these replies a replica
+    /// detects that too many have lost their state.
     AlsoRecovering {
         /// The nonce of the request.
         nonce: u64,
         /// The number of the request.
         round: u64,
     },
-    /// Announces that too many replicas have lost their state at the same time, so committed operations may be lost.
-    /// The receiver stops serving clients permanently.
+    /// Announces that too many replicas have lost their state at the same time, so committed operations may
+    /// be lost. The receiver stops serving clients permanently.
     Unrecoverable,
     /// Requests the operations that the sender lacks (§5.2).
     GetState {
@@ -149,8 +150,8 @@ pub enum Body {
         /// The view of that primary.
         view: u64,
     },
-    /// From a replica to itself: the record of its start is durable. Now it may take part, or after a restart begin its
-    /// recovery.
+    /// From a replica to itself: the record of its start is durable. Now it may take part, or after a restart
+    /// begin its recovery.
     Started,
 }
 

@@ -1,37 +1,40 @@
 //! # Viewstamped Replication
 //!
-//! A replicated state machine that needs no disk. This implementation follows Liskov and Cowling, *Viewstamped
-//! Replication Revisited* (MIT-CSAIL-TR-2012-021, "§") and uses its names. Of 2f+1 replicas f may fail at a time.
-//! Time is divided into *views*, each with a *primary* that is determined by the view's number. The primary orders
-//! the operations (`normal.rs`), and if it fails, the others start the next view (`view_change.rs`).
+//! A replicated state machine that needs no disk. This implementation follows Liskov and Cowling,
+//! *Viewstamped Replication Revisited* (MIT-CSAIL-TR-2012-021, "§") and uses its names. Of 2f+1 replicas f
+//! may fail at a time. Time is divided into *views*, each with a *primary* that is determined by the view's
+//! number. The primary orders the operations (`normal.rs`), and if it fails, the others start the next view
+//! (`view_change.rs`).
 //!
-//! In the paper, the number of replicas is odd, and a quorum is f+1 of 2f+1. Here it may be even, and quorums are
-//! still majorities, f+2 of 2f+2, because two sets of f+1 might be disjoint: the additional replica makes quorums
-//! larger, but no more replicas may fail.
+//! In the paper, the number of replicas is odd, and a quorum is f+1 of 2f+1. Here it may be even, and quorums
+//! are still majorities, f+2 of 2f+2, because two sets of f+1 might be disjoint: the additional replica makes
+//! quorums larger, but no more replicas may fail.
 //!
 //! ## No disk
 //!
-//! A replica keeps its state in memory and loses it when it crashes. This is safe because a quorum has everything
-//! that was promised. A restarted replica requests the state from the others and takes no part in the protocol until
-//! it has enough of it (`recovery.rs`). So while a protocol with disks survives crashes of all nodes if the disks
-//! remain, this one survives crashes of **no more than f replicas at a time**, and a replica counts as crashed until
-//! it has recovered. If more replicas lose their state at the same time, committed operations may be lost, and no
-//! replica can find out. Then the cluster stops permanently: each replica that detects the situation rejects all
-//! requests with "unrecoverable". This protocol prefers that to wrong results.
+//! A replica keeps its state in memory and loses it when it crashes. This is safe because a quorum has
+//! everything that was promised. A restarted replica requests the state from the others and takes no part in
+//! the protocol until it has enough of it (`recovery.rs`). So while a protocol with disks survives crashes of
+//! all nodes if the disks remain, this one survives crashes of **no more than f replicas at a time**, and a
+//! replica counts as crashed until it has recovered. If more replicas lose their state at the same time,
+//! committed operations may be lost, and no replica can find out. Then the cluster stops permanently: each
+//! replica that detects the situation rejects all requests with "unrecoverable". This protocol prefers that
+//! to wrong results.
 //!
 //! ## What is persisted, and when
 //!
-//! A single number: how often the replica has started. It is persisted before the replica takes any part in the
-//! protocol, and it serves three purposes. It distinguishes a restart from the first start, in which the state of all
-//! replicas is rightly empty. (The paper leaves that to an administrator.) It is the nonce of a recovery, which must
-//! never be used twice. And it is the replica's entry in the crash vectors.
+//! A single number: how often the replica has started. It is persisted before the replica takes any part in
+//! the protocol, and it serves three purposes. It distinguishes a restart from the first start, in which the
+//! state of all replicas is rightly empty. (The paper leaves that to an administrator.) It is the nonce of a
+//! recovery, which must never be used twice. And it is the replica's entry in the crash vectors.
 //!
 //! ## Messages from before a crash
 //!
-//! The paper's recovery has an error. A replica may announce a view change, crash and recover into the old view; if
-//! its old announcement is then counted for the new view, that view may start without the operations that its quorum
-//! has acknowledged since (Michael, Ports, Sharma and Szekeres, DISC 2017). As they propose, every message carries a
-//! crash vector (`crash_vector.rs`), and messages that a replica sent before its latest known start are ignored.
+//! The paper's recovery has an error. A replica may announce a view change, crash and recover into the old
+//! view; if its old announcement is then counted for the new view, that view may start without the operations
+//! that its quorum has acknowledged since (Michael, Ports, Sharma and Szekeres, DISC 2017). As they propose,
+//! every message carries a crash vector (`crash_vector.rs`), and messages that a replica sent before its
+//! latest known start are ignored.
 //!
 //! ## Source files
 //!
@@ -43,13 +46,14 @@
 //! * `message.rs`, `record.rs`: messages and disk format
 //! * `invariants.rs`: the properties checked over the whole cluster
 //!
-//! The paper's client table is part of the [`Store`], which executes a repeated call only once. Comments that begin
-//! with `Planted bug` mark the branches of planted bugs ([`Bug`]). `testscripts/viewstamped/` has annotated
-//! transcripts.
+//! The paper's client table is part of the [`Store`], which executes a repeated call only once. Comments that
+//! begin with `Planted bug` mark the branches of planted bugs ([`Bug`]). `testscripts/viewstamped/` has
+//! annotated transcripts.
 //!
 //! ## What we left out
 //!
-//! * Checkpoints and garbage collection (§5.1): the whole log is kept, and a recovering replica is sent all of it.
+//! * Checkpoints and garbage collection (§5.1): the whole log is kept, and a recovering replica is sent all
+//!   of it.
 //! * Reads at the primary with leases, and at backups (§6.3): reads are operations.
 //! * Witnesses and batching (§6.1, §6.2), and reconfiguration (§7).
 //! * Clients that send a request to all replicas after a timeout: ours follow hints to the primary, or retry
@@ -79,8 +83,8 @@ use std::time::Duration;
 /// The effects of handling an input.
 type Output = Vec<Effect<Message, Record>>;
 
-/// A node that runs Viewstamped Replication: it keeps its state in memory, and recovers it from the other nodes after a
-/// crash.
+/// A node that runs Viewstamped Replication: it keeps its state in memory, and recovers it from the other
+/// nodes after a crash.
 #[derive(Debug)]
 pub struct Viewstamped {
     me: NodeId,
@@ -183,8 +187,10 @@ impl Protocol for Viewstamped {
     }
 
     fn alarm(&self) -> Option<Time> {
-        (!matches!(self.status, ReplicaStatus::Stopped | ReplicaStatus::Unrecoverable))
-            .then_some(self.next_tick)
+        if matches!(self.status, ReplicaStatus::Stopped | ReplicaStatus::Unrecoverable) {
+            return None;
+        }
+        Some(self.next_tick)
     }
 
     fn is_recovering(&self) -> bool {
@@ -211,8 +217,8 @@ impl Viewstamped {
         self.options.bug == Some(bug)
     }
 
-    /// Returns the number of replicas in a quorum, including the replica itself: f+1 of 2f+1, or a majority of an
-    /// even number.
+    /// Returns the number of replicas in a quorum, including the replica itself: f+1 of 2f+1, or a majority
+    /// of an even number.
     pub(crate) fn quorum(&self) -> usize {
         majority(self.peers.len())
     }
@@ -229,8 +235,10 @@ impl Viewstamped {
 
     /// Returns the primary, if this replica's status is normal.
     fn leader(&self) -> Option<NodeId> {
-        matches!(self.status, ReplicaStatus::Backup | ReplicaStatus::Primary(_))
-            .then(|| self.primary_of(self.view))
+        if !matches!(self.status, ReplicaStatus::Backup | ReplicaStatus::Primary(_)) {
+            return None;
+        }
+        Some(self.primary_of(self.view))
     }
 
     /// Returns the number of starts of a replica, as this one has last received it.
@@ -262,7 +270,9 @@ impl Viewstamped {
     }
 
     fn broadcast(&self, body: &Body, out: &mut Output) {
-        self.others().for_each(|to| self.send(to, body.clone(), out));
+        for to in self.others() {
+            self.send(to, body.clone(), out);
+        }
     }
 
     /// Draws a new timeout and restarts the timer.

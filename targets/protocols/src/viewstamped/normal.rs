@@ -1,9 +1,9 @@
 //! Normal operation (§4.1), and state transfer to replicas that lag (§5.2).
 //!
 //! The primary numbers operations and sends them to all backups. Once a quorum, including the primary, has an
-//! operation, it is committed, with all before it. Backups accept operations in order: one that arrives too early
-//! waits. The primary's next message contains the number of committed operations. Reads are operations, too: only a
-//! quorum can confirm that the primary's view is still current.
+//! operation, it is committed, with all before it. Backups accept operations in order: one that arrives too
+//! early waits. The primary's next message contains the number of committed operations. Reads are operations,
+//! too: only a quorum can confirm that the primary's view is still current.
 
 use super::message::{Body, LogEntry, Tail};
 use super::status::{Backup, Primary, ReplicaStatus};
@@ -88,8 +88,8 @@ impl Viewstamped {
         self.execute(commit, out);
         let own = self.log.len();
         self.send(from, Body::PrepareOk { view, op: own }, out);
-        // Operations may still be on their way when this arrives. Those that are still missing the next time were
-        // lost.
+        // Operations may still be on their way when this arrives. Those that are still missing the next time
+        // were lost.
         let lacks = own < op;
         if lacks && self.behind_at == Some(own) {
             self.send(from, Body::GetState { view, op: own }, out);
@@ -97,8 +97,8 @@ impl Viewstamped {
         self.behind_at = lacks.then_some(own);
     }
 
-    /// Whether `from` is the primary of this backup's view. If it is the primary of a later view, or of one that has
-    /// started without this replica, requests its state.
+    /// Whether `from` is the primary of this backup's view. If it is the primary of a later view, or of one
+    /// that has started without this replica, requests its state.
     fn is_current_primary(&mut self, now: Time, from: NodeId, view: u64, out: &mut Output) -> bool {
         match &self.status {
             ReplicaStatus::Backup if view == self.view => {
@@ -147,8 +147,8 @@ impl Viewstamped {
         }
     }
 
-    /// Executes the first `commit` operations, which are committed, as far as this replica has them, and replies to
-    /// waiting clients.
+    /// Executes the first `commit` operations, which are committed, as far as this replica has them, and
+    /// replies to waiting clients.
     pub(super) fn execute(&mut self, commit: usize, out: &mut Output) {
         while self.committed < commit
             && let Some(entry) = self.log.get(self.committed)
@@ -196,8 +196,8 @@ impl Viewstamped {
         }
     }
 
-    /// Joins a view that has started, as a backup, and adopts the view's log. Committed operations are the same in
-    /// every log.
+    /// Joins a view that has started, as a backup, and adopts the view's log. Committed operations are the
+    /// same in every log.
     pub(super) fn join_view(&mut self, now: Time, view: u64, log: Tail, out: &mut Output) {
         if log.after > self.log.len() {
             return;
@@ -216,8 +216,9 @@ impl Viewstamped {
         self.send(self.primary_of(view), Body::PrepareOk { view, op: self.log.len() }, out);
     }
 
-    /// Runs the primary's timer: sends heartbeats, or starts the next view if it has received nothing from a quorum
-    /// for an election timeout. (In the paper a primary does not check its quorum; its clients would wait in vain.)
+    /// Runs the primary's timer: sends heartbeats, or starts the next view if it has received nothing from a
+    /// quorum for an election timeout. (In the paper a primary does not check its quorum; its clients would
+    /// wait in vain.)
     pub(super) fn tick_primary(&mut self, now: Time, out: &mut Output) {
         let ReplicaStatus::Primary(primary) = &self.status else { return };
         let since = primary.since.max(self.quorum_contact(primary));
@@ -236,8 +237,8 @@ impl Viewstamped {
         self.quorum().checked_sub(2).and_then(|at| last_contact.get(at)).copied().unwrap_or(Time::ZERO)
     }
 
-    /// Replies to all waiting clients when the replica is no longer primary. Their operations may still be committed,
-    /// so the result is unknown.
+    /// Replies to all waiting clients when the replica is no longer primary. Their operations may still be
+    /// committed, so the result is unknown.
     pub(super) fn fail_waiting(&mut self, out: &mut Output) {
         for id in std::mem::take(&mut self.waiting).into_values().flatten() {
             out.push(Effect::Reply { id, outcome: Outcome::Unknown(UnknownReason::Deposed) });

@@ -1,17 +1,18 @@
 //! Recovery without a disk (§4.3).
 //!
-//! A restarted replica has lost its whole state, including its promises. It must take no part in the protocol until
-//! it has at least the state that it had when it crashed. So it sends a request with a new nonce to all others, and
-//! waits for replies from a quorum of replicas with normal status, including one from the primary of the latest view
-//! among them, with its log. That log contains everything that the replica has ever acknowledged in that view; and as
-//! long as a quorum has normal status in a view, no later view has started.
+//! A restarted replica has lost its whole state, including its promises. It must take no part in the protocol
+//! until it has at least the state that it had when it crashed. So it sends a request with a new nonce to all
+//! others, and waits for replies from a quorum of replicas with normal status, including one from the primary
+//! of the latest view among them, with its log. That log contains everything that the replica has ever
+//! acknowledged in that view; and as long as a quorum has normal status in a view, no later view has started.
 //!
-//! If f+1 replicas have lost their state at the same time, recovery is impossible, because at most f others remain.
-//! Since that is permanent, it is reported. A replica sends its requests in rounds, and a replica that is recovering
-//! itself replies with that status. If another replica replied so both before a round and in it, without a restart in
-//! between, it had no state when that round began. If there are f such replicas, together with the sender there are
-//! f+1, and committed operations may be lost. Then all replicas and clients are informed, and no replica serves any
-//! more. In a cluster of one or two replicas, none of which may fail, this happens as soon as one restarts.
+//! If f+1 replicas have lost their state at the same time, recovery is impossible, because at most f others
+//! remain. Since that is permanent, it is reported. A replica sends its requests in rounds, and a replica
+//! that is recovering itself replies with that status. If another replica replied so both before a round and
+//! in it, without a restart in between, it had no state when that round began. If there are f such replicas,
+//! together with the sender there are f+1, and committed operations may be lost. Then all replicas and
+//! clients are informed, and no replica serves any more. In a cluster of one or two replicas, none of which
+//! may fail, this happens as soon as one restarts.
 
 use super::message::{Body, LogEntry};
 use super::status::{Recovery, ReplicaStatus, Response};
@@ -20,8 +21,8 @@ use crate::Bug;
 use history::{NodeId, Time};
 
 impl Viewstamped {
-    /// Handles this replica's message to itself that its number of starts is durable. After its first start a replica
-    /// takes part at once; after a restart it must recover first.
+    /// Handles this replica's message to itself that its number of starts is durable. After its first start a
+    /// replica takes part at once; after a restart it must recover first.
     pub(super) fn handle_started(&mut self, now: Time, out: &mut Output) {
         let ReplicaStatus::Starting = self.status else { return };
         self.restart_timer(now);
@@ -80,7 +81,8 @@ impl Viewstamped {
         state: Option<(Vec<LogEntry>, usize)>,
         out: &mut Output,
     ) {
-        let (starts, own) = (self.starts_of(from), self.nonce());
+        let starts = self.starts_of(from);
+        let own = self.nonce();
         let ReplicaStatus::Recovering(recovery) = &mut self.status else { return };
         if nonce != own {
             return;
@@ -129,7 +131,9 @@ impl Viewstamped {
         (nonce, round): (u64, u64),
         out: &mut Output,
     ) {
-        let (starts, own, f) = (self.starts_of(from), self.nonce(), self.f());
+        let starts = self.starts_of(from);
+        let own = self.nonce();
+        let f = self.f();
         let ReplicaStatus::Recovering(recovery) = &mut self.status else { return };
         if nonce != own || round != recovery.round {
             return;

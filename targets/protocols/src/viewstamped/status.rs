@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 /// A replica's status.
 #[derive(Debug)]
 pub(super) enum ReplicaStatus {
-    /// The replica has just started, and takes no part in the protocol until the record of this start is durable.
+    /// The replica has just started, and takes no part in the protocol until the record of this start is
+    /// durable.
     Starting,
     /// The replica is a backup in its current view (status "normal" in the paper).
     Backup,
@@ -17,7 +18,8 @@ pub(super) enum ReplicaStatus {
     Changing(ViewChange),
     /// The replica has lost its state in a crash, and requests the state of the other replicas.
     Recovering(Recovery),
-    /// The replica has stopped for ever and rejects all requests: more replicas have lost their state than may fail at a time.
+    /// The replica has stopped for ever and rejects all requests: more replicas have lost their state than
+    /// may fail at a time.
     Unrecoverable,
     /// The replica has shut down on request, and sends no more messages.
     Stopped,

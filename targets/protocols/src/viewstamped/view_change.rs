@@ -1,16 +1,16 @@
 //! View changes (§4.2).
 //!
-//! A backup that receives nothing from its primary announces the next view to all others and leaves its own. When a
-//! quorum, including the replica itself, has announced the new view, each replica sends the new primary its log, and
-//! the last view in which its status was normal. From a quorum of these messages the primary takes the log with the
-//! latest such view, and among those the longest. It contains everything that was committed: a quorum had it, and one
-//! replica of that quorum sends it, in the log of that view or of a later one. A log may be longer but older: then
-//! its last operations were discarded by a later view.
+//! A backup that receives nothing from its primary announces the next view to all others and leaves its own.
+//! When a quorum, including the replica itself, has announced the new view, each replica sends the new
+//! primary its log, and the last view in which its status was normal. From a quorum of these messages the
+//! primary takes the log with the latest such view, and among those the longest. It contains everything that
+//! was committed: a quorum had it, and one replica of that quorum sends it, in the log of that view or of a
+//! later one. A log may be longer but older: then its last operations were discarded by a later view.
 //!
-//! The first round of messages protects recovering replicas. A replica does not reply to recovery requests during a
-//! view change. So when a replica sends its log, a quorum has already left the old view, and if it then crashes, it
-//! cannot recover into that view. This requires more than the paper describes: announcements that a replica sent
-//! before a crash must not count (`crash_vector.rs`).
+//! The first round of messages protects recovering replicas. A replica does not reply to recovery requests
+//! during a view change. So when a replica sends its log, a quorum has already left the old view, and if it
+//! then crashes, it cannot recover into that view. This requires more than the paper describes: announcements
+//! that a replica sent before a crash must not count (`crash_vector.rs`).
 
 use super::message::{Body, Tail};
 use super::status::{DoViewChange, Primary, ReplicaStatus, ViewChange};
@@ -30,8 +30,8 @@ impl Viewstamped {
         self.send_do_view_change(now, out);
     }
 
-    /// Runs the timer during a view change: sends the messages again, since they may have been lost, or tries the
-    /// next view if this one has taken too long.
+    /// Runs the timer during a view change: sends the messages again, since they may have been lost, or tries
+    /// the next view if this one has taken too long.
     pub(super) fn tick_changing(&mut self, now: Time, out: &mut Output) {
         if now >= self.last_contact + self.timeout {
             return self.change_view(now, self.view + 1, out);
@@ -71,14 +71,16 @@ impl Viewstamped {
 
     /// Sends the new primary this replica's log, once a quorum has announced the view.
     fn send_do_view_change(&mut self, now: Time, out: &mut Output) {
-        let (view, primary) = (self.view, self.primary_of(self.view));
+        let view = self.view;
+        let primary = self.primary_of(self.view);
         let ReplicaStatus::Changing(change) = &self.status else { return };
         if change.announcements.len() + 1 < self.quorum() {
             return;
         }
         // Operations that are committed at both replicas are left out.
         let known = change.announcements.get(&primary).map_or(0, |(_, commit)| *commit);
-        let (last_normal, commit) = (self.last_normal, self.committed);
+        let last_normal = self.last_normal;
+        let commit = self.committed;
         if primary == self.me {
             let log = Tail { after: self.log.len(), entries: Vec::new() };
             let own = DoViewChange { starts: self.crash_vector.of(self.index), last_normal, log, commit };
@@ -123,7 +125,8 @@ impl Viewstamped {
         let enough = (self.quorum() - fewer).max(1);
         // Planted bug longest-log-wins: it compares only the lengths.
         let by_length = self.has(Bug::LongestLogWins);
-        let (me, length) = (self.me, self.log.len());
+        let me = self.me;
+        let length = self.log.len();
         let ReplicaStatus::Changing(change) = &mut self.status else { return };
         if change.logs.len() < enough || !change.logs.contains_key(&me) {
             return;

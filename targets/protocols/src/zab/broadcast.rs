@@ -1,12 +1,13 @@
 //! Phase 3: the primary broadcasts transactions in the order of their zxids (DSN 2011).
 //!
-//! The primary numbers each transaction and sends it to all followers that have the epoch's history. Once a quorum
-//! has it on disk, the primary commits it, with all transactions before it. A follower accepts transactions strictly
-//! in order: one that arrives too early waits for those before it. (The paper's channels are reliable and ordered
-//! while they are open. Ours may lose, duplicate and reorder messages, so transactions are ordered by their numbers,
-//! and missing ones are requested after a ping.)
+//! The primary numbers each transaction and sends it to all followers that have the epoch's history. Once a
+//! quorum has it on disk, the primary commits it, with all transactions before it. A follower accepts
+//! transactions strictly in order: one that arrives too early waits for those before it. (The paper's
+//! channels are reliable and ordered while they are open. Ours may lose, duplicate and reorder messages, so
+//! transactions are ordered by their numbers, and missing ones are requested after a ping.)
 //!
-//! A commit message contains the last committed zxid, so the next one, or the next ping, makes up for a lost one.
+//! A commit message contains the last committed zxid, so the next one, or the next ping, makes up for a lost
+//! one.
 
 use super::log::{Command, Txn, Zxid};
 use super::message::Message;
@@ -44,7 +45,8 @@ impl<const SYNC: bool> Zab<SYNC> {
     /// Returns the number of the next transaction in this primary's epoch.
     fn next_zxid(&self, epoch: u64) -> Zxid {
         let last = self.log.last();
-        // Planted bug counter-runs-into-epoch: after the largest counter, the transactions of the next epoch follow.
+        // Planted bug counter-runs-into-epoch: after the largest counter, the transactions of the next epoch
+        // follow.
         if self.has(Bug::CounterRunsIntoEpoch) && last.epoch >= epoch {
             return match last.counter < LARGEST_COUNTER {
                 true => Zxid { counter: last.counter + 1, ..last },
@@ -79,7 +81,8 @@ impl<const SYNC: bool> Zab<SYNC> {
 
     /// Discards the transactions that arrived too early from a leader that this node no longer follows.
     pub(super) fn discard_early(&mut self) {
-        // Planted bug old-proposals-kept: it keeps them, and accepts them if they fit the next leader's history.
+        // Planted bug old-proposals-kept: it keeps them, and accepts them if they fit the next leader's
+        // history.
         if !self.has(Bug::OldProposalsKept) {
             self.early.clear();
         }
@@ -104,7 +107,8 @@ impl<const SYNC: bool> Zab<SYNC> {
         self.deliver(out);
     }
 
-    /// Handles an acknowledgement that a node's history is durable up to `last`: a follower's, or this leader's own.
+    /// Handles an acknowledgement that a node's history is durable up to `last`: a follower's, or this
+    /// leader's own.
     pub(super) fn handle_ack(
         &mut self,
         now: Time,
@@ -112,7 +116,8 @@ impl<const SYNC: bool> Zab<SYNC> {
         (epoch, last): (u64, Zxid),
         out: &mut Output,
     ) {
-        let (me, length) = (self.me, self.log.count_up_to(last));
+        let me = self.me;
+        let length = self.log.count_up_to(last);
         let RoleState::Leading(leading) = &mut self.role else { return };
         if leading.phase != Phase::Broadcast(epoch) {
             return;
@@ -184,8 +189,8 @@ impl<const SYNC: bool> Zab<SYNC> {
         if following.leader != from || following.stage.synchronised() != Some(epoch) {
             return;
         }
-        // Transactions may still be on their way when the ping arrives. Those that are still missing at the next ping
-        // were lost.
+        // Transactions may still be on their way when the ping arrives. Those that are still missing at the
+        // next ping were lost.
         let lacks = last > own;
         let lost = lacks && following.behind_at == Some(own);
         following.behind_at = lacks.then_some(own);
@@ -207,10 +212,11 @@ impl<const SYNC: bool> Zab<SYNC> {
         out.push(Effect::Send { to: from, message: Message::Propose { epoch, txns } });
     }
 
-    /// Runs the leader's timer: sends pings, or starts an election if it has received nothing from a quorum for too
-    /// long.
+    /// Runs the leader's timer: sends pings, or starts an election if it has received nothing from a quorum
+    /// for too long.
     pub(super) fn tick_leading(&mut self, now: Time, out: &mut Output) {
-        let (quorum, election) = (self.quorum(), self.options.timing.election);
+        let quorum = self.quorum();
+        let election = self.options.timing.election;
         // Planted bug sync-without-quorum: it does not check its quorum.
         let never_checks = self.has(Bug::SyncWithoutQuorum);
         let RoleState::Leading(leading) = &self.role else { return };
@@ -222,7 +228,8 @@ impl<const SYNC: bool> Zab<SYNC> {
             return self.start_election(now, out);
         }
         let Phase::Broadcast(epoch) = leading.phase else { return };
-        let (last, committed) = (self.log.last(), self.log.zxid(self.applied));
+        let last = self.log.last();
+        let committed = self.log.zxid(self.applied);
         for (to, follower) in &leading.followers {
             if follower.acked.is_some() {
                 let message = Message::Ping { epoch, last, committed };
@@ -255,7 +262,8 @@ mod tests {
         };
         let disk: Vec<Record> = (1..=LARGEST_COUNTER).map(txn).collect();
         let numbers = |bug| {
-            let (options, me) = (Options { bug, ..Options::default() }, NodeId(1));
+            let options = Options { bug, ..Options::default() };
+            let me = NodeId(1);
             let node = Zab::<true>::boot(me, &[me], disk.clone(), options, Time::ZERO, Rng::new(0));
             [1, 2].map(|epoch| node.next_zxid(epoch))
         };

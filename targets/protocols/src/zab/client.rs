@@ -1,14 +1,15 @@
 //! Clients' requests and their replies.
 //!
-//! A follower forwards writes to the leader and replies **when it has delivered them itself**. So a node has applied
-//! everything that a client did through it. Any serving node replies to reads, from what it has delivered. That may
-//! be old, but never older than what the node has returned before, because it serves only once it has everything that
-//! was committed when it joined the epoch. So a client that stays with one node sees a single order of all writes,
-//! with its own writes in their places, and never goes back in it: sequential consistency, and nothing stronger.
+//! A follower forwards writes to the leader and replies **when it has delivered them itself**. So a node has
+//! applied everything that a client did through it. Any serving node replies to reads, from what it has
+//! delivered. That may be old, but never older than what the node has returned before, because it serves only
+//! once it has everything that was committed when it joined the epoch. So a client that stays with one node
+//! sees a single order of all writes, with its own writes in their places, and never goes back in it:
+//! sequential consistency, and nothing stronger.
 //!
-//! `zab-sync` sends a *sync* before reads: a transaction without effect. When the node delivers it, the node has
-//! delivered everything that was committed before the reads arrived. One sync serves all reads that were waiting when
-//! it was sent.
+//! `zab-sync` sends a *sync* before reads: a transaction without effect. When the node delivers it, the node
+//! has delivered everything that was committed before the reads arrived. One sync serves all reads that were
+//! waiting when it was sent.
 
 use super::log::Command;
 use super::message::Message;
@@ -18,8 +19,8 @@ use crate::{Bug, Effect, RequestId};
 use history::{Call, CallId, FailReason, NodeId, Outcome, Reply, Time, UnknownReason};
 use std::collections::BTreeMap;
 
-/// The number of uncommitted transactions beyond which a leader drops forwarded commands. Followers repeat them, so a leader that is
-/// behind would otherwise fall ever further behind.
+/// The number of uncommitted transactions beyond which a leader drops forwarded commands. Followers repeat
+/// them, so a leader that is behind would otherwise fall ever further behind.
 const MAX_UNCOMMITTED: usize = 2000;
 
 /// The waiting requests of a node's clients.
@@ -77,7 +78,8 @@ impl<const SYNC: bool> Zab<SYNC> {
         }
     }
 
-    /// Returns the epoch in which this node serves clients, and the primary of that epoch; `None` if it does not serve.
+    /// Returns the epoch in which this node serves clients, and the primary of that epoch; `None` if it does
+    /// not serve.
     pub(super) fn primary(&self) -> Option<(u64, NodeId)> {
         match &self.role {
             RoleState::Leading(leading) => match leading.phase {
@@ -194,8 +196,8 @@ impl<const SYNC: bool> Zab<SYNC> {
         }
     }
 
-    /// Forwards all waiting requests again, since messages may have been lost. Duplicates are recognised by their
-    /// call ids.
+    /// Forwards all waiting requests again, since messages may have been lost. Duplicates are recognised by
+    /// their call ids.
     pub(super) fn forward_again(&mut self, now: Time, out: &mut Output) {
         if now < self.waiting.last_forwarded + self.options.timing.heartbeat * 4 {
             return;
@@ -210,12 +212,14 @@ impl<const SYNC: bool> Zab<SYNC> {
             self.waiting.sync.as_ref().map(|(token, _)| Command::Sync { node: self.me, token: *token });
         let commands: Vec<Command> = commands.chain(sync).collect();
         if self.primary().is_some_and(|(_, leader)| leader != self.me) {
-            commands.into_iter().for_each(|command| self.forward(command, out));
+            for command in commands {
+                self.forward(command, out);
+            }
         }
     }
 
-    /// Replies to all waiting clients when the node stops serving. Forwarded writes may still be delivered, so their
-    /// result is unknown; reads fail, because they had no effect.
+    /// Replies to all waiting clients when the node stops serving. Forwarded writes may still be delivered,
+    /// so their result is unknown; reads fail, because they had no effect.
     pub(super) fn fail_waiting(&mut self, out: &mut Output) {
         let Waiting { writes, reads, sync, .. } = std::mem::take(&mut self.waiting);
         let outcome = Outcome::Unknown(UnknownReason::Deposed);
@@ -246,7 +250,8 @@ mod tests {
 
     #[test]
     fn a_leader_that_is_behind_drops_forwarded_commands_until_it_has_caught_up() {
-        let (me, mut now) = (NodeId(1), Time::ZERO);
+        let me = NodeId(1);
+        let mut now = Time::ZERO;
         let mut leader = Zab::<true>::boot(me, &[me], Vec::new(), Options::default(), now, Rng::new(0));
         for _ in 0..20 {
             let mut out = Vec::new();
@@ -261,8 +266,9 @@ mod tests {
 
         // Its disk completes nothing meanwhile.
         let mut out = Vec::new();
-        (0..2 * MAX_UNCOMMITTED)
-            .for_each(|_| leader.handle_forward(NodeId(2), epoch, repeated.clone(), &mut out));
+        for _ in 0..2 * MAX_UNCOMMITTED {
+            leader.handle_forward(NodeId(2), epoch, repeated.clone(), &mut out);
+        }
         assert_eq!(proposals(&out), MAX_UNCOMMITTED + 1);
 
         settle(&mut leader, now, std::mem::take(&mut out));

@@ -1,23 +1,26 @@
-//! Phases 1 and 2: discovery finds an epoch later than all before, and synchronisation brings its initial history to
-//! a quorum (DSN 2011; Medeiros 2012).
+//! Phases 1 and 2: discovery finds an epoch later than all before, and synchronisation brings its initial
+//! history to a quorum (DSN 2011; Medeiros 2012).
 //!
-//! **Discovery.** A follower sends the last epoch that it has accepted. The leader chooses one later than those of a
-//! quorum. A node that accepts it persists that and takes part in no earlier epoch any more. So once a quorum has
-//! accepted the epoch, nothing can be committed in an earlier one. With its acceptance each node describes its
-//! history. If one has a more recent history than the leader, the election chose the wrong leader, and it gives up;
-//! otherwise the leader's history contains everything that was or could have been committed before.
+//! **Discovery.** A follower sends the last epoch that it has accepted. The leader chooses one later than
+//! those of a quorum. A node that accepts it persists that and takes part in no earlier epoch any more. So
+//! once a quorum has accepted the epoch, nothing can be committed in an earlier one. With its acceptance each
+//! node describes its history. If one has a more recent history than the leader, the election chose the wrong
+//! leader, and it gives up; otherwise the leader's history contains everything that was or could have been
+//! committed before.
 //!
-//! Two leaders may choose the same epoch, but a quorum cannot accept it from both, because each node counts only once
-//! for an epoch. After a restart, or for another leader, it replies that the epoch is not *fresh*: then it gets the
-//! leader's history but does not count towards the quorum.
+//! Two leaders may choose the same epoch, but a quorum cannot accept it from both, because each node counts
+//! only once for an epoch. After a restart, or for another leader, it replies that the epoch is not *fresh*:
+//! then it gets the leader's history but does not count towards the quorum.
 //!
-//! **Synchronisation.** A follower is sent the transactions that it lacks, and the point after which it must truncate
-//! its own history. It persists the history and the epoch in one record: if it had the epoch without the history, it
-//! would be preferred in elections to nodes with a more complete history (ZOOKEEPER-4643). Once a quorum has
-//! acknowledged the history, all of it is committed, and the leader is the primary of the epoch.
+//! **Synchronisation.** A follower is sent the transactions that it lacks, and the point after which it must
+//! truncate its own history. It persists the history and the epoch in one record: if it had the epoch without
+//! the history, it would be preferred in elections to nodes with a more complete history (ZOOKEEPER-4643).
+//! Once a quorum has acknowledged the history, all of it is committed, and the leader is the primary of the
+//! epoch.
 //!
-//! In the paper, followers send their whole histories. Ours send only the last zxid of each epoch. Histories within
-//! an epoch are prefixes of its primary's history, so this is enough to find where two histories diverge.
+//! In the paper, followers send their whole histories. Ours send only the last zxid of each epoch. Histories
+//! within an epoch are prefixes of its primary's history, so this is enough to find where two histories
+//! diverge.
 
 use super::log::{Txn, Zxid};
 use super::message::Message;
@@ -158,7 +161,9 @@ impl<const SYNC: bool> Zab<SYNC> {
         (current, ends): (u64, Vec<Zxid>),
         out: &mut Output,
     ) {
-        let (me, quorum, own) = (self.me, self.quorum(), (self.current, self.log.last()));
+        let me = self.me;
+        let quorum = self.quorum();
+        let own = (self.current, self.log.last());
         let by_epoch = self.has(Bug::ElectedByEpoch);
         let RoleState::Leading(leading) = &mut self.role else { return };
         if leading.phase.epoch() != Some(epoch) {
@@ -215,7 +220,8 @@ impl<const SYNC: bool> Zab<SYNC> {
         let Some(ends) = &follower.ends else { return };
         let common = self.log.common_prefix(ends);
         follower.gets_proposals = true;
-        let (keep, txns) = (self.log.zxid(common), self.log.after(common).to_vec());
+        let keep = self.log.zxid(common);
+        let txns = self.log.after(common).to_vec();
         let message = Message::NewLeader { link: follower.link, epoch, keep, txns };
         out.push(Effect::Send { to, message });
     }
@@ -246,8 +252,8 @@ impl<const SYNC: bool> Zab<SYNC> {
 
     /// Adopts the history of an epoch: after `keep` it continues with `txns`.
     fn adopt_history(&mut self, epoch: u64, mut keep: Zxid, mut txns: Vec<Txn>, out: &mut Output) {
-        // Planted bug history-not-cut: it keeps transactions that the leader does not have, and misses those that the
-        // leader has in their place.
+        // Planted bug history-not-cut: it keeps transactions that the leader does not have, and misses those
+        // that the leader has in their place.
         if self.has(Bug::HistoryNotCut) {
             keep = self.log.last();
             txns.retain(|txn| txn.zxid > keep);
@@ -255,7 +261,9 @@ impl<const SYNC: bool> Zab<SYNC> {
         self.current = epoch;
         self.log.truncate(self.log.count_up_to(keep));
         self.applied = self.applied.min(self.log.len());
-        txns.iter().for_each(|txn| self.log.push(txn.clone()));
+        for txn in txns.iter() {
+            self.log.push(txn.clone());
+        }
         if self.has(Bug::EpochBeforeHistory) {
             // Planted bug epoch-before-history: it persists the epoch now and the history later.
             out.push(Effect::Persist(Record::Entered { epoch, keep, txns: Vec::new() }));
@@ -269,7 +277,8 @@ impl<const SYNC: bool> Zab<SYNC> {
         }
     }
 
-    /// Handles the acknowledgement that a node has the epoch's history on disk: a follower, or this leader itself.
+    /// Handles the acknowledgement that a node has the epoch's history on disk: a follower, or this leader
+    /// itself.
     pub(super) fn handle_ack_leader(
         &mut self,
         now: Time,
@@ -277,7 +286,9 @@ impl<const SYNC: bool> Zab<SYNC> {
         (link, epoch, last): (u64, u64, Zxid),
         out: &mut Output,
     ) {
-        let (me, quorum, length) = (self.me, self.quorum(), self.log.count_up_to(last));
+        let me = self.me;
+        let quorum = self.quorum();
+        let length = self.log.count_up_to(last);
         let RoleState::Leading(leading) = &mut self.role else { return };
         if leading.phase.epoch() != Some(epoch) {
             return;

@@ -1,13 +1,14 @@
 //! Phase 0: leader election (ZooKeeper's fast leader election; Medeiros 2012).
 //!
-//! Each node first votes for itself and sends its vote to all others. A node that receives a vote for a better
-//! candidate adopts that vote and sends it to all. The better candidate is the one with the later current epoch, then
-//! with the later zxid: every quorum contains all committed transactions, so the best node of a quorum has them all.
-//! The election is decided when a quorum has the same vote and no better one arrives for a moment. Votes belong to
-//! rounds; a node that receives a vote of a later round joins that round.
+//! Each node first votes for itself and sends its vote to all others. A node that receives a vote for a
+//! better candidate adopts that vote and sends it to all. The better candidate is the one with the later
+//! current epoch, then with the later zxid: every quorum contains all committed transactions, so the best
+//! node of a quorum has them all. The election is decided when a quorum has the same vote and no better one
+//! arrives for a moment. Votes belong to rounds; a node that receives a vote of a later round joins that
+//! round.
 //!
-//! The result need not be right. Nothing of it is persisted, and only liveness depends on it: the leader compares the
-//! histories of a quorum again (phase 1) before it does anything.
+//! The result need not be right. Nothing of it is persisted, and only liveness depends on it: the leader
+//! compares the histories of a quorum again (phase 1) before it does anything.
 
 use super::message::{Message, ServerState, Vote};
 use super::role::{Leading, Looking, Phase, RoleState};
@@ -116,10 +117,11 @@ impl<const SYNC: bool> Zab<SYNC> {
         looking.votes.insert(self.me, vote);
     }
 
-    /// Ends the election if a quorum has the same vote as this node, and either all nodes agree or no better vote has
-    /// arrived for a moment.
+    /// Ends the election if a quorum has the same vote as this node, and either all nodes agree or no better
+    /// vote has arrived for a moment.
     fn count_votes(&mut self, now: Time, out: &mut Output) {
-        let (quorum, all) = (self.quorum(), self.peers.len());
+        let quorum = self.quorum();
+        let all = self.peers.len();
         let RoleState::Looking(looking) = &mut self.role else { return };
         let agreeing = looking.votes.values().filter(|vote| **vote == looking.vote).count();
         if agreeing < quorum {

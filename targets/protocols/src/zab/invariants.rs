@@ -1,11 +1,12 @@
 //! Checks the properties of primary order atomic broadcast (DSN 2011) over a whole cluster while it runs.
 //!
-//! The checks read a node's memory, which may be ahead of its disk. This causes no false alarms: a node counts only
-//! for what is durable (see the module documentation), a quorum has durably accepted every primary, and a primary
-//! that loses transactions in a crash never leads the same epoch again, so their zxids are not reused.
+//! The checks read a node's memory, which may be ahead of its disk. This causes no false alarms: a node
+//! counts only for what is durable (see the module documentation), a quorum has durably accepted every
+//! primary, and a primary that loses transactions in a crash never leads the same epoch again, so their zxids
+//! are not reused.
 //!
-//! Histories are compared by a running hash: equal hashes after a number of transactions mean equal transactions. The
-//! cost of a check is proportional to what the step changed.
+//! Histories are compared by a running hash: equal hashes after a number of transactions mean equal
+//! transactions. The cost of a check is proportional to what the step changed.
 
 use super::Zab;
 use super::log::{Txn, Zxid};
@@ -14,8 +15,8 @@ use history::{InvariantViolation, NodeId};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// Checks the properties of Zab in simulations, from the states of all nodes: all nodes deliver the same transactions
-/// in the same order.
+/// Checks the properties of Zab in simulations, from the states of all nodes: all nodes deliver the same
+/// transactions in the same order.
 #[derive(Debug, Default)]
 pub struct Invariants {
     nodes: BTreeMap<NodeId, Observed>,
@@ -23,8 +24,8 @@ pub struct Invariants {
     primaries: BTreeMap<u64, (NodeId, u64)>,
     /// The hash of the history up to each zxid, and the first node that had it.
     histories: BTreeMap<Zxid, (Digest, NodeId)>,
-    /// The delivered transactions: the hash of the history up to each, its zxid, the first node that delivered it,
-    /// and that node's epoch.
+    /// The delivered transactions: the hash of the history up to each, its zxid, the first node that
+    /// delivered it, and that node's epoch.
     delivered: Vec<(Digest, Zxid, NodeId, u64)>,
 }
 
@@ -99,9 +100,9 @@ impl Invariants {
         Ok(())
     }
 
-    /// Each epoch has a single primary, and its initial history contains everything that was delivered in earlier
-    /// epochs (primary integrity). (A later epoch may have started before: then this primary can no longer commit
-    /// anything.)
+    /// Each epoch has a single primary, and its initial history contains everything that was delivered in
+    /// earlier epochs (primary integrity). (A later epoch may have started before: then this primary can no
+    /// longer commit anything.)
     fn check_primary<const SYNC: bool>(
         &mut self,
         node: NodeId,

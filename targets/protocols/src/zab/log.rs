@@ -5,8 +5,8 @@ use history::{Call, CallId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The number of a transaction: the epoch of its primary, and a counter within the epoch, from 1. Zxids are ordered
-/// by epoch first.
+/// The number of a transaction: the epoch of its primary, and a counter within the epoch, from 1. Zxids are
+/// ordered by epoch first.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Zxid {
     /// The epoch of the primary that created the transaction.
@@ -16,7 +16,8 @@ pub struct Zxid {
 }
 
 impl Zxid {
-    /// Returns whether this may be the next zxid after `last`: the next counter in the same epoch, or 1 in a later epoch.
+    /// Returns whether this may be the next zxid after `last`: the next counter in the same epoch, or 1 in a
+    /// later epoch.
     pub fn follows(self, last: Zxid) -> bool {
         let next = if self.epoch == last.epoch { last.counter + 1 } else { 1 };
         self.epoch >= last.epoch && self.counter == next
@@ -62,11 +63,12 @@ pub enum Command {
         call_id: CallId,
         /// The requested operation.
         call: Call,
-        /// The reading of the primary's clock, if the call depends on time. Forwarded commands do not have it yet.
+        /// The reading of the primary's clock, if the call depends on time. Forwarded commands do not have it
+        /// yet.
         at: Option<ClockReading>,
     },
-    /// A command without effect: when the node that requested it delivers it, that node has delivered everything that
-    /// was committed before.
+    /// A command without effect: when the node that requested it delivers it, that node has delivered
+    /// everything that was committed before.
     Sync {
         /// The node that requested it.
         node: NodeId,
@@ -77,8 +79,8 @@ pub enum Command {
 
 /// The history of a node (`f.h` in the paper), in memory: its transactions in order.
 ///
-/// Without a planted bug, zxids increase and have no gaps within an epoch, so two histories are equal up to the last
-/// zxid that both contain.
+/// Without a planted bug, zxids increase and have no gaps within an epoch, so two histories are equal up to
+/// the last zxid that both contain.
 #[derive(Debug, Default)]
 pub struct Log {
     txns: Vec<Txn>,
@@ -102,7 +104,8 @@ impl Log {
         self.zxid(self.len())
     }
 
-    /// Returns the last zxid of the first `length` transactions; zero if `length` is 0 or the history is shorter.
+    /// Returns the last zxid of the first `length` transactions; zero if `length` is 0 or the history is
+    /// shorter.
     pub fn zxid(&self, length: usize) -> Zxid {
         length.checked_sub(1).and_then(|at| self.txns.get(at)).map_or_else(Zxid::default, |txn| txn.zxid)
     }
@@ -122,7 +125,8 @@ impl Log {
         self.txns.partition_point(|txn| txn.zxid <= zxid)
     }
 
-    /// Returns the last zxid of each epoch. This is all that another node needs to compare the history with its own.
+    /// Returns the last zxid of each epoch. This is all that another node needs to compare the history with
+    /// its own.
     pub(super) fn ends(&self) -> Vec<Zxid> {
         let mut ends: Vec<Zxid> = Vec::new();
         let mut from = 0;

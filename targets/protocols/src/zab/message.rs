@@ -5,8 +5,8 @@ use history::{CallId, NodeId, Outcome};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A vote in a leader election, and the reasons for it: candidates are compared by their current epoch, then by their
-/// last zxid.
+/// A vote in a leader election, and the reasons for it: candidates are compared by their current epoch, then
+/// by their last zxid.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Vote {
     /// The epoch to which the candidate's history belongs.
@@ -28,8 +28,8 @@ pub enum ServerState {
     Leading,
 }
 
-/// A message between Zab nodes. `link` is the number of a follower's connection to its leader, drawn at random by the
-/// follower: messages of earlier connections are ignored, as if their socket had been closed.
+/// A message between Zab nodes. `link` is the number of a follower's connection to its leader, drawn at
+/// random by the follower: messages of earlier connections are ignored, as if their socket had been closed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// Phase 0, the election: sends the vote that the sender currently holds.
@@ -55,21 +55,23 @@ pub enum Message {
         /// The number of the new epoch.
         epoch: u64,
     },
-    /// Phase 1, ACK-E: the follower accepts the new epoch and describes its history. It no longer takes part in earlier epochs.
+    /// Phase 1, ACK-E: the follower accepts the new epoch and describes its history. It no longer takes part
+    /// in earlier epochs.
     AckEpoch {
         /// The number of the follower's connection.
         link: u64,
         /// The accepted epoch.
         epoch: u64,
-        /// Whether the follower has accepted this epoch now. If it had accepted it before, it does not count towards
-        /// the quorum.
+        /// Whether the follower has accepted this epoch now. If it had accepted it before, it does not count
+        /// towards the quorum.
         fresh: bool,
         /// The epoch to which the follower's history belongs.
         current: u64,
         /// The last zxid of each epoch in its history.
         ends: Vec<Zxid>,
     },
-    /// Phase 2, NEWLEADER: the leader sends what the follower needs to have the same history, with which the epoch begins.
+    /// Phase 2, NEWLEADER: the leader sends what the follower needs to have the same history, with which the
+    /// epoch begins.
     NewLeader {
         /// The number of the follower's connection.
         link: u64,
@@ -119,8 +121,8 @@ pub enum Message {
         /// The last committed zxid.
         zxid: Zxid,
     },
-    /// The leader's heartbeat, which prevents elections. By `last`, a follower detects that it misses transactions. The
-    /// reply is an [`Message::Ack`].
+    /// The leader's heartbeat, which prevents elections. By `last`, a follower detects that it misses
+    /// transactions. The reply is an [`Message::Ack`].
     Ping {
         /// The leader's epoch.
         epoch: u64,
@@ -157,7 +159,8 @@ pub enum Message {
         /// Its result.
         outcome: Outcome,
     },
-    /// The leader's reply to a sync. Only the bug `sync-without-quorum` uses it: normally a sync is broadcast.
+    /// The leader's reply to a sync. Only the bug `sync-without-quorum` uses it: normally a sync is
+    /// broadcast.
     Synced {
         /// The random number that identifies the sync.
         token: u64,

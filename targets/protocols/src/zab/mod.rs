@@ -1,50 +1,53 @@
 //! # Zab
 //!
-//! ZooKeeper's atomic broadcast: a primary creates *transactions*, and all nodes deliver them in the same order. This
-//! implementation follows Junqueira, Reed and Serafini, *Zab: High-performance broadcast for primary-backup systems*
-//! (DSN 2011), and Medeiros, *ZooKeeper's atomic broadcast protocol: theory and practice* (2012), and uses their
-//! names: a *zxid* numbers a transaction by the epoch of its primary and a counter within that epoch.
+//! ZooKeeper's atomic broadcast: a primary creates *transactions*, and all nodes deliver them in the same
+//! order. This implementation follows Junqueira, Reed and Serafini, *Zab: High-performance broadcast for
+//! primary-backup systems* (DSN 2011), and Medeiros, *ZooKeeper's atomic broadcast protocol: theory and
+//! practice* (2012), and uses their names: a *zxid* numbers a transaction by the epoch of its primary and a
+//! counter within that epoch.
 //!
 //! ## Phases
 //!
-//! A node without a leader takes part in an election (phase 0, `election.rs`). The elected leader finds an epoch
-//! later than all before (phase 1, discovery), brings its own history to a quorum (phase 2, synchronisation; both in
-//! `discovery.rs`), and only then creates transactions (phase 3, `broadcast.rs`). A follower that connects later goes
-//! through the same phases with a leader that is already in phase 3. A follower that receives nothing from its leader
-//! for an election timeout returns to phase 0, and so does a leader without a quorum.
+//! A node without a leader takes part in an election (phase 0, `election.rs`). The elected leader finds an
+//! epoch later than all before (phase 1, discovery), brings its own history to a quorum (phase 2,
+//! synchronisation; both in `discovery.rs`), and only then creates transactions (phase 3, `broadcast.rs`). A
+//! follower that connects later goes through the same phases with a leader that is already in phase 3. A
+//! follower that receives nothing from its leader for an election timeout returns to phase 0, and so does a
+//! leader without a quorum.
 //!
 //! ## Why it is correct
 //!
-//! Once a quorum has accepted an epoch, nothing can be committed in an earlier one. Everything committed before is on
-//! a quorum, which shares a node with the quorum that accepted the epoch. The leader's history is at least as recent
-//! as that node's, by current epoch and then by zxid, and histories are prefixes of the history of their epoch's
-//! primary; so it contains everything that was committed. A node changes its *current* epoch only together with that
-//! epoch's history, so a later current epoch always means a more complete history. Transactions that a follower has
-//! beyond the leader's history were never committed and are removed. Within an epoch a single primary numbers the
-//! transactions without gaps, and followers accept them only in this order: so two histories that contain the same
-//! zxid are equal up to it.
+//! Once a quorum has accepted an epoch, nothing can be committed in an earlier one. Everything committed
+//! before is on a quorum, which shares a node with the quorum that accepted the epoch. The leader's history
+//! is at least as recent as that node's, by current epoch and then by zxid, and histories are prefixes of the
+//! history of their epoch's primary; so it contains everything that was committed. A node changes its
+//! *current* epoch only together with that epoch's history, so a later current epoch always means a more
+//! complete history. Transactions that a follower has beyond the leader's history were never committed and
+//! are removed. Within an epoch a single primary numbers the transactions without gaps, and followers accept
+//! them only in this order: so two histories that contain the same zxid are equal up to it.
 //!
 //! ## Guarantees for clients
 //!
-//! There are two variants of the protocol, which differ only in reads (`client.rs`). `zab` reads as ZooKeeper does:
-//! every node replies from what it has delivered, so reads are fast but may be stale. It is **not linearizable and
-//! does not claim to be**: it is sequentially consistent for clients that stay with their node. A client that moves
-//! to another node may see an older state there. ZooKeeper's clients therefore send the last zxid that they saw, and
-//! a server that lags refuses them. Ours do not, so they have to stay: they are never redirected, and `zab` does not
-//! support `--retry`, which would send a call to another node. Calls that need the latest state, such as reading a
-//! counter or all elements of a set at the end, are not supported by `zab`. `zab-sync` broadcasts a *sync* before
-//! reads, is linearizable and supports all calls. (ZooKeeper's own `sync` is weaker, because its leader does not
-//! consult a quorum; here that is the bug `sync-without-quorum`.)
+//! There are two variants of the protocol, which differ only in reads (`client.rs`). `zab` reads as ZooKeeper
+//! does: every node replies from what it has delivered, so reads are fast but may be stale. It is **not
+//! linearizable and does not claim to be**: it is sequentially consistent for clients that stay with their
+//! node. A client that moves to another node may see an older state there. ZooKeeper's clients therefore send
+//! the last zxid that they saw, and a server that lags refuses them. Ours do not, so they have to stay: they
+//! are never redirected, and `zab` does not support `--retry`, which would send a call to another node. Calls
+//! that need the latest state, such as reading a counter or all elements of a set at the end, are not
+//! supported by `zab`. `zab-sync` broadcasts a *sync* before reads, is linearizable and supports all calls.
+//! (ZooKeeper's own `sync` is weaker, because its leader does not consult a quorum; here that is the bug
+//! `sync-without-quorum`.)
 //!
 //! ## What is persisted, and when
 //!
-//! The last accepted epoch, before it is acknowledged; the current epoch and its history, in one record, before they
-//! are acknowledged; and each transaction, before it is acknowledged. What is committed is not persisted: a restarted
-//! node learns it from the next leader and serves no clients until then.
+//! The last accepted epoch, before it is acknowledged; the current epoch and its history, in one record,
+//! before they are acknowledged; and each transaction, before it is acknowledged. What is committed is not
+//! persisted: a restarted node learns it from the next leader and serves no clients until then.
 //!
-//! A leader counts itself through messages to itself after its records, so a committed transaction is durable on a
-//! quorum. It may send a transaction before that is on its own disk: if it loses the transaction in a crash, it never
-//! leads that epoch again.
+//! A leader counts itself through messages to itself after its records, so a committed transaction is durable
+//! on a quorum. It may send a transaction before that is on its own disk: if it loses the transaction in a
+//! crash, it never leads that epoch again.
 //!
 //! ## Source files
 //!
@@ -64,9 +67,9 @@
 //! * Snapshots: the whole history is kept in memory and on disk.
 //! * Observers, dynamic reconfiguration, and ZooKeeper's tree of znodes, with watches and ephemeral nodes.
 //! * Sessions that move between servers (see above), and sessions that expire.
-//! * The paper's channels, which are reliable and ordered while they are open. Ours may lose, duplicate and reorder
-//!   messages: connections have numbers, zxids order the transactions, and messages that may have been lost are
-//!   repeated.
+//! * The paper's channels, which are reliable and ordered while they are open. Ours may lose, duplicate and
+//!   reorder messages: connections have numbers, zxids order the transactions, and messages that may have
+//!   been lost are repeated.
 
 mod broadcast;
 mod client;
@@ -91,8 +94,8 @@ use record::Recovered;
 use role::{Phase, RoleState};
 use std::collections::BTreeMap;
 
-/// Without a sync, only those calls are supported that return correct results for any prefix of the history (see the
-/// module documentation).
+/// Without a sync, only those calls are supported that return correct results for any prefix of the history
+/// (see the module documentation).
 const WITHOUT_SYNC: ProtocolInfo = ProtocolInfo {
     name: "zab",
     about: "ZooKeeper's atomic broadcast; every node serves reads from its own state, so they may be stale",
@@ -113,7 +116,8 @@ const WITHOUT_SYNC: ProtocolInfo = ProtocolInfo {
     ],
     guarantees: &["sequential", "strong-session-serializable", "unordered", "unique"],
     tolerates: TOLERATED_BY_QUORUMS,
-    // It would recognise a retry, but the client would send it to another node, which may have an older state.
+    // It would recognise a retry, but the client would send it to another node, which may have an older
+    // state.
     detects_retries: false,
 };
 
@@ -129,8 +133,9 @@ const WITH_SYNC: ProtocolInfo = ProtocolInfo {
 /// The effects of handling an input.
 type Output = Vec<Effect<Message, Record>>;
 
-/// A node that runs Zab, ZooKeeper's atomic broadcast. With `SYNC`, reads wait for a *sync*, a broadcast after which
-/// the node has everything that was committed before. Without it, the node answers them at once, so they may be stale.
+/// A node that runs Zab, ZooKeeper's atomic broadcast. With `SYNC`, reads wait for a *sync*, a broadcast
+/// after which the node has everything that was committed before. Without it, the node answers them at once,
+/// so they may be stale.
 #[derive(Debug)]
 pub struct Zab<const SYNC: bool> {
     me: NodeId,
@@ -219,7 +224,10 @@ impl<const SYNC: bool> Protocol for Zab<SYNC> {
     }
 
     fn alarm(&self) -> Option<Time> {
-        (!matches!(self.role, RoleState::Stopped)).then_some(self.next_tick)
+        if matches!(self.role, RoleState::Stopped) {
+            return None;
+        }
+        Some(self.next_tick)
     }
 
     fn status(&self) -> Status {
@@ -328,8 +336,8 @@ impl<const SYNC: bool> Zab<SYNC> {
         self.finish_stop(now, out);
     }
 
-    /// Finishes a requested shutdown once all clients have a reply, or after two election timeouts. A leader informs
-    /// its followers.
+    /// Finishes a requested shutdown once all clients have a reply, or after two election timeouts. A leader
+    /// informs its followers.
     fn finish_stop(&mut self, now: Time, out: &mut Output) {
         let Some(since) = self.stopping else { return };
         let waited = self.waiting.is_empty() || now >= since + self.options.timing.election * 2;

@@ -4,7 +4,8 @@ use super::log::{Log, Txn, Zxid};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A record that a Zab node writes to disk. All records together, in order, give the node's two epochs and its history.
+/// A record that a Zab node writes to disk. All records together, in order, give the node's two epochs and
+/// its history.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// The last epoch that the node has accepted from a leader (`f.p` in the paper).
@@ -12,8 +13,8 @@ pub enum Record {
         /// The number of the epoch.
         epoch: u64,
     },
-    /// The node's new current epoch (`f.a` in the paper), with its history. This is one record, because neither may
-    /// be stored without the other.
+    /// The node's new current epoch (`f.a` in the paper), with its history. This is one record, because
+    /// neither may be stored without the other.
     Entered {
         /// The number of the epoch.
         epoch: u64,
@@ -64,7 +65,9 @@ impl Recovered {
                 Record::Entered { epoch, keep, txns } => {
                     found.current = epoch;
                     found.log.truncate(found.log.count_up_to(keep));
-                    txns.into_iter().for_each(|txn| found.log.push(txn));
+                    for txn in txns {
+                        found.log.push(txn);
+                    }
                 }
                 Record::Append { txn } => found.log.push(txn),
             }

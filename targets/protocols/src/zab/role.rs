@@ -26,7 +26,8 @@ pub(super) struct Looking {
     pub(super) vote: Vote,
     /// The latest vote of each node in this round.
     pub(super) votes: BTreeMap<NodeId, Vote>,
-    /// When the election is decided, unless a better vote arrives before; `None` until a quorum has the same vote.
+    /// When the election is decided, unless a better vote arrives before; `None` until a quorum has the same
+    /// vote.
     pub(super) decided_at: Option<Time>,
 }
 
@@ -124,11 +125,12 @@ pub(super) struct Follower {
     pub(super) accepted: u64,
     /// When its last message arrived.
     pub(super) last_contact: Time,
-    /// The last zxid of each epoch in the follower's history; `None` until the follower has accepted the new epoch.
+    /// The last zxid of each epoch in the follower's history; `None` until the follower has accepted the new
+    /// epoch.
     pub(super) ends: Option<Vec<Zxid>>,
     /// Whether it was sent the history: from then on it must be sent all proposals.
     pub(super) gets_proposals: bool,
-    /// The number of transactions of the leader's history that it has on disk; `None` until it has acknowledged the
-    /// initial history.
+    /// The number of transactions of the leader's history that it has on disk; `None` until it has
+    /// acknowledged the initial history.
     pub(super) acked: Option<usize>,
 }

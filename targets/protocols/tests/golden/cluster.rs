@@ -126,7 +126,8 @@ impl<P: Protocol> Cluster<P> {
     }
 
     fn start(&mut self, node: NodeId) {
-        let (founders, options) = (NodeId::all(self.founders), self.options);
+        let founders = NodeId::all(self.founders);
+        let options = self.options;
         let Some(node_state) = self.nodes.get_mut(&node) else { return };
         let rng = Rng::new(node_state.starts).split(&node.to_string());
         let disk = node_state.disk.clone();
@@ -193,7 +194,9 @@ impl<P: Protocol> Cluster<P> {
 
     pub fn elect(&mut self, node: NodeId) -> CommandResult {
         let silence = 2 * self.options.timing.election.as_millis() as u64;
-        self.nodes().into_iter().for_each(|node| self.pass(node, silence));
+        for node in self.nodes() {
+            self.pass(node, silence);
+        }
         self.wake(node)?;
         self.settle()?;
         let leads = self.status(node).is_some_and(|status| status.role == Role::Leader);
@@ -211,7 +214,9 @@ impl<P: Protocol> Cluster<P> {
         node_state.stalled = false;
         let done: Vec<String> = node_state.queue.iter().map(describe_effect::<P>).collect();
         self.print(&format!("{node} disk synced"));
-        done.iter().for_each(|effect| self.print(&format!("  {effect}")));
+        for effect in done.iter() {
+            self.print(&format!("  {effect}"));
+        }
         self.perform(node);
         Ok(())
     }
@@ -267,7 +272,9 @@ impl<P: Protocol> Cluster<P> {
         if envelopes.is_empty() {
             return Err("no such message is in flight".to_owned());
         }
-        envelopes.into_iter().for_each(|envelope| self.deliver_one(envelope));
+        for envelope in envelopes {
+            self.deliver_one(envelope);
+        }
         Ok(())
     }
 
@@ -423,7 +430,8 @@ impl<P: Protocol> Cluster<P> {
 
 /// Formats the log or the members of a Raft node.
 fn describe_raft(what: &str, core: &Raft) -> String {
-    let (log, committed) = (core.log(), core.members());
+    let log = core.log();
+    let committed = core.members();
     if what == "members" {
         let (at, latest) = log.members();
         let committed = committed.map_or_else(|| "unknown".to_owned(), |members| members.to_string());

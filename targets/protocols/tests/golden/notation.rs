@@ -33,8 +33,8 @@ pub fn record<R: Debug + 'static>(record: &R) -> String {
     }
 }
 
-/// Returns the kind of a message, by which scripts select it: the name of its variant, such as `propose-all`. For Raft,
-/// an append without entries is a `heartbeat`.
+/// Returns the kind of a message, by which scripts select it: the name of its variant, such as `propose-all`.
+/// For Raft, an append without entries is a `heartbeat`.
 pub fn kind<M: Debug + 'static>(message: &M) -> String {
     if let Some(raft) = (message as &dyn Any).downcast_ref() {
         return notation::raft_kind(raft).to_owned();

@@ -1,6 +1,7 @@
 //! AMQP 0-9-1, with RabbitMQ's confirmations for publishers.
 //!
-//! The methods that open and tune connections and channels are no requests, and heartbeats and deliveries are no replies.
+//! The methods that open and tune connections and channels are no requests, and heartbeats and deliveries are
+//! no replies.
 
 use super::frames::{Frame, Framing, take_short};
 use super::{Id, Log, Reader, Switch};
@@ -30,7 +31,8 @@ enum Reply {
     Never,
     /// With the method of this number.
     Always(u16),
-    /// The same, unless the bit `no-wait` is set. That has this place in the byte after so many short strings.
+    /// The same, unless the bit `no-wait` is set. That has this place in the byte after so many short
+    /// strings.
     Optional {
         method: u16,
         strings: usize,
@@ -65,7 +67,13 @@ const FRAMES: Framing = Framing {
     length: |header| match *header {
         [1..=3 | 8, _, _, 0, a, b, c] => Some(u32::from_be_bytes([0, a, b, c]) as usize + 1),
         // The last byte of the greeting counts as a body.
-        _ => (header == &GREETING[..7]).then_some(1),
+        _ => {
+            if header == &GREETING[..7] {
+                Some(1)
+            } else {
+                None
+            }
+        }
     },
 };
 
@@ -99,7 +107,7 @@ enum Confirms {
 pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
     let length = data.get(..7).and_then(FRAMES.length)?;
     let is_frame = data.get(6 + length) == Some(&FRAME_END) && FRAMES.fits(data);
-    (data == GREETING || is_frame).then(|| Box::<Amqp>::default() as _)
+    if data == GREETING || is_frame { Some(Box::<Amqp>::default() as _) } else { None }
 }
 
 /// Returns the channel, the method and the arguments of a frame, if it has a method.
@@ -120,8 +128,10 @@ impl Reply {
             Reply::Always(method) => Some(method),
             Reply::Optional { method, strings, bit } => {
                 let mut rest = arguments.get(2..)?;
-                (0..strings).try_for_each(|_| take_short(&mut rest).map(drop))?;
-                (rest.first()? >> bit & 1 == 0).then_some(method)
+                for _ in 0..strings {
+                    take_short(&mut rest).map(drop)?;
+                }
+                if rest.first()? >> bit & 1 == 0 { Some(method) } else { None }
             }
         }
     }
@@ -135,21 +145,27 @@ impl Channel {
 
     /// Ends all that waits for a confirmation.
     fn abandon(&mut self, outcome: Outcome, log: &mut Log) {
-        std::mem::take(&mut self.published).into_values().for_each(|id| log.answer(id, outcome));
+        for id in std::mem::take(&mut self.published).into_values() {
+            log.answer(id, outcome);
+        }
     }
 
     fn confirm(&mut self, arguments: &[u8], outcome: Outcome, log: &mut Log) {
         if self.confirms != Confirms::On {
-            // The numbers of the messages are unknown, so only a single one is certainly the one that is meant.
+            // The numbers of the messages are unknown, so only a single one is certainly the one that is
+            // meant.
             let is_single = std::mem::take(&mut self.count) == 1;
             return self.abandon(if is_single { outcome } else { Outcome::Unknown(Doubt::Overlap) }, log);
         }
 
         let Some((tag, [bits, ..])) = arguments.split_first_chunk() else { return };
-        let (tag, is_multiple) = (u64::from_be_bytes(*tag), bits & 1 == 1);
+        let tag = u64::from_be_bytes(*tag);
+        let is_multiple = bits & 1 == 1;
         let numbers = if is_multiple { 0..=tag } else { tag..=tag };
         for number in Vec::from_iter(self.published.range(numbers).map(|(number, _)| *number)) {
-            self.published.remove(&number).into_iter().for_each(|id| log.answer(id, outcome));
+            for id in self.published.remove(&number) {
+                log.answer(id, outcome);
+            }
         }
     }
 }
@@ -195,7 +211,9 @@ impl Reader for Amqp {
             NACK => channel.confirm(arguments, Outcome::Refused, log),
             CLOSE_CHANNEL => {
                 channel.abandon(Outcome::Refused, log);
-                channel.waiting.drain(..).for_each(|(id, _)| log.answer(id, Outcome::Refused));
+                for (id, _) in channel.waiting.drain(..) {
+                    log.answer(id, Outcome::Refused);
+                }
             }
             _ => {
                 let method = if method == GET_EMPTY { (GET.0, GET.1 + 1) } else { method };

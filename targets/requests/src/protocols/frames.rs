@@ -38,7 +38,8 @@ impl Framing {
 }
 
 impl Frame {
-    /// Takes bytes from `data`, and returns the message if they complete it. It keeps `kept` bytes of the body.
+    /// Takes bytes from `data`, and returns the message if they complete it. It keeps `kept` bytes of the
+    /// body.
     pub fn read(&mut self, data: &mut &[u8], framing: Framing, kept: usize) -> Result<Option<Frame>, Switch> {
         if self.header.len() < framing.header {
             self.header.extend_from_slice(take(data, framing.header - self.header.len()));

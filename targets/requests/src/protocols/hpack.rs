@@ -1,6 +1,7 @@
 //! Reads the headers of HTTP/2 (RFC 7541), also from the middle of a connection.
 //!
-//! Indices count from the newest entry of the table. So each entry that was seen is found without the older ones, and without their sizes.
+//! Indices count from the newest entry of the table. So each entry that was seen is found without the older
+//! ones, and without their sizes.
 
 use httlib_huffman::{DecoderSpeed, decode};
 use std::collections::VecDeque;
@@ -76,13 +77,15 @@ fn take_number(block: &mut &[u8], bits: u8) -> Option<usize> {
     [0, 7, 14, 21].into_iter().find_map(|shift| {
         let byte = *block.split_off_first()?;
         number += usize::from(byte & 0x7f) << shift;
-        (byte < 0x80).then_some(number)
+        if byte < 0x80 { Some(number) } else { None }
     })
 }
 
 fn take_text(block: &mut &[u8]) -> Option<String> {
-    let (is_packed, length) = (*block.first()? >= 0x80, take_number(block, 7)?);
-    let (bytes, mut unpacked) = (block.split_off(..length)?, Vec::new());
+    let is_packed = *block.first()? >= 0x80;
+    let length = take_number(block, 7)?;
+    let bytes = block.split_off(..length)?;
+    let mut unpacked = Vec::new();
     let bytes = if is_packed {
         decode(bytes, &mut unpacked, DecoderSpeed::FourBits).ok().map(|()| &unpacked[..])?
     } else {

@@ -57,7 +57,11 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
     let line = String::from_utf8_lossy(&data[..end.unwrap_or(data.len())]);
     let is_long = end.is_none() && data.len() >= FULL_SEGMENT;
     let is_begun = line.split_once(" /").is_some_and(|(method, _)| is_method(method));
-    (request_of(line.trim_end()).is_some() || is_long && is_begun).then(|| Box::<Http>::default() as _)
+    if request_of(line.trim_end()).is_some() || is_long && is_begun {
+        Some(Box::<Http>::default() as _)
+    } else {
+        None
+    }
 }
 
 /// `CONNECT` only opens a tunnel.
@@ -73,10 +77,13 @@ fn request_of(line: &str) -> Option<Request> {
         None => target,
     };
 
-    let (path, purpose) =
-        (path.split('?').next()?, if is_among(READS, method) { Purpose::Read } else { Purpose::Write });
-    (is_method(method) && version.starts_with("HTTP/1."))
-        .then(|| Request::new(Protocol::Http, method, path, purpose))
+    let path = path.split('?').next()?;
+    let purpose = if is_among(READS, method) { Purpose::Read } else { Purpose::Write };
+    if is_method(method) && version.starts_with("HTTP/1.") {
+        Some(Request::new(Protocol::Http, method, path, purpose))
+    } else {
+        None
+    }
 }
 
 /// `is_whole` is whether the caller has sent all of the request.
@@ -95,7 +102,8 @@ pub(super) fn outcome(status: u16, is_whole: bool) -> Outcome {
 impl Message {
     /// Reads a line of the head. Returns whether that was its last.
     fn read_head(&mut self, data: &mut &[u8]) -> Result<bool, Switch> {
-        let (before, line) = (data.len(), self.line.read(data)?);
+        let before = data.len();
+        let line = self.line.read(data)?;
         self.length += before - data.len();
         let Some(line) = line else { return Ok(false) };
         if self.start.is_empty() {
@@ -160,7 +168,8 @@ impl Http {
             true => Part::Done,
             false => self.response.announced.unwrap_or(Part::Body(usize::MAX)),
         };
-        let (before, read) = (data.len(), self.response.read_body(data));
+        let before = data.len();
+        let read = self.response.read_body(data);
 
         log.events.push(Event::Replaceable(
             Form::Http1 { has_body: method != "HEAD" },
@@ -173,7 +182,8 @@ impl Http {
 
 impl Reader for Http {
     fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
-        let (before, is_head) = (*data, self.request.part == Part::Head);
+        let before = *data;
+        let is_head = self.request.part == Part::Head;
         if !is_head {
             self.request.read_body(data)?;
             self.request.content.write(&before[..before.len() - data.len()]);

@@ -1,7 +1,7 @@
 //! HTTP/2 without TLS (RFC 9113), and gRPC in it.
 //!
-//! The head of the final response shows the outcome of a request. A server of gRPC may send that head before it does anything, so
-//! there the trailers count.
+//! The head of the final response shows the outcome of a request. A server of gRPC may send that head before
+//! it does anything, so there the trailers count.
 
 use super::frames::{Frame, Framing, take};
 use super::hpack::{Header, Table};
@@ -25,7 +25,11 @@ const LONGEST_BLOCK: usize = 64 << 10;
 const FRAMES: Framing = Framing {
     header: 9,
     length: |header| {
-        (header[5] < 0x80).then(|| u32::from_be_bytes([0, header[0], header[1], header[2]]) as usize)
+        if header[5] < 0x80 {
+            Some(u32::from_be_bytes([0, header[0], header[1], header[2]]) as usize)
+        } else {
+            None
+        }
     },
 };
 
@@ -79,8 +83,11 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
         _ => false,
     };
     let preface = if data.starts_with(PREFACE) { PREFACE.len() } else { 0 };
-    (preface > 0 || is_open && FRAMES.fits(data))
-        .then(|| Box::new(Http2 { preface, ..Http2::default() }) as _)
+    if preface > 0 || is_open && FRAMES.fits(data) {
+        Some(Box::new(Http2 { preface, ..Http2::default() }) as _)
+    } else {
+        None
+    }
 }
 
 impl Message {
@@ -94,7 +101,8 @@ impl Direction {
         let Some(Frame { header, body, length, .. }) = self.frame.read(data, FRAMES, LONGEST_BLOCK)? else {
             return Ok(None);
         };
-        let (kind, flags) = (header[3], header[4]);
+        let kind = header[3];
+        let flags = header[4];
         let stream = u32::from_be_bytes([header[5], header[6], header[7], header[8]]);
         let new = Message { kind, stream, is_last: flags & END_STREAM != 0, headers: Vec::new(), length: 0 };
 
@@ -126,7 +134,8 @@ impl Open {
         let number = |name| message.header(name)?.parse::<u16>().ok();
         Some(match (message.kind, number("grpc-status"), number(":status")) {
             (RST_STREAM, ..) => Outcome::Unknown(Doubt::Failure),
-            // Resource exhausted, unimplemented, unavailable and unauthenticated; then cancelled and deadline exceeded.
+            // Resource exhausted, unimplemented, unavailable and unauthenticated; then cancelled and deadline
+            // exceeded.
             (HEADERS, Some(8 | 12 | 14 | 16), _) => Outcome::Refused,
             (HEADERS, Some(1 | 4), _) => Outcome::Unknown(Doubt::Failure),
             (HEADERS, Some(_), _) => Outcome::Executed,
@@ -143,7 +152,13 @@ impl Open {
     fn form(self, stream: u32) -> Option<Form> {
         match self.is_grpc? {
             true => Some(Form::Grpc { stream, has_head: self.has_head }),
-            false => (!self.has_head).then_some(Form::Http2 { stream, has_body: self.has_body }),
+            false => {
+                if !self.has_head {
+                    Some(Form::Http2 { stream, has_body: self.has_body })
+                } else {
+                    None
+                }
+            }
         }
     }
 }

@@ -1,6 +1,8 @@
-//! One state machine for each protocol. It reads both directions of a connection, and reports its requests and their outcomes.
+//! One state machine for each protocol. It reads both directions of a connection, and reports its requests
+//! and their outcomes.
 //!
-//! A fault may begin at any time, so each must also work from the first request that it sees on an open connection.
+//! A fault may begin at any time, so each must also work from the first request that it sees on an open
+//! connection.
 
 mod amqp;
 mod frames;
@@ -27,7 +29,8 @@ const FULL_SEGMENT: usize = 500;
 /// The number of a request on its connection.
 pub(super) type Id = u64;
 
-/// Follows a connection in one protocol. Each call takes at least one byte, and at most one message, from the front of `data`.
+/// Follows a connection in one protocol. Each call takes at least one byte, and at most one message, from the
+/// front of `data`.
 pub(super) trait Reader: Debug + Send + Duplicate {
     fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch>;
 
@@ -80,10 +83,12 @@ pub(super) enum Switch {
 /// What a reader has found.
 #[derive(Debug, Clone)]
 pub(super) enum Event {
-    /// The request of the next event can get a status in this form, in place of so many of the last bytes of the server.
+    /// The request of the next event can get a status in this form, in place of so many of the last bytes of
+    /// the server.
     Replaceable(Form, usize),
     Asked(Asked),
-    /// The last request of HTTP is complete: the digest of its content, and its bytes unless they are too many.
+    /// The last request of HTTP is complete: the digest of its content, and its bytes unless they are too
+    /// many.
     Whole(u64, Option<Vec<u8>>),
     Answered(Answered),
 }
@@ -95,8 +100,8 @@ pub(super) struct Asked {
     pub request: Request,
     /// Equal for requests with the same content; `None` if that is not known, or not yet.
     pub digest: Option<u64>,
-    /// Whether the server may be about to send something else that looks like the reply. Only what it sends before it gets the
-    /// request can be told apart.
+    /// Whether the server may be about to send something else that looks like the reply. Only what it sends
+    /// before it gets the request can be told apart.
     pub races: bool,
 }
 

@@ -1,6 +1,7 @@
 //! The protocol of MySQL and MariaDB ("Client/Server Protocol" in their manuals).
 //!
-//! A request is a statement of `COM_QUERY`, or the execution of a prepared one. Its outcome is certain at the end of its last result.
+//! A request is a statement of `COM_QUERY`, or the execution of a prepared one. Its outcome is certain at the
+//! end of its last result.
 
 use super::frames::{Frame, Framing};
 use super::tls::{Inner, Tls};
@@ -91,13 +92,19 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
         [low, high, 0, 1..=5, body @ ..] => usize::from(number(&[*low, *high])) == body.len(),
         _ => false,
     };
-    (is_known && PACKETS.fits(data))
-        .then(|| Box::new(MySql { is_greeted: data[3] == 1, ..MySql::default() }) as _)
+    if is_known && PACKETS.fits(data) {
+        Some(Box::new(MySql { is_greeted: data[3] == 1, ..MySql::default() }) as _)
+    } else {
+        None
+    }
 }
 
 pub(super) fn detect_greeting(data: &[u8]) -> Option<Box<dyn Reader>> {
     let is_greeting = matches!(data, [_, _, 0, 0, 10, b'0'..=b'9', ..]) && PACKETS.fits(data);
-    is_greeting.then(|| Box::new(MySql { is_greeted: true, ..MySql::default() }) as _)
+    if !is_greeting {
+        return None;
+    }
+    Some(Box::new(MySql { is_greeted: true, ..MySql::default() }) as _)
 }
 
 fn number(bytes: &[u8]) -> u16 {
@@ -119,7 +126,8 @@ impl MySql {
     fn ask(&mut self, packet: &Frame, log: &mut Log) {
         let Some((command, body)) = packet.body.split_first() else { return };
         let statements = |text| sql::statements(&MySqlDialect {}, text, packet.length > packet.body.len());
-        let (mut requests, mut prepares) = (Vec::new(), None);
+        let mut requests = Vec::new();
+        let mut prepares = None;
 
         match (*command, body) {
             // With query attributes, their number and that of their sets come first, and then their values.
@@ -140,7 +148,8 @@ impl MySql {
 
         let asked = requests.into_iter().enumerate().map(|(place, request)| {
             // The file of a LOAD comes later, so equal texts are no repetitions.
-            let (purpose, is_whole) = (request.purpose, request.verb != "LOAD");
+            let purpose = request.purpose;
+            let is_whole = request.verb != "LOAD";
             (log.ask(request, is_whole.then(|| digest((packet.digest(), place)))), purpose)
         });
         self.waiting.push_back(Command { sequence: 1, asked: asked.collect(), prepares });
@@ -171,7 +180,8 @@ impl MySql {
                 return None;
             }
 
-            // A caller gets either an EOF after the columns and one after the rows, or only an OK after the rows.
+            // A caller gets either an EOF after the columns and one after the rows, or only an OK after the
+            // rows.
             ([0xfe, _, _, low, high], true) => {
                 let status = number(&[*low, *high]);
                 let is_last = std::mem::replace(&mut reply.has_columns, true) || status & CURSOR_EXISTS != 0;
@@ -181,7 +191,7 @@ impl MySql {
             (_, true) => return None,
         };
         (reply.has_rows, reply.results) = (false, reply.results + 1);
-        (status & MORE_RESULTS == 0).then_some(Outcome::Executed)
+        if status & MORE_RESULTS == 0 { Some(Outcome::Executed) } else { None }
     }
 }
 

@@ -1,7 +1,8 @@
 //! The protocol of PostgreSQL, version 3 ("Frontend/Backend Protocol" in its manual).
 //!
-//! A request is a statement of a Query, or an Execute. Its outcome is certain at the next ReadyForQuery, because an implicit
-//! transaction ends only then. So a login, a Parse, the start of a COPY, notices and rows are no replies.
+//! A request is a statement of a Query, or an Execute. Its outcome is certain at the next ReadyForQuery,
+//! because an implicit transaction ends only then. So a login, a Parse, the start of a COPY, notices and rows
+//! are no replies.
 
 use super::frames::{Frame, Framing, take};
 use super::tls::{Inner, Tls};
@@ -36,13 +37,15 @@ struct Postgres {
     phase: Phase,
     of_caller: Frame,
     of_server: Frame,
-    /// The prepared statements and the portals by their names, with the digests of their texts and values. An empty one has no request.
+    /// The prepared statements and the portals by their names, with the digests of their texts and values. An
+    /// empty one has no request.
     statements: BTreeMap<Vec<u8>, (Option<Request>, u64)>,
     portals: BTreeMap<Vec<u8>, (Option<Request>, u64)>,
     waiting: VecDeque<Waiting>,
     /// The executions that have completed since the last ReadyForQuery.
     completed: Vec<(Answered, Purpose)>,
-    /// Whether the server has completed a statement, and whether one has failed, since the last ReadyForQuery.
+    /// Whether the server has completed a statement, and whether one has failed, since the last
+    /// ReadyForQuery.
     has_progress: bool,
     has_failed: bool,
     /// The last request before a Flush.
@@ -62,7 +65,8 @@ enum Phase {
 /// A message of the caller that the server has yet to answer.
 #[derive(Debug, Clone)]
 enum Waiting {
-    /// A Query with its statements; without any, also a Sync or a login. The server answers it with ReadyForQuery.
+    /// A Query with its statements; without any, also a Sync or a login. The server answers it with
+    /// ReadyForQuery.
     Ready(Vec<(Id, Request)>),
     Execute(Option<(Id, Request)>),
 }
@@ -90,7 +94,8 @@ fn remember<V>(names: &mut BTreeMap<Vec<u8>, V>, name: &[u8], value: V) {
     names.insert(name.to_vec(), value);
 }
 
-/// Returns whether the tag of a completed statement shows that the server has undone the transaction that it was to commit.
+/// Returns whether the tag of a completed statement shows that the server has undone the transaction that it
+/// was to commit.
 fn is_undone(request: &Request, tag: &str) -> bool {
     tag == "ROLLBACK" && is_among("COMMIT END", &request.verb)
 }
@@ -98,7 +103,8 @@ fn is_undone(request: &Request, tag: &str) -> bool {
 impl Postgres {
     fn ask(&mut self, message: &Frame, log: &mut Log) {
         let mut texts = message.body.split(|byte| *byte == 0);
-        let (first, second) = (texts.next().unwrap_or_default(), texts.next().unwrap_or_default());
+        let first = texts.next().unwrap_or_default();
+        let second = texts.next().unwrap_or_default();
         let statements = |text: &[u8]| {
             let is_cut = message.length > message.body.len() && !message.body.ends_with(&[0]);
             sql::statements(&PostgreSqlDialect {}, text, is_cut && message.body.ends_with(text))
@@ -172,7 +178,9 @@ impl Postgres {
             match waiting {
                 Waiting::Ready(all) => return all.into_iter().for_each(|(id, _)| log.answer(id, outcome)),
                 Waiting::Execute(skipped) => {
-                    skipped.into_iter().for_each(|(id, _)| log.answer(id, Outcome::Refused))
+                    for (id, _) in skipped {
+                        log.answer(id, Outcome::Refused);
+                    }
                 }
             }
         }

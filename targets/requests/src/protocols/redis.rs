@@ -1,4 +1,5 @@
-//! The protocol of Redis, RESP2 and RESP3. Each command has one reply, in order. One in a transaction is executed only at `EXEC`.
+//! The protocol of Redis, RESP2 and RESP3. Each command has one reply, in order. One in a transaction is
+//! executed only at `EXEC`.
 
 use super::frames::{Line, take};
 use super::{Id, Log, Reader, Switch, is_among};
@@ -46,13 +47,14 @@ struct Value {
 
 pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
     let end = data.windows(2).position(|pair| pair == b"\r\n")?;
-    let (line, rest) = (str::from_utf8(&data[..end]).ok()?, &data[end + 2..]);
+    let line = str::from_utf8(&data[..end]).ok()?;
+    let rest = &data[end + 2..];
 
     let is_array =
         line.strip_prefix('*').is_some_and(|count| count.parse::<u32>().is_ok()) && rest.starts_with(b"$");
     let verb = line.split(' ').next()?;
     let is_inline = rest.is_empty() && is_word(verb) && verb == verb.to_ascii_uppercase();
-    (is_array || is_inline).then(|| Box::<Redis>::default() as _)
+    if is_array || is_inline { Some(Box::<Redis>::default() as _) } else { None }
 }
 
 fn is_word(text: &str) -> bool {
@@ -61,7 +63,8 @@ fn is_word(text: &str) -> bool {
 }
 
 impl Value {
-    /// Takes a line or a string from `data`, and returns the value if that completes it. A caller may send a bare line.
+    /// Takes a line or a string from `data`, and returns the value if that completes it. A caller may send a
+    /// bare line.
     fn read(&mut self, data: &mut &[u8], is_of_caller: bool) -> Result<Option<Value>, Switch> {
         if self.bytes > 0 {
             let part = take(data, self.bytes);
@@ -166,7 +169,9 @@ impl Reader for Redis {
 
         if is_among("EXEC DISCARD RESET", &verb) {
             let outcome = if is_among("EXEC", &verb) { outcome } else { Outcome::Refused };
-            self.queued.drain(..).for_each(|queued| log.answer(queued, outcome));
+            for queued in self.queued.drain(..) {
+                log.answer(queued, outcome);
+            }
         }
         log.answer(id, outcome);
         Ok(())

@@ -19,7 +19,8 @@ const LOGIN_SETTINGS: &str = "NAMES AUTOCOMMIT CHARACTER application_name client
 /// The words that may stand before the name of a table.
 const MODIFIERS: &str = "ONLY IGNORE LOW_PRIORITY TABLE LATERAL OUTFILE DUMPFILE TEMP TEMPORARY UNLOGGED";
 
-/// Returns the request for a statement whose text is not known, because it was prepared before the fault began.
+/// Returns the request for a statement whose text is not known, because it was prepared before the fault
+/// began.
 pub(super) fn prepared() -> Request {
     Request::new(Protocol::Sql, "EXECUTE", "", Purpose::Unknown)
 }
@@ -31,7 +32,8 @@ pub(super) fn unreadable() -> Request {
 
 /// Returns a request for each statement. `is_cut` is whether the text goes on.
 pub(super) fn statements(dialect: &dyn Dialect, text: &[u8], is_cut: bool) -> Vec<Request> {
-    let (text, mut spans) = (String::from_utf8_lossy(text), Vec::new());
+    let text = String::from_utf8_lossy(text);
+    let mut spans = Vec::new();
     let is_read = Tokenizer::new(dialect, &text)
         .with_unescape(false)
         .tokenize_with_location_into_buf(&mut spans)
@@ -39,14 +41,18 @@ pub(super) fn statements(dialect: &dyn Dialect, text: &[u8], is_cut: bool) -> Ve
     let tokens = spans.into_iter().map(|it| it.token).filter(|it| !matches!(it, Token::Whitespace(_)));
     let tokens = Vec::from_iter(tokens);
 
-    let (mut requests, mut rest, mut is_ambiguous) = (Vec::new(), &tokens[..], false);
+    let mut requests = Vec::new();
+    let mut rest = &tokens[..];
+    let mut is_ambiguous = false;
     while !rest.is_empty() {
         let (statement, later) = rest.split_at(end_of_statement(rest));
         let trusted =
             if is_ambiguous { 0 } else { statement.iter().take_while(|it| !depends_on_mode(it)).count() };
         is_ambiguous |= trusted < statement.len();
 
-        requests.extend((!statement.is_empty()).then(|| request(statement, &statement[..trusted])));
+        if !statement.is_empty() {
+            requests.push(request(statement, &statement[..trusted]));
+        }
         rest = later.get(1..).unwrap_or_default();
     }
 
@@ -61,7 +67,8 @@ pub(super) fn statements(dialect: &dyn Dialect, text: &[u8], is_cut: bool) -> Ve
     requests
 }
 
-/// Returns whether the end of a string depends on a setting for backslashes, or on a character set. Later words may be values.
+/// Returns whether the end of a string depends on a setting for backslashes, or on a character set. Later
+/// words may be values.
 fn depends_on_mode(token: &Token) -> bool {
     let (Token::SingleQuotedString(text)
     | Token::DoubleQuotedString(text)
@@ -93,7 +100,8 @@ fn outermost(tokens: &[Token]) -> impl Iterator<Item = usize> {
     })
 }
 
-/// Returns the number of tokens in the first statement. The statements in the body of a routine are part of it.
+/// Returns the number of tokens in the first statement. The statements in the body of a routine are part of
+/// it.
 fn end_of_statement(tokens: &[Token]) -> usize {
     let end = outermost(tokens).find(|place| tokens[*place] == Token::SemiColon).unwrap_or(tokens.len());
     let has_body = is(tokens.first(), "CREATE") && tokens[..end].iter().any(|token| is(Some(token), "BEGIN"));
@@ -157,7 +165,7 @@ mod tests {
             Purpose::Write => format!("{it}!"),
             Purpose::Unknown => format!("{it}?"),
         };
-        Vec::from_iter(statements(dialect, text.as_bytes(), false).iter().map(mark)).join(", ")
+        statements(dialect, text.as_bytes(), false).iter().map(mark).collect::<Vec<_>>().join(", ")
     }
 
     #[test]
@@ -205,7 +213,7 @@ mod tests {
         for _ in 0..tiers::scaled(2_000, 200_000) {
             let escapes = rng.coin(0.5);
             let mut value = || {
-                let text = String::from_iter((0..rng.below(7)).map(|_| *rng.pick(&pieces).unwrap()));
+                let text: String = (0..rng.below(7)).map(|_| *rng.pick(&pieces).unwrap()).collect();
                 if escapes {
                     text.replace('\\', "\\\\").replace('\'', "\\'")
                 } else {

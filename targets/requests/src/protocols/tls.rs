@@ -1,6 +1,7 @@
 //! TLS 1.2 and 1.3 (RFC 5246, RFC 8446), of which only the hellos and the lengths of records can be read.
 //!
-//! After the handshake, a request is what the caller sends after the server has sent something. That is certain only for HTTP/1.1.
+//! After the handshake, a request is what the caller sends after the server has sent something. That is
+//! certain only for HTTP/1.1.
 
 use super::frames::{Frame, Framing, take_short};
 use super::{Id, Log, Reader, Switch};
@@ -23,7 +24,8 @@ const FINISHED: [usize; 2] = [36 + OVERHEAD, 52 + OVERHEAD];
 /// The session tickets of a connection differ in length by at most one block of their cipher.
 const TICKET_TOLERANCE: usize = 16;
 const CONTINUE: &str = "HTTP/1.1 100 Continue\r\n\r\n";
-/// PostgreSQL ends a login with its settings, which are longer than any challenge. It takes at most so many round trips.
+/// PostgreSQL ends a login with its settings, which are longer than any challenge. It takes at most so many
+/// round trips.
 const LONGEST_CHALLENGE: usize = 200;
 const LONGEST_LOGIN: u8 = 3;
 
@@ -52,7 +54,8 @@ pub(super) struct Tls {
     inner: Inner,
     /// By how much a record is longer than its content; `None` if that is unknown or varies.
     overhead: Option<usize>,
-    /// How many encrypted records of its handshake the caller has sent, until it has ended. Only TLS 1.3 has such.
+    /// How many encrypted records of its handshake the caller has sent, until it has ended. Only TLS 1.3 has
+    /// such.
     handshake: Option<u8>,
     /// The lengths of the session tickets, until the first reply. Only TLS 1.3 disguises them.
     tickets: Option<Vec<usize>>,
@@ -64,7 +67,7 @@ pub(super) struct Tls {
 }
 
 pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
-    (data.len() > 5 && RECORDS.fits(data)).then(|| Box::<Tls>::default() as _)
+    if data.len() > 5 && RECORDS.fits(data) { Some(Box::<Tls>::default() as _) } else { None }
 }
 
 fn take_number(data: &mut &[u8]) -> Option<u16> {
@@ -149,7 +152,8 @@ impl Tls {
         }
     }
 
-    /// Returns whether an encrypted record of the caller belongs to its handshake. `later` follows it in its segment.
+    /// Returns whether an encrypted record of the caller belongs to its handshake. `later` follows it in its
+    /// segment.
     fn is_handshake(&mut self, length: usize, later: &[u8]) -> bool {
         let Some(earlier) = self.handshake.take() else { return false };
         if FINISHED.contains(&length) {

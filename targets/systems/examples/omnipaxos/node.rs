@@ -1,4 +1,5 @@
-//! `omnipaxos-node ID SNAPSHOTS IP...` serves sets of numbers. `POST /KEY/VALUE` adds one, and `GET /KEY` reads a set.
+//! `omnipaxos-node ID SNAPSHOTS IP...` serves sets of numbers. `POST /KEY/VALUE` adds one, and `GET /KEY`
+//! reads a set.
 //!
 //! Reads go through the log too, and each request is answered when the node has applied its entry.
 

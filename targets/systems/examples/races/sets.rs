@@ -1,4 +1,5 @@
-//! Sets with a log, group commits and checkpoints. Build it with `rustc -g --edition 2024 sets.rs`; sets.toml describes it.
+//! Sets with a log, group commits and checkpoints. Build it with `rustc -g --edition 2024 sets.rs`; sets.toml
+//! describes it.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};

@@ -1,4 +1,5 @@
-//! `serve-store STORE IP:PORT DIRECTORY PADDING` serves an embedded store as `serve.py` does, and makes each write durable before it replies.
+//! `serve-store STORE IP:PORT DIRECTORY PADDING` serves an embedded store as `serve.py` does, and makes each
+//! write durable before it replies.
 
 use redb::ReadableDatabase;
 use std::error::Error;

@@ -14,7 +14,8 @@ pub(super) fn tested_settings(value: &DeValue<'_>) -> BTreeSet<String> {
     }
 }
 
-/// Returns what stands between `{{` and `}}`, or between `{%` and `%}`. The text around it may be a script with conditions of its own.
+/// Returns what stands between `{{` and `}}`, or between `{%` and `%}`. The text around it may be a script
+/// with conditions of its own.
 fn expressions(template: &str) -> impl Iterator<Item = &str> {
     [("{{", "}}"), ("{%", "%}")].into_iter().flat_map(|(open, close)| {
         template.split(open).skip(1).filter_map(move |rest| Some(rest.split_once(close)?.0))
@@ -36,7 +37,8 @@ fn tested_by(expression: &str) -> Vec<String> {
 }
 
 impl Description {
-    /// Returns the new value of a setting. If it is a boolean that a condition tests, it must stay one: every word would be true.
+    /// Returns the new value of a setting. If it is a boolean that a condition tests, it must stay one: every
+    /// word would be true.
     pub(crate) fn for_condition(
         &self,
         key: &str,

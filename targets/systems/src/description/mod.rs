@@ -1,5 +1,5 @@
-//! The definition of a system, parsed once: how to run its nodes, how clients reach them, and what it guarantees.
-//! `docs/reference/definitions.md` describes the format.
+//! The definition of a system, parsed once: how to run its nodes, how clients reach them, and what it
+//! guarantees. `docs/reference/definitions.md` describes the format.
 //!
 //! A new key is a field of [`Description`] or of one of its sections, and its check in `validate.rs`.
 
@@ -40,10 +40,11 @@ pub struct Description {
     /// The number of nodes in a test, unless the command line sets another one.
     #[serde(default = "three", deserialize_with = "typed::number")]
     pub nodes: u16,
-    /// The container image with the system's programs, unless `--image` names another one; `None` if there is no default.
+    /// The container image with the system's programs, unless `--image` names another one; `None` if there is
+    /// no default.
     pub image: Option<String>,
-    /// The settings of the system, by name, with their default values. The texts of the definition use them as variables, and
-    /// the command line can change them.
+    /// The settings of the system, by name, with their default values. The texts of the definition use them
+    /// as variables, and the command line can change them.
     #[serde(default)]
     pub settings: BTreeMap<String, serde_json::Value>,
     /// The processes of each node, in the order in which they are started.
@@ -89,7 +90,8 @@ pub struct Description {
     #[serde(default, rename = "scenario")]
     pub scenarios: Vec<scenario::Scenario>,
 
-    /// The directory of the definition's file, in which commands are run; `None` for definitions that are part of the program.
+    /// The directory of the definition's file, in which commands are run; `None` for definitions that are
+    /// part of the program.
     #[serde(skip)]
     pub home: Option<PathBuf>,
     /// The text of the definition, as it was written.
@@ -117,17 +119,20 @@ impl Description {
         &self.application
     }
 
-    /// Returns whether the text has a section `[guarantees]`. If not, the tolerated faults are only a default.
+    /// Returns whether the text has a section `[guarantees]`. If not, the tolerated faults are only a
+    /// default.
     pub fn has_guarantees(&self) -> bool {
         self.written.contains("guarantees")
     }
 
-    /// Returns whether its roles are services of a Compose file or workloads of Kubernetes, whose processes it does not describe.
+    /// Returns whether its roles are services of a Compose file or workloads of Kubernetes, whose processes
+    /// it does not describe.
     pub fn has_containers(&self) -> bool {
         self.compose.is_some() || self.manifests.is_some()
     }
 
-    /// Returns the directories that nodes in the simulator share with this machine, apart from that of the definition.
+    /// Returns the directories that nodes in the simulator share with this machine, apart from that of the
+    /// definition.
     pub fn shared_directories(&self) -> Vec<PathBuf> {
         self.cluster.shared.iter().map(|path| self.home.clone().unwrap_or_default().join(path)).collect()
     }
@@ -142,8 +147,8 @@ impl Description {
         self.source[..value.span().start].matches('\n').count() + 1
     }
 
-    /// Returns the sections `[workloads.NAME]` as the type that generates their operations, which this crate does not know.
-    /// These are either the workloads for any API, or the others.
+    /// Returns the sections `[workloads.NAME]` as the type that generates their operations, which this crate
+    /// does not know. These are either the workloads for any API, or the others.
     ///
     /// # Errors
     /// If one does not fit that type: where, and why.
@@ -175,9 +180,9 @@ impl Description {
         self.processes.iter().any(|process| process.unit.is_some())
     }
 
-    /// Returns the commands of all processes, probes, client programs and checks, each as a program and its arguments. They show which
-    /// programs a virtual machine needs. A shell script among the files of a process counts as the command `sh` with the text
-    /// of the script. Every text may contain variables.
+    /// Returns the commands of all processes, probes, client programs and checks, each as a program and its
+    /// arguments. They show which programs a virtual machine needs. A shell script among the files of a
+    /// process counts as the command `sh` with the text of the script. Every text may contain variables.
     pub fn commands(&self) -> Vec<Vec<String>> {
         let probes = self.processes.iter().filter_map(|process| process.ready.as_ref());
         let probes = probes.chain(&self.cluster.leader).filter_map(|probe| probe.command.clone());

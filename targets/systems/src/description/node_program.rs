@@ -1,4 +1,5 @@
-//! Programs that speak Maelstrom's protocol as systems: the definition that stands for one, and what such definitions share.
+//! Programs that speak Maelstrom's protocol as systems: the definition that stands for one, and what such
+//! definitions share.
 
 use super::Description;
 use super::sections::{ClientDefinition, Process};
@@ -26,7 +27,8 @@ names = []
 topology = "grid"
 "#;
 
-/// Returns whether a file is a program: an executable for Linux, or a script that is no TOML. A script without `#!` must be executable.
+/// Returns whether a file is a program: an executable for Linux, or a script that is no TOML. A script
+/// without `#!` must be executable.
 fn is_program(path: &Path) -> bool {
     let mut head = Vec::new();
     let is_read =

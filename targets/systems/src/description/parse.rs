@@ -21,7 +21,8 @@ impl Description {
     /// Reads a definition from a file. A program stands for one whose nodes speak Maelstrom's protocol.
     ///
     /// # Errors
-    /// If the file cannot be read, or is not a valid definition. The error says where the mistake is and what is expected.
+    /// If the file cannot be read, or is not a valid definition. The error says where the mistake is and what
+    /// is expected.
     pub fn read(path: &Path) -> Result<Description, HarnessError> {
         let failed = |why: String| {
             let advice = "docs/reference/definitions.md describes definitions.";
@@ -43,7 +44,8 @@ impl Description {
         Description::parse(&text, home).map_err(|why| failed(with_line(why, &text)))
     }
 
-    /// Parses and checks the text of a definition. `home` is the directory of its file; `None` if it is part of the program.
+    /// Parses and checks the text of a definition. `home` is the directory of its file; `None` if it is part
+    /// of the program.
     ///
     /// # Errors
     /// If the text is not a valid definition. The error says where the mistake is and what is expected.
@@ -57,7 +59,8 @@ impl Description {
 
     /// Parses a text, and fills in the processes and defaults that it need not write.
     pub(crate) fn unchecked(text: &str) -> Result<Description, String> {
-        // The parser keeps the line ends of the file in texts of several lines, and a shell takes CR for part of a word.
+        // The parser keeps the line ends of the file in texts of several lines, and a shell takes CR for part
+        // of a word.
         let mut description = deserialize(&text.replace("\r\n", "\n"))?;
 
         if description.has_containers() {
@@ -81,7 +84,8 @@ impl Description {
         Ok(description)
     }
 
-    /// Adds a process for each service of the Compose file, or each workload. It is never started, and only has the port for clients.
+    /// Adds a process for each service of the Compose file, or each workload. It is never started, and only
+    /// has the port for clients.
     fn add_services(&mut self) -> Result<(), String> {
         let (key, roles, role) = match (&self.compose, &self.manifests) {
             (Some(_), Some(_)) => {
@@ -162,7 +166,8 @@ fn deserialize(text: &str) -> Result<Description, String> {
     Ok(Description { source: text.to_owned(), written, tested_settings, ..description })
 }
 
-/// Gives a process with `use` the `name` that all processes need, after checking that it says only where and when it runs.
+/// Gives a process with `use` the `name` that all processes need, after checking that it says only where and
+/// when it runs.
 fn name_after_use(process: &mut DeTable<'_>) -> Result<(), String> {
     let Some(used) = process.get("use").cloned() else { return Ok(()) };
 
@@ -193,7 +198,8 @@ fn shipped_part(name: &str) -> Result<Description, String> {
     Ok(part)
 }
 
-/// Adds the line to an error that lacks it, if only one line of the file has the first text that the error quotes.
+/// Adds the line to an error that lacks it, if only one line of the file has the first text that the error
+/// quotes.
 fn with_line(why: String, text: &str) -> String {
     let quoted =
         why.split('"').nth(1).and_then(|it| it.split(['…', '\\']).next()).filter(|it| !it.is_empty());

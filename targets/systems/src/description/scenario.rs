@@ -1,4 +1,5 @@
-//! The sections `[[scenario]]` of a definition: each is one promise of the system, with the settings, the load and the faults that test it.
+//! The sections `[[scenario]]` of a definition: each is one promise of the system, with the settings, the
+//! load and the faults that test it.
 
 use super::Description;
 use crate::ranges::SettingRange;
@@ -54,7 +55,8 @@ impl Description {
         self.scenarios.iter().find(|scenario| scenario.name == name)
     }
 
-    /// Returns whether a check or a fault applies that names these scenarios. One that names none always does.
+    /// Returns whether a check or a fault applies that names these scenarios. One that names none always
+    /// does.
     pub fn is_in(&self, scenarios: &[String]) -> bool {
         scenarios.is_empty() || self.scenario().is_some_and(|scenario| scenarios.contains(&scenario.name))
     }

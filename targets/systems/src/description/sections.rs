@@ -1,4 +1,5 @@
-//! The sections of a definition. Users of the library can read their public fields, but cannot name these types, so they may grow.
+//! The sections of a definition. Users of the library can read their public fields, but cannot name these
+//! types, so they may grow.
 
 use crate::application::Balance;
 use crate::probe::Probe;
@@ -10,13 +11,15 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use toml::Spanned;
 
-/// One process of a node, as the section `[[process]]` of a definition describes it. Every text may contain variables.
+/// One process of a node, as the section `[[process]]` of a definition describes it. Every text may contain
+/// variables.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Process {
     /// The name of the process in messages.
     pub name: String,
-    /// The program and arguments to run once on each node, before the first start of the process; empty if there is none.
+    /// The program and arguments to run once on each node, before the first start of the process; empty if
+    /// there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<String>,
     /// The command that runs the process. It must stay in the foreground. Empty if `unit` is set.
@@ -37,13 +40,15 @@ pub struct Process {
     /// The user that runs the process if this program runs as root; `None` for the same user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// The ports on which the process listens, by name. They are the same on all nodes, which have different IP addresses.
+    /// The ports on which the process listens, by name. They are the same on all nodes, which have different
+    /// IP addresses.
     #[serde(default, deserialize_with = "typed::ports")]
     pub ports: BTreeMap<String, u16>,
     /// Files to write into the node's directory before its first start: their names and texts.
     #[serde(default)]
     pub files: BTreeMap<String, String>,
-    /// The check that succeeds when the process is ready. By default, each of its ports must accept connections.
+    /// The check that succeeds when the process is ready. By default, each of its ports must accept
+    /// connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<Probe>,
     /// The working directory of its commands; `None` for the directory of the definition.
@@ -100,8 +105,8 @@ pub struct ClusterDefinition {
     pub(crate) simulate_image: bool,
 }
 
-/// The section `[members]` of a definition: how to read the members of the running cluster, and how to add and remove one.
-/// Either a driver does that, or commands of the user.
+/// The section `[members]` of a definition: how to read the members of the running cluster, and how to add
+/// and remove one. Either a driver does that, or commands of the user.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MembersDefinition {
@@ -160,9 +165,14 @@ impl MembersDefinition {
         if let Some((name, _)) = commands.iter().find(is_empty) {
             return Err(format!("the program in `{name}` is empty"));
         }
-        list.iter().try_for_each(|text| variables.render(text).map(drop))?;
+        for text in list.iter() {
+            variables.render(text).map(drop)?;
+        }
         let mut texts = add.iter().chain(remove).chain(peer_url);
-        texts.try_for_each(|text| variables.render_for(text, Some(&variables.node)).map(drop))
+        for text in texts {
+            variables.render_for(text, Some(&variables.node)).map(drop)?;
+        }
+        Ok(())
     }
 }
 
@@ -195,7 +205,8 @@ pub struct Guarantees {
     /// The faults under which the guarantees hold, with names as for `--nemesis`.
     #[serde(default)]
     pub faults: Vec<String>,
-    /// The consistency model to check, for each workload that the system supports: `register` → `linearizable`.
+    /// The consistency model to check, for each workload that the system supports: `register` →
+    /// `linearizable`.
     #[serde(flatten, deserialize_with = "typed::levels")]
     pub workloads: BTreeMap<String, String>,
 }
@@ -235,8 +246,8 @@ impl Files {
     }
 }
 
-/// A section `[workloads.NAME]`. This crate needs only the names of operations and arguments, and keeps the values for
-/// [`Description::workloads`](super::Description::workloads).
+/// A section `[workloads.NAME]`. This crate needs only the names of operations and arguments, and keeps the
+/// values for [`Description::workloads`](super::Description::workloads).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct WorkloadSection {
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -52,7 +52,8 @@ fn zookeeper_does_not_limit_the_clients() {
 
 #[test]
 fn a_single_node_of_nats_or_zookeeper_does_not_wait_for_others() {
-    let (nats, zookeeper) = (shipped("nats"), shipped("zookeeper"));
+    let nats = shipped("nats");
+    let zookeeper = shipped("zookeeper");
     let leader = zookeeper.cluster.leader.as_ref().and_then(|probe| probe.contains.as_ref()).unwrap();
     for (count, has_cluster, mode) in [(1, false, "Mode: standalone"), (3, true, "Mode: leader")] {
         let configuration = render(&nats, count, &nats.processes[0].files["nats.conf"]);

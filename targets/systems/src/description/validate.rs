@@ -8,8 +8,8 @@ use nix::sys::signal::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Description {
-    /// Derives the application and the number of nodes from the other fields, and checks everything. A setting that changes the
-    /// size of a role needs this again.
+    /// Derives the application and the number of nodes from the other fields, and checks everything. A
+    /// setting that changes the size of a role needs this again.
     pub(crate) fn checked(mut self) -> Result<Description, String> {
         self.application = Application::of(&self)?;
 
@@ -58,7 +58,8 @@ impl Description {
 
     /// Checks that the processes of each node fit together, and that clients can reach a node.
     fn check_nodes(&self) -> Result<(), String> {
-        let (application, nodes) = (&self.application, NodeId::all(self.nodes));
+        let application = &self.application;
+        let nodes = NodeId::all(self.nodes);
         for node in &nodes {
             let processes = self.processes_of(*node);
             let serves_clients = application.has_client && application.serves_clients(*node);
@@ -72,8 +73,8 @@ impl Description {
         Ok(())
     }
 
-    /// Checks all texts with the values of an imaginary cluster, so that a misspelt variable is found before anything
-    /// is started.
+    /// Checks all texts with the values of an imaginary cluster, so that a misspelt variable is found before
+    /// anything is started.
     fn check_texts(&self) -> Result<(), String> {
         let application = &self.application;
         for variables in self.imaginary_variables() {
@@ -126,7 +127,8 @@ fn check_process(process: &Process) -> Result<(), String> {
 
 /// Checks that no process of a node has the name of another one, or replaces its files.
 fn check_names(processes: &[Process]) -> Result<(), String> {
-    let (mut names, mut files) = (BTreeSet::new(), BTreeMap::new());
+    let mut names = BTreeSet::new();
+    let mut files = BTreeMap::new();
     for process in processes {
         let name = &process.name;
         if name.contains(['/', '\0']) || name.len() > 200 {

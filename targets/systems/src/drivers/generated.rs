@@ -1,4 +1,5 @@
-//! The calls of a workload for any API. They contain their requests, and their results are the unjudged answers.
+//! The calls of a workload for any API. They contain their requests, and their results are the unjudged
+//! answers.
 
 use super::ClientEndpoint;
 use history::{Call, Outcome, Reply, UnknownReason};
@@ -30,8 +31,8 @@ impl Generated {
 
         let texts = [&mut request.line, &mut request.body].into_iter().chain(request.headers.values_mut());
         for text in texts.filter(|it| it.contains("${")) {
-            let (quoted, password) =
-                (json!(password.unwrap_or_default()).to_string(), password.unwrap_or_default());
+            let quoted = json!(password.unwrap_or_default()).to_string();
+            let password = password.unwrap_or_default();
             *text = text
                 .replace("${node}", &node.address.to_string())
                 .replace("${ip}", &node.address.ip().to_string());
@@ -41,7 +42,8 @@ impl Generated {
     }
 }
 
-/// Returns the outcome for an answer. Links in it get a symbol for the node, so that replicas can be compared.
+/// Returns the outcome for an answer. Links in it get a symbol for the node, so that replicas can be
+/// compared.
 pub fn answered(node: &ClientEndpoint, status: u16, body: &str, cookie: Option<&String>) -> Outcome {
     if body.len() > MAX_ANSWER {
         return Outcome::Unknown(UnknownReason::Other(format!(

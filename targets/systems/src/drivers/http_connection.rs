@@ -34,7 +34,8 @@ pub struct Request {
 pub struct Response {
     /// The status, such as 200.
     pub status: u16,
-    /// The headers, by their names in lower case. `cookie` has all cookies that it sets, as a request would return them.
+    /// The headers, by their names in lower case. `cookie` has all cookies that it sets, as a request would
+    /// return them.
     pub headers: BTreeMap<String, String>,
     /// The body.
     pub text: String,
@@ -45,11 +46,12 @@ pub struct Response {
 }
 
 impl Response {
-    /// Creates a response. Unless `has_length`, the end of the connection ended the body, as it also does if the server is killed.
-    /// Then only the body itself can show that it is complete: `4` may be the beginning of `41`.
+    /// Creates a response. Unless `has_length`, the end of the connection ended the body, as it also does if
+    /// the server is killed. Then only the body itself can show that it is complete: `4` may be the beginning
+    /// of `41`.
     pub fn new(status: u16, headers: BTreeMap<String, String>, body: &[u8], has_length: bool) -> Response {
-        let (text, json) =
-            (String::from_utf8_lossy(body).into_owned(), serde_json::from_slice::<Json>(body).ok());
+        let text = String::from_utf8_lossy(body).into_owned();
+        let json = serde_json::from_slice::<Json>(body).ok();
         let has_end = match &json {
             Some(Json::Number(_)) => text.ends_with('\n'),
             Some(_) => true,
@@ -94,8 +96,8 @@ impl HttpConnection {
     /// Sends a request, and returns the response.
     ///
     /// # Errors
-    /// `NotConnected` if the connection was closed before: then nothing was sent. If the connection fails later, or the
-    /// response is longer than 64 MiB, the server may have executed the request.
+    /// `NotConnected` if the connection was closed before: then nothing was sent. If the connection fails
+    /// later, or the response is longer than 64 MiB, the server may have executed the request.
     pub async fn send(&mut self, request: Request) -> io::Result<Response> {
         self.requests.ready().await.map_err(|error| io::Error::new(io::ErrorKind::NotConnected, error))?;
         let Request { method, path, headers, body } = request;
@@ -107,7 +109,8 @@ impl HttpConnection {
         let (head, body) = self.requests.send_request(request).await.map_err(io::Error::other)?.into_parts();
         let has_length = body.size_hint().exact().is_some() || head.headers.contains_key(TRANSFER_ENCODING);
         let body = read_body(body, has_length).await?;
-        // Some servers close the connection after each response. Then `is_open` must not return true any more.
+        // Some servers close the connection after each response. Then `is_open` must not return true any
+        // more.
         let _closed = self.requests.ready().await;
         let headers = head.headers.iter();
         let headers =
@@ -145,7 +148,8 @@ async fn read_body(body: Incoming, has_length: bool) -> io::Result<Vec<u8>> {
         let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
         cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof)
     };
-    let (mut body, mut bytes) = (Limited::new(body, MAX_RESPONSE), Vec::new());
+    let mut body = Limited::new(body, MAX_RESPONSE);
+    let mut bytes = Vec::new();
     while let Some(frame) = body.frame().await {
         match frame {
             Ok(frame) => bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),

@@ -17,8 +17,8 @@ use tokio::time::{sleep, timeout};
 /// The client of every connection.
 pub const PROCESS: ProcessId = ProcessId(0);
 
-/// Returns the outcome of a call to a server that sends `greeting` to its client, and then one of `responses` whenever it
-/// receives something. After the last one it closes its side of the connection.
+/// Returns the outcome of a call to a server that sends `greeting` to its client, and then one of `responses`
+/// whenever it receives something. After the last one it closes its side of the connection.
 pub async fn call(driver: &dyn Driver, greeting: &[u8], responses: &[Vec<u8>], call: &Call) -> Outcome {
     call_and_keep(driver, greeting, responses, call).await.0
 }
@@ -51,8 +51,8 @@ pub async fn connect(
     driver.connect(endpoint(address)).await
 }
 
-/// Makes a call to a server that does not answer the request after these responses, and drops the call when the server has
-/// received that request. Returns the connection of the client.
+/// Makes a call to a server that does not answer the request after these responses, and drops the call when
+/// the server has received that request. Returns the connection of the client.
 pub async fn abandon(
     driver: &dyn Driver,
     greeting: &[u8],
@@ -73,12 +73,13 @@ pub async fn abandon(
     client
 }
 
-/// Starts a server for one client. Returns its address, and the connection after the last response; `None` if the client
-/// has closed it before.
+/// Starts a server for one client. Returns its address, and the connection after the last response; `None` if
+/// the client has closed it before.
 async fn start(greeting: &[u8], responses: &[Vec<u8>]) -> (SocketAddr, JoinHandle<Option<TcpStream>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (greeting, responses) = (greeting.to_vec(), responses.to_vec());
+    let greeting = greeting.to_vec();
+    let responses = responses.to_vec();
     let server = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
         stream.write_all(&greeting).await.unwrap();
@@ -103,7 +104,8 @@ pub async fn wait_until_unusable(client: &dyn Client) {
     timeout(Duration::from_secs(10), noticed).await.expect("the client notices it");
 }
 
-/// Returns what the client [`PROCESS`] needs to connect to the first of two nodes, which serves clients at this address.
+/// Returns what the client [`PROCESS`] needs to connect to the first of two nodes, which serves clients at
+/// this address.
 pub fn endpoint(address: SocketAddr) -> ClientEndpoint {
     let node = NodeVariables { id: 1, name: "n1".to_owned(), ip: address.ip(), port: BTreeMap::new() };
     let other =
@@ -117,6 +119,8 @@ pub fn endpoint(address: SocketAddr) -> ClientEndpoint {
         joins: 0,
         settings: BTreeMap::new(),
     };
-    let (process, node, variables) = (Some(PROCESS), NodeId(1), Arc::new(variables));
+    let process = Some(PROCESS);
+    let node = NodeId(1);
+    let variables = Arc::new(variables);
     ClientEndpoint { process, node, address, variables, directory: "dir".into() }
 }

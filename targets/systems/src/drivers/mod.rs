@@ -1,9 +1,9 @@
-//! How clients communicate with each kind of system. One file per protocol, with the options that a definition may set
-//! in `[client]` and the rules by which an error proves that an operation had no effect.
+//! How clients communicate with each kind of system. One file per protocol, with the options that a
+//! definition may set in `[client]` and the rules by which an error proves that an operation had no effect.
 //!
-//! All follow one rule: only a response that says "done" is a success, only one that says "certainly not done" is a failure,
-//! and any other leaves the outcome unknown and is quoted in its reason. A driver never sends a request again that may have been
-//! executed: that would hide an unknown outcome.
+//! All follow one rule: only a response that says "done" is a success, only one that says "certainly not
+//! done" is a failure, and any other leaves the outcome unknown and is quoted in its reason. A driver never
+//! sends a request again that may have been executed: that would hide an unknown outcome.
 
 pub(crate) mod etcd;
 mod generated;
@@ -49,7 +49,8 @@ const MAX_RESPONSE: usize = 64 << 20;
 /// How many characters of a response or an error message are quoted.
 const MAX_EXCERPT: usize = 300;
 
-/// Connects clients to one kind of system, and translates their operations into requests of its client protocol.
+/// Connects clients to one kind of system, and translates their operations into requests of its client
+/// protocol.
 pub trait Driver: Send + Sync {
     /// Returns the kinds of operations that the driver can translate into requests to the system.
     fn serves(&self) -> Vec<CallKind>;
@@ -57,7 +58,8 @@ pub trait Driver: Send + Sync {
     /// Opens a connection of one client to this node.
     fn connect(&self, node: ClientEndpoint) -> Connecting;
 
-    /// Prepares the cluster, which consists of these nodes, before the first client connects, for example by creating tables.
+    /// Prepares the cluster, which consists of these nodes, before the first client connects, for example by
+    /// creating tables.
     ///
     /// # Errors
     /// If the system refuses: why.
@@ -87,7 +89,8 @@ pub struct ClientEndpoint {
 }
 
 impl ClientEndpoint {
-    /// Returns the node with this IP address; `None` if there is none. Some systems report the leader by its address.
+    /// Returns the node with this IP address; `None` if there is none. Some systems report the leader by its
+    /// address.
     pub fn node_at(&self, ip: IpAddr) -> Option<NodeId> {
         self.variables.nodes.iter().find(|node| node.ip == ip).map(|node| NodeId(node.id))
     }
@@ -96,7 +99,8 @@ impl ClientEndpoint {
 /// The names of all drivers, as definitions set them in `[client] driver`.
 pub const DRIVERS: &[&str] = &["etcd", "http", "mysql", "nats", "postgres", "redis", "zookeeper"];
 
-/// Returns the driver that a definition's `[client]` section describes. `program` is the path of this program.
+/// Returns the driver that a definition's `[client]` section describes. `program` is the path of this
+/// program.
 ///
 /// # Errors
 /// If there is no such driver, or an option is invalid.
@@ -119,7 +123,8 @@ impl Description {
     /// # Errors
     /// Those of [`driver`], and if the driver cannot execute these operations.
     pub fn driver(&self, program: &Path, run: &RunFacts) -> Result<Arc<dyn Driver>, String> {
-        let (application, client) = (self.application(), &self.client);
+        let application = self.application();
+        let client = &self.client;
 
         let takes_any_operation = client.command.is_some() || client.driver.as_deref() == Some("http");
         if !application.operations.is_empty() && !takes_any_operation {
@@ -203,8 +208,8 @@ fn no_options(client: &ClientDefinition) -> Result<(), String> {
     }
 }
 
-/// Returns whether the server has kept the connection open. The outcome of an operation on a closed one would be unknown,
-/// although the server never received it.
+/// Returns whether the server has kept the connection open. The outcome of an operation on a closed one would
+/// be unknown, although the server never received it.
 fn is_open(stream: &TcpStream) -> bool {
     let closing = PollFlags::from_bits_retain(POLLRDHUP);
     poll(&mut [PollFd::new(stream.as_fd(), closing)], PollTimeout::ZERO) == Ok(0)

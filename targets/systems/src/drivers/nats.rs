@@ -2,8 +2,9 @@
 //!
 //! All elements are messages of one stream with a replica on every node. The subject of a message is its set.
 //!
-//! A consumer without a name reads from one replica, which the server chooses at random and which may lack the latest messages.
-//! So each read first requests the number of messages from the leader of the stream, and waits until the replica has as many.
+//! A consumer without a name reads from one replica, which the server chooses at random and which may lack
+//! the latest messages. So each read first requests the number of messages from the leader of the stream, and
+//! waits until the replica has as many.
 
 use super::{ClientEndpoint, Driver, MAX_RESPONSE, connection_failure, excerpt, is_open, refused_login};
 use crate::typed;
@@ -23,14 +24,16 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// The name of the stream.
 const STREAM: &str = "tribunal";
-/// The length of the longest line that is accepted from a server. The longest one lists the nodes of the cluster.
+/// The length of the longest line that is accepted from a server. The longest one lists the nodes of the
+/// cluster.
 const MAX_LINE: u64 = 1 << 20;
 /// How long the nodes may take to create the stream after they are ready.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The error of a request for a stream that does not exist.
 const NOT_FOUND: &str = "stream not found";
-/// How often in a row the cluster must report that the stream does not exist, until the stream counts as lost.
+/// How often in a row the cluster must report that the stream does not exist, until the stream counts as
+/// lost.
 const CONFIRMATIONS: usize = 4;
 /// The time between two of these reports.
 const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(200);
@@ -98,8 +101,8 @@ async fn create(options: &Nats, node: &ClientEndpoint, stream: &Json) -> io::Res
     connection.request(&subject, stream.to_string().as_bytes()).await?.json().map(drop)
 }
 
-/// Returns a subject for the responses to one connection. The local port would not make it unique: connections to different
-/// nodes can have the same one, and would take each other's responses for their own.
+/// Returns a subject for the responses to one connection. The local port would not make it unique:
+/// connections to different nodes can have the same one, and would take each other's responses for their own.
 fn new_inbox() -> String {
     format!("_INBOX.{}-{}", process::id(), CONNECTIONS.fetch_add(1, Ordering::Relaxed))
 }
@@ -152,7 +155,8 @@ impl Client for Connection {
 
 impl Connection {
     fn new(stream: TcpStream, message_ids: bool) -> Connection {
-        let (stream, inbox) = (BufReader::new(stream), new_inbox());
+        let stream = BufReader::new(stream);
+        let inbox = new_inbox();
         Connection { stream, inbox, requests: 0, is_broken: false, message_ids }
     }
 
@@ -174,7 +178,7 @@ impl Connection {
     }
 
     async fn add(&mut self, key: Key, value: Value) -> io::Result<Outcome> {
-        let id = self.message_ids.then(|| format!("{}.{}", key.0, value.0));
+        let id = if self.message_ids { Some(format!("{}.{}", key.0, value.0)) } else { None };
         self.publish(&format!("set.{}", key.0), id.as_deref(), value.0.to_string().as_bytes()).await?;
         let stored = self.response().await?;
         if stored.status == Some(503) {
@@ -195,7 +199,8 @@ impl Connection {
                 Err(error) if error.to_string() == NOT_FOUND => {}
                 result => return result,
             }
-            // While the stream has no leader, a replica that lacks it reports the same. Only the leader of the cluster lists streams.
+            // While the stream has no leader, a replica that lacks it reports the same. Only the leader of
+            // the cluster lists streams.
             let names = self.request("$JS.API.STREAM.NAMES", b"").await?.json()?;
             let is_listed = names["streams"].as_array().is_some_and(|names| names.contains(&json!(STREAM)));
             if is_listed || !names["total"].is_u64() {
@@ -213,7 +218,8 @@ impl Connection {
         loop {
             let info = self.request(&format!("$JS.API.STREAM.INFO.{STREAM}"), filter.as_bytes()).await?;
             let info = info.json()?;
-            // If there is no leader, other nodes respond, which may lack messages. A server without a cluster reports none.
+            // If there is no leader, other nodes respond, which may lack messages. A server without a cluster
+            // reports none.
             if info["cluster"].is_null() || info["cluster"]["leader"].is_string() {
                 return Ok(info["state"]["subjects"][subject].as_u64().unwrap_or(0));
             }
@@ -234,7 +240,8 @@ impl Connection {
         let missing = |field: &str| io::Error::other(format!("the response has no {field}: {created}"));
         let name = created["name"].as_str().ok_or_else(|| missing("name"))?;
         let pending = created["num_pending"].as_u64().ok_or_else(|| missing("num_pending"))?;
-        let (count, mut elements) = (count.max(pending), Vec::new());
+        let count = count.max(pending);
+        let mut elements = Vec::new();
         if count == 0 {
             return Ok(elements);
         }
@@ -272,7 +279,8 @@ impl Connection {
         let inbox = format!("{}.{}", self.inbox, self.requests);
         loop {
             let message = self.next().await?;
-            // The rest of an earlier request's response is of no interest. Messages of the stream keep their subject.
+            // The rest of an earlier request's response is of no interest. Messages of the stream keep their
+            // subject.
             if !message.subject.starts_with(&self.inbox) || message.subject == inbox {
                 return Ok(message);
             }
@@ -427,7 +435,8 @@ mod tests {
             (r#"{"total": 0, "error": {"description": "no leader"}}"#, "fail: no leader"),
         ] {
             let pair = [response(r#"{"error": {"description": "stream not found"}}"#), response(names)];
-            let (responses, read) = (vec![pair; CONFIRMATIONS].concat(), Call::Elements { key: Key(1) });
+            let responses = vec![pair; CONFIRMATIONS].concat();
+            let read = Call::Elements { key: Key(1) };
             assert_eq!(
                 mock_server::call(&Nats::default(), b"", &responses, &read).await.to_string(),
                 expected

@@ -41,7 +41,8 @@ pub struct Postgres {
     pub database: String,
     /// The query for the value of the object `:key`.
     read: String,
-    /// The statement that creates the object `:key` with the value `:first`, or else gives it the value `:next`.
+    /// The statement that creates the object `:key` with the value `:first`, or else gives it the value
+    /// `:next`.
     upsert: String,
 }
 
@@ -114,8 +115,8 @@ struct Connection {
     is_uncommitted: bool,
 }
 
-/// What a standby reported when the client connected. It is not queried again before each change: if it did not respond, the
-/// outcome would be unknown, although nothing was sent to the primary.
+/// What a standby reported when the client connected. It is not queried again before each change: if it did
+/// not respond, the outcome would be unknown, although nothing was sent to the primary.
 struct Standby {
     /// The node from which the standby received its data, if it was connected to one.
     primary: Option<NodeId>,
@@ -202,7 +203,9 @@ impl Connection {
                 register_outcome(&self.query(&self.options.read(*key)).await?, count)
             }
             Call::Cas { key, expected: Some(expected), new } => {
-                let (key, new, old) = (key.0, new.0, expected.0);
+                let key = key.0;
+                let new = new.0;
+                let old = expected.0;
                 let sql = format!("UPDATE objects SET value = '{new}' WHERE key = {key} AND value = '{old}'");
                 cas_outcome(&self.query(&sql).await?)
             }
@@ -291,7 +294,8 @@ fn failure(call: &Call, error: &Error) -> Outcome {
 }
 
 impl Postgres {
-    /// Returns the driver, unless a statement lacks one of its placeholders. That would look like a bug of the database.
+    /// Returns the driver, unless a statement lacks one of its placeholders. That would look like a bug of
+    /// the database.
     pub fn checked(self) -> Result<Postgres, String> {
         let of_upsert = [":key", ":first", ":next"].map(|it| ("upsert", &self.upsert, it));
         let lacking = of_upsert
@@ -334,7 +338,8 @@ impl Postgres {
                 self.upsert(*key, &by.to_string(), &format!("(objects.value::bigint + {by})::text"))
             }
             Call::Add { key, value } | Call::Enqueue { key, value } => {
-                let (key, value) = (key.0, value.0);
+                let key = key.0;
+                let value = value.0;
                 format!("INSERT INTO elements (key, value) VALUES ({key}, {value}) ON CONFLICT DO NOTHING")
             }
             Call::Remove { key, value } => {
@@ -345,9 +350,9 @@ impl Postgres {
     }
 }
 
-/// Whether nothing was committed after an error with this code: invalid data, violated constraints, conflicts between
-/// transactions, invalid statements. Not among them: a shutdown, which may come after a local commit, and 40003, by
-/// which other databases with this protocol report an unknown outcome.
+/// Whether nothing was committed after an error with this code: invalid data, violated constraints, conflicts
+/// between transactions, invalid statements. Not among them: a shutdown, which may come after a local commit,
+/// and 40003, by which other databases with this protocol report an unknown outcome.
 fn had_no_effect(code: &str) -> bool {
     code != "40003" && ["22", "23", "25", "40", "42"].iter().any(|class| code.starts_with(class))
 }

@@ -1,7 +1,8 @@
 //! Redis and Valkey, by the protocol RESP2.
 //!
-//! Every call is one `MULTI … EXEC` that begins with `ROLE`: so a replica, which may lag behind, never answers for the
-//! master. In cluster mode, each call goes to the node of its client first, and from there to the node that has its key.
+//! Every call is one `MULTI … EXEC` that begins with `ROLE`: so a replica, which may lag behind, never
+//! answers for the master. In cluster mode, each call goes to the node of its client first, and from there to
+//! the node that has its key.
 
 use super::generated::{self, Generated};
 use super::value_size::{self, ValueSize};
@@ -283,7 +284,9 @@ impl Connection {
 
     /// Executes commands as one transaction.
     async fn transaction(&mut self, commands: &[Command]) -> Executed {
-        let (begin, role, end) = (command(["MULTI"]), command(["ROLE"]), command(["EXEC"]));
+        let begin = command(["MULTI"]);
+        let role = command(["ROLE"]);
+        let end = command(["EXEC"]);
         let all = [&begin, &role].into_iter().chain(commands).chain([&end]);
         let request: String = all.map(encode).collect();
         self.stream.write_all(request.as_bytes()).await?;
@@ -403,9 +406,10 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
 /// Returns the commands for a call; `None` if it is not supported.
 fn commands(call: &Call, size: ValueSize) -> Option<Vec<Command>> {
     let register = |key: &Key| format!("register:{}", key.0);
-    let (list, set) = (|key: &Key| format!("list:{}", key.0), |key: &Key| format!("set:{}", key.0));
-    let (text, read_list) =
-        (|value: &Value| size.text(value.0), |key: &Key| command(["LRANGE", &list(key), "0", "-1"]));
+    let list = |key: &Key| format!("list:{}", key.0);
+    let set = |key: &Key| format!("set:{}", key.0);
+    let text = |value: &Value| size.text(value.0);
+    let read_list = |key: &Key| command(["LRANGE", &list(key), "0", "-1"]);
     Some(match call {
         Call::Read { key } | Call::Count { key } => vec![command(["GET", &register(key)])],
         Call::Write { key, value } => vec![command(["SET", &register(key), &text(value)])],
@@ -470,7 +474,9 @@ fn reply(call: &Call, results: &[Resp]) -> Option<Reply> {
             let mut results = results.iter();
             let result = |mop: &Mop| {
                 let first = results.next()?;
-                let Mop::Read { .. } = mop else { return is_done(first).then_some(MopResult::Done) };
+                let Mop::Read { .. } = mop else {
+                    return if is_done(first) { Some(MopResult::Done) } else { None };
+                };
                 let list = values(results.next()?)?;
                 Some(if list.is_empty() { MopResult::Value(value(first)?) } else { MopResult::List(list) })
             };
@@ -481,7 +487,8 @@ fn reply(call: &Call, results: &[Resp]) -> Option<Reply> {
     })
 }
 
-/// Returns whether a result is that of a command that was executed: `OK`, or a number such as the new length of a list.
+/// Returns whether a result is that of a command that was executed: `OK`, or a number such as the new length
+/// of a list.
 fn is_done(result: &Resp) -> bool {
     matches!(result, Resp::Integer(_)) || matches!(result, Resp::Text(text) if text == "OK")
 }
@@ -541,7 +548,8 @@ mod tests {
 
     #[test]
     fn an_unexpected_result_is_neither_a_success_nor_an_absence() {
-        let (key, value) = (Key(1), Value(2));
+        let key = Key(1);
+        let value = Value(2);
         for call in [Call::Write { key, value }, Call::Contains { key, value }] {
             for result in [Resp::Nil, Resp::Text("QUEUED".to_owned())] {
                 assert!(interpret(&call, &[result]).is_unknown(), "{call}");

@@ -1,7 +1,7 @@
 //! What databases with SQL have in common: the results of statements, and objects in the rows of a table.
 //!
-//! Registers, counters and lists are rows of the table `objects`; a list is a text such as `[1,2`. The elements of sets
-//! and queues are rows of the table `elements`.
+//! Registers, counters and lists are rows of the table `objects`; a list is a text such as `[1,2`. The
+//! elements of sets and queues are rows of the table `elements`.
 
 use history::{FailReason, MopResult, Outcome, Reply, UnknownReason, Value};
 
@@ -33,8 +33,8 @@ fn parse_object(text: &str) -> Option<Object> {
     }
 }
 
-/// Returns the outcome of reading a register or counter. `rows` has one row with its number, or none if it does not exist.
-/// `reply` creates the reply from the number; it receives `None` if there is no row.
+/// Returns the outcome of reading a register or counter. `rows` has one row with its number, or none if it
+/// does not exist. `reply` creates the reply from the number; it receives `None` if there is no row.
 pub fn register_outcome(rows: &Rows, reply: impl Fn(Option<Value>) -> Reply) -> Outcome {
     match rows.values.first().map(|text| (text, text.parse())) {
         None => Outcome::Ok(reply(None)),
@@ -43,8 +43,8 @@ pub fn register_outcome(rows: &Rows, reply: impl Fn(Option<Value>) -> Reply) -> 
     }
 }
 
-/// Returns the outcome of a compare-and-set with this result: its statement has changed one row if the register had the
-/// expected value, and otherwise none.
+/// Returns the outcome of a compare-and-set with this result: its statement has changed one row if the
+/// register had the expected value, and otherwise none.
 pub fn cas_outcome(rows: &Rows) -> Outcome {
     if rows.changed == 1 {
         Outcome::Ok(Reply::Done)
@@ -53,7 +53,8 @@ pub fn cas_outcome(rows: &Rows) -> Outcome {
     }
 }
 
-/// Returns the outcome of reading a set or a list with these rows. A row is one element (`3`) or a list (`[3,1`).
+/// Returns the outcome of reading a set or a list with these rows. A row is one element (`3`) or a list
+/// (`[3,1`).
 pub fn elements_outcome(rows: &Rows) -> Outcome {
     let mut elements = Vec::new();
     for text in &rows.values {
@@ -69,7 +70,8 @@ pub fn elements_outcome(rows: &Rows) -> Outcome {
     Outcome::Ok(Reply::List(elements))
 }
 
-/// Returns the result of a read within a transaction. `rows` has one row with the value, or none if the object does not exist.
+/// Returns the result of a read within a transaction. `rows` has one row with the value, or none if the
+/// object does not exist.
 ///
 /// # Errors
 /// If the value is neither a number nor a list.

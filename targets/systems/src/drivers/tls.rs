@@ -106,7 +106,8 @@ fn refused(why: impl Display) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, format!("{why}; check `tls` of [client]"))
 }
 
-/// Accepts every certificate. Those of nodes under test are mostly self-signed, and lack the addresses that a run chooses.
+/// Accepts every certificate. Those of nodes under test are mostly self-signed, and lack the addresses that a
+/// run chooses.
 #[derive(Debug)]
 struct AnyCertificate;
 

@@ -38,7 +38,8 @@ impl ValueSize {
 /// Returns the value of a large text; `None` if it does not begin like one.
 pub fn large_value(text: &str) -> Option<i64> {
     let (value, size) = text.split_once(" bytes;")?.0.split_once(" of ")?;
-    let (value, size) = (value.parse().ok()?, size.parse().ok()?);
+    let value = value.parse().ok()?;
+    let size = size.parse().ok()?;
     Some(if text.len() == size && text == ValueSize(size).text(value) { value } else { DAMAGED })
 }
 

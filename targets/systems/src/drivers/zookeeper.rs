@@ -6,7 +6,8 @@
 //! | set | the children of a node |
 //! | id generator | the version of a node |
 //!
-//! A client that connects again continues with the last state that it has seen, as ZooKeeper's own clients do.
+//! A client that connects again continues with the last state that it has seen, as ZooKeeper's own clients
+//! do.
 
 use super::value_size::{self, ValueSize};
 use super::{ClientEndpoint, Driver, connection_failure, is_open};
@@ -86,7 +87,8 @@ struct Connection {
     is_changing: bool,
     /// When the last response arrived.
     last: Instant,
-    /// Whether every request has got its own response. If not, the next response may belong to an earlier request.
+    /// Whether every request has got its own response. If not, the next response may belong to an earlier
+    /// request.
     in_step: bool,
 }
 
@@ -166,12 +168,17 @@ impl Client for Connection {
 }
 
 impl Connection {
-    /// Connects to a server, and starts a session. A server that lacks what the client has already seen refuses it.
+    /// Connects to a server, and starts a session. A server that lacks what the client has already seen
+    /// refuses it.
     async fn open(options: ZooKeeper, endpoint: &ClientEndpoint) -> io::Result<Connection> {
         let stream = TcpStream::connect(endpoint.address).await?;
         stream.set_nodelay(true)?;
-        let (process, session, last) = (endpoint.process, SESSION, Instant::now());
-        let (number, is_changing, in_step) = (0, false, true);
+        let process = endpoint.process;
+        let session = SESSION;
+        let last = Instant::now();
+        let number = 0;
+        let is_changing = false;
+        let in_step = true;
         let mut connection =
             Connection { stream, options, process, session, number, is_changing, last, in_step };
         let seen = process.and_then(|process| connection.seen().get(&process).copied()).unwrap_or(0);
@@ -179,7 +186,8 @@ impl Connection {
         let hello = Message::default().int(0).long(seen).int(timeout).long(0).bytes(&[0; 16]);
         connection.write(&hello).await?;
         let mut response = connection.read().await?;
-        let (_protocol, timeout) = (response.int()?, response.int()?);
+        let _protocol = response.int()?;
+        let timeout = response.int()?;
         if timeout <= 0 {
             return Err(io::Error::other("the server refused the session"));
         }
@@ -202,7 +210,8 @@ impl Connection {
                 Ok(Reply::Read(self.get(&path).await?.map(|(value, _)| value)))
             }
             Call::Write { key, value } => {
-                let (path, data) = (register(*key), self.options.value_bytes.text(value.0));
+                let path = register(*key);
+                let data = self.options.value_bytes.text(value.0);
                 for _ in 0..ATTEMPTS {
                     match self.set(&path, &data, ANY).await {
                         Err(Failure::Refused(error::NO_NODE)) => {}
@@ -216,7 +225,8 @@ impl Connection {
                 Err(contradiction(&path))
             }
             Call::Cas { key, expected, new } => {
-                let (path, data) = (register(*key), self.options.value_bytes.text(new.0));
+                let path = register(*key);
+                let data = self.options.value_bytes.text(new.0);
                 let Some(expected) = expected else {
                     return self.create(&path, &data).await.map(|()| Reply::Done);
                 };
@@ -327,7 +337,9 @@ impl Connection {
         self.in_step = false;
         self.write(&Message([head.0, message.0.clone()].concat())).await?;
         let mut fields = self.read().await?;
-        let (answered, seen, code) = (fields.int()?, fields.long()?, fields.int()?);
+        let answered = fields.int()?;
+        let seen = fields.long()?;
+        let code = fields.int()?;
         if answered != number {
             let why = format!("the server sent response {answered} to request {number}");
             return Err(invalid(&why).into());

@@ -15,7 +15,8 @@ pub struct JournalCopy<W> {
 }
 
 impl<W: Write + Send + 'static> JournalCopy<W> {
-    /// Begins to copy what the unit `unit` logs from now on to `output`. `program` is the path of `journalctl`.
+    /// Begins to copy what the unit `unit` logs from now on to `output`. `program` is the path of
+    /// `journalctl`.
     ///
     /// # Errors
     /// If `journalctl` cannot be run.
@@ -86,9 +87,11 @@ mod tests {
     #[test]
     fn lines_that_were_not_read_yet_are_copied_at_the_end() {
         let place = tempfile::tempdir().unwrap();
-        let (draft, program) = (place.path().join("draft"), place.path().join("journalctl"));
+        let draft = place.path().join("draft");
+        let program = place.path().join("journalctl");
         write(&draft, JOURNALCTL);
-        // Linux starts no program that is open for writing, and processes of other tests may hold this one open.
+        // Linux starts no program that is open for writing, and processes of other tests may hold this one
+        // open.
         assert!(Command::new("install").args([&draft, &program]).status().unwrap().success());
         write(&place.path().join("read"), "one\ntwo\nth");
         write(&place.path().join("all"), "one\ntwo\nthree\nfour\n");

@@ -23,13 +23,18 @@ pub struct Leadership {
 impl Leadership {
     /// Probes now, and then at this interval, or without one whenever the result is needed.
     pub fn watch(probe: Probe, variables: Variables, interval: Option<Duration>) -> Leadership {
-        let (leads, (demand, demands)) = (Arc::new(AtomicBool::new(false)), mpsc::sync_channel(0));
+        let leads = Arc::new(AtomicBool::new(false));
+        let (demand, demands) = mpsc::sync_channel(0);
         let result = Arc::clone(&leads);
         let check = move || result.store(probe.check(&variables).is_ok(), Ordering::Relaxed);
         check();
 
         thread::spawn(move || match interval {
-            None => demands.iter().for_each(|_done| check()),
+            None => {
+                for _done in demands.iter() {
+                    check();
+                }
+            }
             Some(interval) => loop {
                 sleep(interval);
                 check();

@@ -1,5 +1,5 @@
-//! Reads and changes the members of the cluster for the harness: by commands of the definition, or by the system's own
-//! interface for that. This runs beside the node, where the commands are.
+//! Reads and changes the members of the cluster for the harness: by commands of the definition, or by the
+//! system's own interface for that. This runs beside the node, where the commands are.
 
 use crate::description::sections::{MembersDefinition, MembersDriver};
 use crate::drivers::etcd::members::MembersConnection;
@@ -22,8 +22,9 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a driver may take. A node without connection to the others should not delay the requests to them.
 const DRIVER_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// A request to the supervisor of a node, as one line of JSON: to change the members or, without a change, to read them.
-/// The response to a change is a `Result<(), String>`, that to a read a `Result<Membership, String>`.
+/// A request to the supervisor of a node, as one line of JSON: to change the members or, without a change, to
+/// read them. The response to a change is a `Result<(), String>`, that to a read a
+/// `Result<Membership, String>`.
 pub type MembersRequest = Option<MembershipChange>;
 
 /// How to read and change the members of the cluster, and which nodes can be members.
@@ -147,8 +148,8 @@ impl Administrator {
 
     /// Runs a command, which concerns the node `subject`, and returns its output.
     async fn run(&self, command: &[String], subject: Option<&NodeVariables>) -> Result<String, String> {
-        let (words, home) =
-            (self.variables.render_command(command, subject, None)?, self.variables.home.clone());
+        let words = self.variables.render_command(command, subject, None)?;
+        let home = self.variables.home.clone();
         let run = move || probe::run(&words, &home, COMMAND_TIMEOUT);
         spawn_blocking(run).await.map_err(|error| error.to_string())?
     }
@@ -159,7 +160,8 @@ fn is_named(node: &NodeVariables, text: &str) -> bool {
     let continues = |next: Option<char>| next.is_some_and(|c| c.is_alphanumeric() || "-_.".contains(c));
     let contains = |word: &str| {
         text.match_indices(word).any(|(at, _)| {
-            let (before, after) = (&text[..at], &text[at + word.len()..]);
+            let before = &text[..at];
+            let after = &text[at + word.len()..];
             !continues(before.chars().next_back()) && !continues(after.chars().next())
         })
     };
@@ -187,7 +189,8 @@ mod tests {
         assert_eq!(members("[rabbit@n3,'kv-n4',n5.local]"), [3]);
     }
 
-    /// Sends a request to an administrator with these commands, as the harness does, and returns the response.
+    /// Sends a request to an administrator with these commands, as the harness does, and returns the
+    /// response.
     fn ask(commands: &str, request: &str) -> String {
         let variables = Variables {
             node: node(1),

@@ -1,8 +1,8 @@
 //! Runs the processes of one node of a system with a definition, a TOML file that says how to start it.
 //!
-//! To the harness this process is the node: it announces its addresses when all processes are ready, reports whether
-//! the node is the leader, and exits when one of them does. Signals reach all of them, because the harness sends them
-//! to the whole process tree.
+//! To the harness this process is the node: it announces its addresses when all processes are ready, reports
+//! whether the node is the leader, and exits when one of them does. Signals reach all of them, because the
+//! harness sends them to the whole process tree.
 
 mod container;
 mod journal;
@@ -61,12 +61,15 @@ pub const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node is probed: whether it is ready, and whether it is the leader.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-/// After this time of a start, the probe runs only every [`SLOW_PROBE_INTERVAL`], which leaves the processors to the system.
+/// After this time of a start, the probe runs only every [`SLOW_PROBE_INTERVAL`], which leaves the processors
+/// to the system.
 const SLOW_START: Duration = Duration::from_secs(5);
 const SLOW_PROBE_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a process without ports and probes must run to be ready. An earlier exit is a failed start, not an anomaly.
+/// How long a process without ports and probes must run to be ready. An earlier exit is a failed start, not
+/// an anomaly.
 const UNPROBED_START: Duration = Duration::from_secs(1);
-/// How long a signal to all processes of a node may take to reach this one after another one has exited because of it.
+/// How long a signal to all processes of a node may take to reach this one after another one has exited
+/// because of it.
 const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 /// The directory for temporary files, in the node's directory.
 const TEMPORARY: &str = "tmp";
@@ -96,13 +99,14 @@ pub struct NodeSpec {
     pub ready: PathBuf,
 }
 
-/// The status of a node, which its supervisor sends as one line of JSON to each connection on the control port.
+/// The status of a node, which its supervisor sends as one line of JSON to each connection on the control
+/// port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SupervisorStatus {
     /// Whether the node is the leader.
     pub leader: bool,
-    /// What the clocks of the node's processes show: the time since 1970 and the monotonic time, in nanoseconds. `None`
-    /// if the clocks were changed, and no process has read them since.
+    /// What the clocks of the node's processes show: the time since 1970 and the monotonic time, in
+    /// nanoseconds. `None` if the clocks were changed, and no process has read them since.
     pub clocks: Option<(i64, i64)>,
 }
 
@@ -125,8 +129,8 @@ pub struct SuperviseArgs {
     /// Process id of the parent; the node exits when the parent does
     #[cfg_attr(feature = "clap", arg(long, value_name = "PID"))]
     parent: Option<i32>,
-    /// Exit if the status is not requested for this long, or for a hundred times as long after the start; for nodes that
-    /// cannot observe their parent process
+    /// Exit if the status is not requested for this long, or for a hundred times as long after the start; for
+    /// nodes that cannot observe their parent process
     #[cfg_attr(feature = "clap", arg(long, value_name = "MS", env = "TRIBUNAL_LEASE_MS"))]
     lease_ms: Option<u64>,
     /// Extend clock faults to deadlines and to new programs
@@ -134,7 +138,8 @@ pub struct SuperviseArgs {
     clock_faults: bool,
 }
 
-/// Runs the command `tribunal supervise`: runs the processes of one node until one of them exits, and returns its exit code.
+/// Runs the command `tribunal supervise`: runs the processes of one node until one of them exits, and returns
+/// its exit code.
 pub fn supervise(args: &SuperviseArgs) -> ExitCode {
     let run_processes = || start(args).and_then(|(spec, lease)| spec.run(lease));
     let ended = match container::plan() {
@@ -221,7 +226,8 @@ impl RunningProcesses {
 }
 
 impl NodeSpec {
-    /// Runs the node until one of its processes exits or it is stopped by SIGTERM, and returns the exit code of the node.
+    /// Runs the node until one of its processes exits or it is stopped by SIGTERM, and returns the exit code
+    /// of the node.
     fn run(&self, lease: Lease) -> Result<u8, String> {
         let stop = Arc::new(AtomicBool::new(false));
         let registered = signal_hook::flag::register(SIGTERM, Arc::clone(&stop));
@@ -244,7 +250,8 @@ impl NodeSpec {
             let unit = self.unit(process)?.map(|unit| unit.main_process()).transpose()?.flatten();
             clocks.push(ClockObserver::new(unit.unwrap_or(child.id()).cast_signed()));
         }
-        let (ip, ready) = (self.variables.node.ip, self.ready.display());
+        let ip = self.variables.node.ip;
+        let ready = self.ready.display();
         self.announce(clocks, lease).map_err(|error| {
             format!("cannot listen on {ip} for Tribunal's own requests, or write {ready}: {error}")
         })?;
@@ -257,8 +264,9 @@ impl NodeSpec {
         Ok(self.stop_processes(&mut running, &stop))
     }
 
-    /// Removes what the node stored as a member, if it has joined the cluster again since: systems expect a new node to be
-    /// empty. So every process counts as never started. The same applies before a backup is restored.
+    /// Removes what the node stored as a member, if it has joined the cluster again since: systems expect a
+    /// new node to be empty. So every process counts as never started. The same applies before a backup is
+    /// restored.
     fn forget_earlier_membership(&self) -> Result<(), String> {
         let Variables { dir, data, joins, settings, .. } = &self.variables;
         let joins =
@@ -298,11 +306,13 @@ impl NodeSpec {
     fn start(&self, process: &Process) -> Result<Child, String> {
         let dir = &self.variables.dir;
         let marker = self.start_marker(process);
-        let (first, unit) = (!marker.exists(), self.unit(process)?);
+        let first = !marker.exists();
+        let unit = self.unit(process)?;
         if let Some(unit) = unit.as_ref().filter(|_| first) {
             unit.check()?;
         }
-        // Some systems change their own configuration later, so only other settings are a reason to write it again.
+        // Some systems change their own configuration later, so only other settings are a reason to write it
+        // again.
         let settings =
             format!("{:x?}", Sha1::digest(serde_json::to_vec(&self.variables.settings).unwrap_or_default()));
         let is_changed =
@@ -428,7 +438,8 @@ impl NodeSpec {
         if linux::virtual_time::internal::is_inside() {
             command.env_remove(PURGE_DELAY);
         }
-        // Processes of different nodes may have the same process id, by which some name their temporary files.
+        // Processes of different nodes may have the same process id, by which some name their temporary
+        // files.
         command.env("TMPDIR", self.variables.dir.join(TEMPORARY));
         for (name, value) in &process.env {
             command.env(name, self.variables.render(value)?);
@@ -463,7 +474,8 @@ impl NodeSpec {
     fn change_owner(&self, process: &Process, path: &Path) -> Result<(), String> {
         let Some(user) = self.user(process)? else { return Ok(()) };
         chown(path, Some(user.uid), Some(user.gid)).map_err(|error| {
-            let (name, path) = (&user.name, path.display());
+            let name = &user.name;
+            let path = path.display();
             format!("cannot make {name} the owner of {path}: {error}; run Tribunal as root or use --on local")
         })
     }
@@ -500,7 +512,8 @@ impl NodeSpec {
         Ok(true)
     }
 
-    /// Announces the addresses, and reports the status from now on. `clocks` are those of the node's processes.
+    /// Announces the addresses, and reports the status from now on. `clocks` are those of the node's
+    /// processes.
     fn announce(&self, mut clocks: Vec<ClockObserver>, lease: Lease) -> io::Result<()> {
         let ip = self.variables.node.ip;
         let listener = TcpListener::bind(SocketAddr::new(ip, self.control_port))?;
@@ -511,7 +524,7 @@ impl NodeSpec {
         let administrator = self.members.clone().map(|spec| Administrator { spec, variables, clients });
         let administrator = administrator.map(Administrator::start).transpose()?;
         // In the simulator, regular probes would be most of the node's work.
-        let interval = (!is_inside()).then_some(PROBE_INTERVAL);
+        let interval = if !is_inside() { Some(PROBE_INTERVAL) } else { None };
         let mut leadership =
             self.leader.clone().map(|probe| Leadership::watch(probe, self.variables.clone(), interval));
         let outside =
@@ -551,8 +564,8 @@ impl NodeSpec {
         }
 
         let parse = |name: &String| format!("SIG{name}").parse::<Signal>().ok();
-        let signals =
-            Vec::from_iter(self.processes.iter().map(|process| process.stop.as_ref().and_then(parse)));
+        let signals: Vec<_> =
+            self.processes.iter().map(|process| process.stop.as_ref().and_then(parse)).collect();
         for (&signal, (_, child)) in signals.iter().zip(&mut running.0) {
             // Every process received SIGTERM already. It is not reaped here, so its id is still its own.
             if let (Some(signal), Ok(None)) = (signal, child.try_wait()) {

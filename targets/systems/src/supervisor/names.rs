@@ -1,4 +1,5 @@
-//! Makes the names of nodes and roles resolve for the processes of a node, as hosts(5) does on an installed machine.
+//! Makes the names of nodes and roles resolve for the processes of a node, as hosts(5) does on an installed
+//! machine.
 
 use crate::variables::{NodeVariables, Variables};
 use cluster::Roles;
@@ -13,8 +14,8 @@ use std::{env, fs, io};
 
 const HOSTS: &str = "/etc/hosts";
 
-/// Gives this process and its children a hosts file with the names, if the node has a host name of its own or nodes have roles.
-/// `spares` may contain further nodes. The files of a shared machine stay as they are.
+/// Gives this process and its children a hosts file with the names, if the node has a host name of its own or
+/// nodes have roles. `spares` may contain further nodes. The files of a shared machine stay as they are.
 pub fn resolve(variables: &Variables, spares: &[NodeVariables]) -> io::Result<()> {
     let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     let is_container = env::var_os(cluster::OWN_HOSTS_FILE).is_some();
@@ -41,8 +42,8 @@ pub fn resolve(variables: &Variables, spares: &[NodeVariables]) -> io::Result<()
     replace(c"/etc/hosts", &variables.dir.join(cluster::HOSTS_FILE), &text)?;
     // A fault of names changes this copy.
     if is_namespace {
-        let (copy, text) =
-            (variables.dir.join(cluster::RESOLVER_FILE), fs::read_to_string("/etc/resolv.conf"));
+        let copy = variables.dir.join(cluster::RESOLVER_FILE);
+        let text = fs::read_to_string("/etc/resolv.conf");
         if text.and_then(|text| replace(c"/etc/resolv.conf", &copy, &text)).is_err() {
             let _missing = fs::remove_file(copy);
         }
@@ -65,12 +66,13 @@ fn replace(original: &CStr, file: &Path, text: &str) -> io::Result<()> {
 fn names_of(node: &NodeVariables, has_host_name: bool) -> Vec<String> {
     let mut names = vec![node.name.clone()];
     let role = Some(Roles::in_name(&node.name)).filter(|role| *role != "n");
-    let host_name = has_host_name.then(|| NodeId(node.id).to_string());
+    let host_name = if has_host_name { Some(NodeId(node.id).to_string()) } else { None };
     names.extend(role.map(str::to_owned).into_iter().chain(host_name).filter(|name| *name != node.name));
     names
 }
 
-/// Returns a hosts file with these addresses and their names, and with what does not contradict them in the file of the machine.
+/// Returns a hosts file with these addresses and their names, and with what does not contradict them in the
+/// file of the machine.
 fn hosts_file(nodes: &[(IpAddr, Vec<String>)], of_machine: &str) -> String {
     let mut lines: Vec<String> =
         nodes.iter().map(|(ip, names)| format!("{ip} {}", names.join(" "))).collect();

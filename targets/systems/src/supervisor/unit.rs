@@ -1,8 +1,8 @@
 //! Services that systemd runs.
 //!
-//! systemd starts them, so they are no descendants of this program. For each service there is a process `tribunal unit`, which
-//! starts the service, copies its log and exits when it ends. Signals and faults for that process also affect the processes of
-//! the service ([`CONTROL_GROUP`]).
+//! systemd starts them, so they are no descendants of this program. For each service there is a process
+//! `tribunal unit`, which starts the service, copies its log and exits when it ends. Signals and faults for
+//! that process also affect the processes of the service ([`CONTROL_GROUP`]).
 
 use super::journal::JournalCopy;
 use linux::process::{CONTROL_GROUP, Process, STARTING_SERVICE};
@@ -32,8 +32,8 @@ pub struct UnitArgs {
     name: String,
 }
 
-/// Runs the command `tribunal unit`: starts a systemd service, copies its log to standard output, and returns its exit code
-/// when it ends.
+/// Runs the command `tribunal unit`: starts a systemd service, copies its log to standard output, and returns
+/// its exit code when it ends.
 pub fn run(args: &UnitArgs) -> ExitCode {
     match SystemdUnit(args.name.clone()).run() {
         Ok(code) => ExitCode::from(code),
@@ -110,11 +110,12 @@ impl SystemdUnit {
         Ok(())
     }
 
-    /// Starts the process `tribunal unit` for this service, which starts the service and exits when it ends. `first` says
-    /// whether this is its first start in this run, and `dir` is the node's directory.
+    /// Starts the process `tribunal unit` for this service, which starts the service and exits when it ends.
+    /// `first` says whether this is its first start in this run, and `dir` is the node's directory.
     ///
     /// # Errors
-    /// If the service is running and does not end within 5 seconds, or `systemctl` or `tribunal unit` cannot be run.
+    /// If the service is running and does not end within 5 seconds, or `systemctl` or `tribunal unit` cannot
+    /// be run.
     pub fn start(&self, first: bool, dir: &Path) -> Result<Child, String> {
         let SystemdUnit(name) = self;
         let [id, slice] = self.properties(["Id", "Slice"])?;
@@ -128,11 +129,12 @@ impl SystemdUnit {
         command.spawn().map_err(|error| format!("cannot run `tribunal unit {name}`: {error}"))
     }
 
-    /// Waits until the last run of the service, which was killed, has ended. Before the first start, another program must have
-    /// started a service that runs, so it is not stopped.
+    /// Waits until the last run of the service, which was killed, has ended. Before the first start, another
+    /// program must have started a service that runs, so it is not stopped.
     fn wait_until_ended(&self, first: bool) -> Result<(), String> {
         let SystemdUnit(name) = self;
-        let (begin, mut stopped) = (Instant::now(), false);
+        let begin = Instant::now();
+        let mut stopped = false;
         while let [active, job] = self.properties(["ActiveState", "Job"])?
             && !(has_ended(&active) && job.is_empty())
         {
@@ -142,7 +144,8 @@ impl SystemdUnit {
                     "{name} is still {active} after {event}: `systemctl status {name}` may show why"
                 ));
             }
-            // If `tribunal unit` was killed while systemd waited for other units, systemd starts the service all the same.
+            // If `tribunal unit` was killed while systemd waited for other units, systemd starts the service
+            // all the same.
             if !first && !stopped && (!job.is_empty() || begin.elapsed() > KILL_TIMEOUT / 2) {
                 stopped = true;
                 systemctl(&["stop", "--no-block", name])?;
@@ -215,7 +218,8 @@ impl SystemdUnit {
         Ok(())
     }
 
-    /// Returns the values of the unit's properties with these names, in the same order; empty texts for unknown ones.
+    /// Returns the values of the unit's properties with these names, in the same order; empty texts for
+    /// unknown ones.
     fn properties<const N: usize>(&self, names: [&str; N]) -> Result<[String; N], String> {
         let text = systemctl(&["show", "--property", &names.join(","), "--", &self.0])?;
         let known: BTreeMap<&str, &str> = text.lines().filter_map(|line| line.split_once('=')).collect();

@@ -14,8 +14,8 @@ pub struct User {
 }
 
 impl User {
-    /// Finds the user with this login name in `/etc/passwd`. The C library's functions also use other sources, but they load
-    /// libraries, which a static program in a foreign container must not do.
+    /// Finds the user with this login name in `/etc/passwd`. The C library's functions also use other
+    /// sources, but they load libraries, which a static program in a foreign container must not do.
     ///
     /// # Errors
     /// If there is no such user, or the file cannot be read.

@@ -1,5 +1,5 @@
-//! The shell in a virtual machine that was stopped in the middle of a test. All processes of the test are stopped; only the
-//! first process and the shell run.
+//! The shell in a virtual machine that was stopped in the middle of a test. All processes of the test are
+//! stopped; only the first process and the shell run.
 
 use crate::guest;
 use crate::transfer::archive::{self, CpioWriter};
@@ -22,12 +22,12 @@ const TERMINAL: &str = "/dev/vport0p2";
 /// The shells to run, the best first.
 const SHELLS: [&str; 3] = ["/bin/bash", "/usr/bin/bash", "/bin/sh"];
 
-/// How often output is still sent after the shell has ended: more than a full pipe or terminal holds. Processes that it has
-/// left in the background may write forever.
+/// How often output is still sent after the shell has ended: more than a full pipe or terminal holds.
+/// Processes that it has left in the background may write forever.
 const LAST_OUTPUTS: u32 = 100;
 
-/// Sends the history of the run so far to the host, and then runs the shell that the host asks for until it ends or the
-/// host closes the port.
+/// Sends the history of the run so far to the host, and then runs the shell that the host asks for until it
+/// ends or the host closes the port.
 ///
 /// # Errors
 /// If a port or the shell cannot be used.
@@ -73,15 +73,17 @@ impl Session {
             Some((rows, columns)) => {
                 let ends = nix::pty::openpty(None, None)?;
                 // Only copies are closed in the shell.
-                let (outer, inner) = (File::from(ends.master).try_clone()?, ends.slave.try_clone()?);
+                let outer = File::from(ends.master).try_clone()?;
+                let inner = ends.slave.try_clone()?;
                 terminal::resize(&outer, terminal::Size { rows, columns })?;
                 command.stdin(inner.try_clone()?).stdout(inner.try_clone()?).stderr(inner);
                 terminal::control_session(&mut command);
                 (outer.try_clone()?, vec![(Kind::Output, outer)])
             }
             None => {
-                let ((stdin, input), (output, stdout), (errors, stderr)) =
-                    (io::pipe()?, io::pipe()?, io::pipe()?);
+                let (stdin, input) = io::pipe()?;
+                let (output, stdout) = io::pipe()?;
+                let (errors, stderr) = io::pipe()?;
                 command.stdin(stdin).stdout(stdout).stderr(stderr);
                 let [input, output, errors] =
                     [OwnedFd::from(input), output.into(), errors.into()].map(File::from);
@@ -95,12 +97,13 @@ impl Session {
 
     /// Passes input and output on until the shell ends.
     ///
-    /// This never sleeps: if all processes did, the machine would skip the time until the next timer, and connections of the
-    /// stopped nodes would expire while the user thinks.
+    /// This never sleeps: if all processes did, the machine would skip the time until the next timer, and
+    /// connections of the stopped nodes would expire while the user thinks.
     fn relay(mut self) -> io::Result<()> {
         // Commands come first.
         scheduling::set_nice(0, scheduling::LOWEST)?;
-        let (mut has_ended, mut last_outputs) = (false, 0);
+        let mut has_ended = false;
+        let mut last_outputs = 0;
         loop {
             while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {
                 match status {

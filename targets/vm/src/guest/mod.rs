@@ -26,7 +26,8 @@ use std::time::Duration;
 
 /// The file in the virtual machine that says how to prepare it for any test, as a [`GuestSetup`].
 pub const SETUP: &str = "/tribunal/setup.json";
-/// The archive with the files of the test, which the host provides when the machine is ready for it (`fw_cfg`).
+/// The archive with the files of the test, which the host provides when the machine is ready for it
+/// (`fw_cfg`).
 pub const TASK: &str = "opt/tribunal/task";
 /// The file in this archive that says what to run, as a [`GuestTask`].
 pub const REQUEST: &str = "/tribunal/request.json";
@@ -55,15 +56,16 @@ const PORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The kernel modules that the first process loads.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GuestSetup {
-    /// The names of the kernel modules to load before the test, in this order. Their files are in [`MODULES`].
+    /// The names of the kernel modules to load before the test, in this order. Their files are in
+    /// [`MODULES`].
     pub modules: Vec<String>,
-    /// The names of the kernel modules to load after the test, in this order. They drive the virtual serial port
-    /// through which the host receives the run directory.
+    /// The names of the kernel modules to load after the test, in this order. They drive the virtual serial
+    /// port through which the host receives the run directory.
     pub port_modules: Vec<String>,
 }
 
-/// When a test in a virtual machine stops: at most one of these times is not [`Time::NEVER`]. Before it, the machine executes
-/// the same instructions whatever these times are.
+/// When a test in a virtual machine stops: at most one of these times is not [`Time::NEVER`]. Before it, the
+/// machine executes the same instructions whatever these times are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PlannedStop {
     /// When it stops because a user wants to look at it.
@@ -76,8 +78,8 @@ impl PlannedStop {
     /// The test does not stop before its end.
     pub const NEVER: PlannedStop = PlannedStop { shell: Time::NEVER, branch: Time::NEVER };
 
-    /// Encodes it as the contents of its file. The first byte is never zero, because the time that it takes to write a
-    /// file depends on the number of zeros at its beginning.
+    /// Encodes it as the contents of its file. The first byte is never zero, because the time that it takes
+    /// to write a file depends on the number of zeros at its beginning.
     pub fn encode(self) -> Vec<u8> {
         [&[1], &self.shell.0.to_le_bytes()[..], &self.branch.0.to_le_bytes()].concat()
     }
@@ -107,8 +109,8 @@ pub struct GuestTask {
     pub seed: u64,
 }
 
-/// Runs as process 1 of a virtual machine, and switches the machine off at the end. Returns only if that fails, or if
-/// this is not process 1.
+/// Runs as process 1 of a virtual machine, and switches the machine off at the end. Returns only if that
+/// fails, or if this is not process 1.
 pub fn run() -> ExitCode {
     // Elsewhere this would mount file systems and switch the machine off.
     if std::process::id() != 1 || !Path::new(SETUP).exists() {
@@ -152,8 +154,8 @@ fn run_test() -> Result<(), HarnessError> {
     send_run_directory().map_err(|error| HarnessError::new("send the run directory to the host", error))
 }
 
-/// Ends the test early if the host sends a line to the console. Switches the machine off if nothing was recorded yet, since
-/// starting a cluster may take minutes.
+/// Ends the test early if the host sends a line to the console. Switches the machine off if nothing was
+/// recorded yet, since starting a cluster may take minutes.
 fn interrupt_on_input(test: Option<Process>) {
     if io::stdin().read_line(&mut String::new()).unwrap_or(0) == 0 {
         return;
@@ -187,8 +189,8 @@ pub fn is_guest() -> bool {
     Path::new(SETUP).exists()
 }
 
-/// Pauses this machine, so that the host can copy it. Returns the seed with which this copy continues, which also determines
-/// the kernel's random numbers.
+/// Pauses this machine, so that the host can copy it. Returns the seed with which this copy continues, which
+/// also determines the kernel's random numbers.
 ///
 /// # Errors
 /// If this is no virtual machine, or the host provides no seed.
@@ -200,7 +202,8 @@ pub fn branch() -> io::Result<u64> {
     Ok(seed)
 }
 
-/// Stops this process, which runs the test. The first process notices it, stops the nodes and opens the shell.
+/// Stops this process, which runs the test. The first process notices it, stops the nodes and opens the
+/// shell.
 pub fn stop_for_shell() {
     let _ = raise(Signal::SIGSTOP);
 }
@@ -232,8 +235,8 @@ fn create_device_links() -> Result<(), HarnessError> {
     Ok(())
 }
 
-/// Takes the device of the ports from its driver, if that is built into the kernel, and returns its name. Some versions of QEMU
-/// cannot continue a saved machine in which the device is in use.
+/// Takes the device of the ports from its driver, if that is built into the kernel, and returns its name.
+/// Some versions of QEMU cannot continue a saved machine in which the device is in use.
 fn release_port() -> Result<Option<String>, HarnessError> {
     let entries = fs::read_dir(PORT_DRIVER).into_iter().flatten().flatten();
     let mut names = entries.filter_map(|entry| entry.file_name().into_string().ok());
@@ -260,8 +263,8 @@ fn load(modules: &[String]) -> Result<(), HarnessError> {
     Ok(())
 }
 
-/// Waits for the test, and for all processes that lose their parents. Returns whether the test stopped itself for a shell;
-/// otherwise it has ended.
+/// Waits for the test, and for all processes that lose their parents. Returns whether the test stopped itself
+/// for a shell; otherwise it has ended.
 fn is_stopped_before_exit(test: Pid) -> bool {
     while let Ok(status) = waitpid(None, Some(WaitPidFlag::WUNTRACED)) {
         match status {

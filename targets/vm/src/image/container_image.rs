@@ -45,7 +45,9 @@ fn add_directory(machine: &mut Initramfs, from: &Path, to: &Path) -> io::Result<
     machine.add_directory(to, fs::metadata(from)?.permissions().mode() & 0o7777);
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (path, name, kind) = (entry.path(), to.join(entry.file_name()), entry.file_type()?);
+        let path = entry.path();
+        let name = to.join(entry.file_name());
+        let kind = entry.file_type()?;
         if kind.is_dir() {
             add_directory(machine, &path, &name)?;
         } else if kind.is_symlink() {

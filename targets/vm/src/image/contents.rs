@@ -1,4 +1,5 @@
-//! Collects what a test needs in its virtual machine: this program, the system under test, and the files of the test.
+//! Collects what a test needs in its virtual machine: this program, the system under test, and the files of
+//! the test.
 
 use crate::guest::{GuestSetup, GuestTask, MODULES, PlannedStop, REQUEST, SETUP, STOP_TIME};
 use crate::image::container_image::ContainerImage;
@@ -73,7 +74,8 @@ pub struct MachineSpec<'s> {
 /// The files of a virtual machine that runs a test.
 #[derive(Debug)]
 pub struct Contents {
-    /// What all tests of a system have in common: this program, the system under test, and modules of the kernel.
+    /// What all tests of a system have in common: this program, the system under test, and modules of the
+    /// kernel.
     pub image: Initramfs,
     /// What belongs to this test: its arguments, and the files that they name.
     pub task: Initramfs,
@@ -88,7 +90,8 @@ pub struct Contents {
 /// If a program or file that the test needs is missing on this host.
 pub fn collect(spec: &MachineSpec<'_>, kernel: &Kernel) -> Result<Contents, HarnessError> {
     let system = spec.system;
-    let (mut image, mut task) = (Initramfs::default(), Initramfs::default());
+    let mut image = Initramfs::default();
+    let mut task = Initramfs::default();
     // If it is too large, this shows at once, but unpacking a container image takes long.
     let project = match system {
         SystemSpec::Defined(definition) => {
@@ -102,7 +105,9 @@ pub fn collect(spec: &MachineSpec<'_>, kernel: &Kernel) -> Result<Contents, Harn
         Some(container_image) => add_container_image(&mut image, container_image)?,
         None => add_base(&mut image, spec.program)?,
     }
-    spec.files.iter().for_each(|(name, path)| task.add_copy(name, path));
+    for (name, path) in spec.files.iter() {
+        task.add_copy(name, path);
+    }
     let mut name = spec.name.to_owned();
     if let SystemSpec::Defined(definition) = system {
         name = match &container_image {
@@ -147,13 +152,14 @@ pub fn set_stop(task: &mut Initramfs, stop: PlannedStop) {
     task.add_text(STOP_TIME, stop.encode());
 }
 
-/// Returns the programs for a shell in a machine with these files, as far as they are installed on this host and not in the
-/// machine.
+/// Returns the programs for a shell in a machine with these files, as far as they are installed on this host
+/// and not in the machine.
 ///
 /// # Errors
 /// If a program cannot be read.
 pub fn shell_tools(machine: &Initramfs) -> Result<Initramfs, HarnessError> {
-    let (mut image, packages) = (machine.clone(), Packages::installed());
+    let mut image = machine.clone();
+    let packages = Packages::installed();
     for program in SHELL_TOOLS.split_whitespace().filter_map(programs::find) {
         programs::add(&mut image, &program)?;
     }
@@ -185,9 +191,11 @@ fn add_container_image(machine: &mut Initramfs, image: &ContainerImage) -> Resul
     add_shell(machine)
 }
 
-/// Adds a shell to the files of a container image without one. It removes the processes of a node whose parent was killed.
+/// Adds a shell to the files of a container image without one. It removes the processes of a node whose
+/// parent was killed.
 fn add_shell(machine: &mut Initramfs) -> Result<(), HarnessError> {
-    let (path, mut shell) = (Path::new("/bin/sh"), Initramfs::default());
+    let path = Path::new("/bin/sh");
+    let mut shell = Initramfs::default();
     programs::add(&mut shell, path)?;
     machine.add_missing(shell);
     // On most hosts `/bin` is a link, but in some images a directory.
@@ -244,7 +252,8 @@ fn add_modules(image: &mut Initramfs, kernel: &Kernel, names: &[&str]) -> Result
         .collect())
 }
 
-/// Adds the files of a definition to those of a container image. For the arguments and the result, see [`add_definition`].
+/// Adds the files of a definition to those of a container image. For the arguments and the result, see
+/// [`add_definition`].
 fn add_definition_to_container(
     image: &mut Initramfs,
     definition: &Definition,
@@ -253,13 +262,16 @@ fn add_definition_to_container(
 ) -> Result<String, HarnessError> {
     // The container may have a directory with the same path.
     let mut files = Initramfs::default();
-    definition.home.iter().for_each(|home| files.move_directory(home, Path::new(SYSTEM)));
+    for home in definition.home.iter() {
+        files.move_directory(home, Path::new(SYSTEM));
+    }
     let in_machine = add_definition(&mut files, definition, system, project)?;
     image.add_missing(files);
     Ok(in_machine)
 }
 
-/// Adds the files of a definition. `system` is its name, or its path on the host. Returns its name or path in the machine.
+/// Adds the files of a definition. `system` is its name, or its path on the host. Returns its name or path in
+/// the machine.
 fn add_definition(
     image: &mut Initramfs,
     definition: &Definition,
@@ -267,7 +279,8 @@ fn add_definition(
     project: &ProjectFiles,
 ) -> Result<String, HarnessError> {
     let Some(home) = &definition.home else { return Ok(system.to_owned()) };
-    // A shared directory keeps its path, which other files may name, unless the machine has its own files there.
+    // A shared directory keeps its path, which other files may name, unless the machine has its own files
+    // there.
     if !is_shared(home) || image.is_replaced(home) {
         image.move_directory(home, Path::new(SYSTEM));
     }
@@ -284,7 +297,8 @@ fn add_definition(
 
 /// Adds the users of a system.
 fn add_users(image: &mut Initramfs, definition: &Definition) {
-    let (mut passwd, mut group) = ("root:x:0:0:root:/root:/bin/sh\n".to_owned(), "root:x:0:\n".to_owned());
+    let mut passwd = "root:x:0:0:root:/root:/bin/sh\n".to_owned();
+    let mut group = "root:x:0:\n".to_owned();
     let mut users: Vec<&str> =
         definition.processes.iter().filter_map(|process| process.user.as_deref()).collect();
     users.sort_unstable();
@@ -307,18 +321,21 @@ mod tests {
 
     #[test]
     fn container_images_with_an_empty_directory_for_programs_get_a_shell() {
-        let (mut image, machine) = (Initramfs::default(), TempDir::new().unwrap());
+        let mut image = Initramfs::default();
+        let machine = TempDir::new().unwrap();
         image.add_directory("/bin", 0o755);
         add_shell(&mut image).unwrap();
         archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
         assert!(machine.path().join("bin/sh").is_symlink());
     }
 
-    /// Returns the path in the machine of a definition in the directory `home`. `path` is the one in the command line.
+    /// Returns the path in the machine of a definition in the directory `home`. `path` is the one in the
+    /// command line.
     fn path_in_machine(home: &Path, path: &Path) -> PathBuf {
         let mut definition = systems::shipped_definitions().next().unwrap();
         definition.home = Some(home.to_owned());
-        let (mut image, project) = (Initramfs::default(), ProjectFiles::default());
+        let mut image = Initramfs::default();
+        let project = ProjectFiles::default();
         add_directories(&mut image);
         add_definition(&mut image, &definition, path.to_str().unwrap(), &project).unwrap().into()
     }

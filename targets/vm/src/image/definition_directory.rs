@@ -29,8 +29,9 @@ pub struct ProjectFiles {
 }
 
 impl ProjectFiles {
-    /// Finds the files in the directory of a definition; none if it is part of this program. If it [`is_shared`] with others,
-    /// these are only the files that the definition names. For the arguments, see [`ProjectFiles::find`].
+    /// Finds the files in the directory of a definition; none if it is part of this program. If it
+    /// [`is_shared`] with others, these are only the files that the definition names. For the arguments, see
+    /// [`ProjectFiles::find`].
     ///
     /// # Errors
     /// If a directory cannot be read, or the files do not fit into a machine.
@@ -42,7 +43,7 @@ impl ProjectFiles {
         let Some(home) = &definition.home else { return Ok(ProjectFiles::default()) };
         let failed = |error: io::Error| programs::copy_error(home, error);
         let find = |paths: &[PathBuf]| ProjectFiles::find(paths, store, follows_links);
-        let named = is_shared(home).then(|| named_paths(home, definition));
+        let named = if is_shared(home) { Some(named_paths(home, definition)) } else { None };
         let found = find(named.as_deref().unwrap_or(std::slice::from_ref(home))).map_err(failed)?;
         if found.size <= LIMIT {
             return Ok(found);
@@ -52,8 +53,9 @@ impl ProjectFiles {
         Err(size_limit::error(&parts.into_iter().map(size).collect()))
     }
 
-    /// Finds these files and directories with everything below them, or only a part if they do not fit into a machine. `store`
-    /// is the directory for run directories. With `follows_links`, files elsewhere are included if links lead to them.
+    /// Finds these files and directories with everything below them, or only a part if they do not fit into a
+    /// machine. `store` is the directory for run directories. With `follows_links`, files elsewhere are
+    /// included if links lead to them.
     ///
     /// # Errors
     /// If a file or directory cannot be read.
@@ -120,7 +122,8 @@ impl ProjectFiles {
     }
 
     fn read_entry(&mut self, entry: &DirEntry) -> io::Result<()> {
-        let (path, kind) = (entry.path(), entry.file_type()?);
+        let path = entry.path();
+        let kind = entry.file_type()?;
         if kind.is_dir() {
             if !self.leaves_out(&path) {
                 self.read(&path)?;
@@ -141,7 +144,8 @@ impl ProjectFiles {
 
     /// Returns whether a directory in a project is not part of it.
     fn leaves_out(&self, directory: &Path) -> bool {
-        // Other tests may be in progress in a store or a sweep, and a test repeated beside them must find the same files.
+        // Other tests may be in progress in a store or a sweep, and a test repeated beside them must find the
+        // same files.
         directory == self.store
             || is_run(directory)
             || [".git", "__pycache__"].iter().any(|name| directory.ends_with(name))
@@ -163,15 +167,25 @@ impl ProjectFiles {
     /// # Errors
     /// If a link has changed meanwhile.
     pub fn add_to(&self, image: &mut Initramfs) -> io::Result<()> {
-        self.files.iter().for_each(|file| image.add_copy(file, file));
-        self.links.iter().for_each(|(link, target)| image.add_link(link, target));
+        for file in self.files.iter() {
+            image.add_copy(file, file);
+        }
+        for (link, target) in self.links.iter() {
+            image.add_link(link, target);
+        }
         // Programs may write into them.
-        self.empty_directories.iter().for_each(|directory| image.add_directory(directory, 0o755));
-        self.linked_paths.iter().try_for_each(|link| image.add_path(link).map(drop))
+        for directory in self.empty_directories.iter() {
+            image.add_directory(directory, 0o755);
+        }
+        for link in self.linked_paths.iter() {
+            image.add_path(link).map(drop)?;
+        }
+        Ok(())
     }
 }
 
-/// Returns the files and directories in the directory `home` that the commands and environment variables of a definition name.
+/// Returns the files and directories in the directory `home` that the commands and environment variables of a
+/// definition name.
 fn named_paths(home: &Path, definition: &Definition) -> Vec<PathBuf> {
     let mut texts: Vec<String> = Vec::new();
     for mut command in commands(definition) {
@@ -191,8 +205,9 @@ fn named_paths(home: &Path, definition: &Definition) -> Vec<PathBuf> {
     paths.filter(is_named).collect::<BTreeSet<PathBuf>>().into_iter().collect()
 }
 
-/// Returns the files, links and empty directories beside a definition that another machine needs: those that a virtual machine
-/// gets, and the programs that the definition names in directories of builds. `store` is the directory for run directories.
+/// Returns the files, links and empty directories beside a definition that another machine needs: those that
+/// a virtual machine gets, and the programs that the definition names in directories of builds. `store` is
+/// the directory for run directories.
 ///
 /// # Errors
 /// If a directory cannot be read, or the files are too large.
@@ -211,7 +226,8 @@ pub fn files_of_definition(definition: &Definition, store: &Path) -> Result<Vec<
         .collect())
 }
 
-/// Returns a remark for the user if a virtual machine gets only some files of the directory with this system's definition.
+/// Returns a remark for the user if a virtual machine gets only some files of the directory with this
+/// system's definition.
 pub fn remark_on_directory(system: &SystemSpec) -> Option<String> {
     let SystemSpec::Defined(definition) = system else { return None };
     let home = definition.home.as_ref().filter(|home| is_shared(home))?;
@@ -264,7 +280,8 @@ mod tests {
 
         /// Returns the digest of the files that a machine gets for a test with this store.
         fn digest(&self, store: &str) -> String {
-            let (home, mut image) = (self.0.path().canonicalize().unwrap(), Initramfs::default());
+            let home = self.0.path().canonicalize().unwrap();
+            let mut image = Initramfs::default();
             let store = home.join(store);
             ProjectFiles::find(&[home], &store, true).unwrap().add_to(&mut image).unwrap();
             image.digest().unwrap()
@@ -309,7 +326,8 @@ mod tests {
 
     #[test]
     fn files_to_which_links_lead_are_copied() {
-        let (project, other) = (Project::new(), TempDir::new().unwrap());
+        let project = Project::new();
+        let other = TempDir::new().unwrap();
         let program = other.path().join("program");
         fs::write(&program, "1").unwrap();
         symlink(&program, project.0.path().join("link")).unwrap();
@@ -321,7 +339,8 @@ mod tests {
 
     #[test]
     fn runs_may_be_stored_beside_the_definition() {
-        let (project, run) = (Project::new(), "kv-register/20260314T092653.589");
+        let project = Project::new();
+        let run = "kv-register/20260314T092653.589";
         symlink(format!("{run}/plan.json"), project.0.path().join("plan.json")).unwrap();
         let digest = || project.digest("");
         let alone = digest();

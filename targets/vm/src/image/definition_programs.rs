@@ -12,8 +12,8 @@ use cluster::HarnessError;
 use std::path::{Path, PathBuf};
 use systems::Definition;
 
-/// Adds the programs of a system with what they need. `project` has the files of its definition, and `store` is the directory
-/// with recorded runs.
+/// Adds the programs of a system with what they need. `project` has the files of its definition, and `store`
+/// is the directory with recorded runs.
 ///
 /// # Errors
 /// If a program is missing on this host, or a file cannot be read.
@@ -42,7 +42,8 @@ pub fn add_programs(
     programs::add_libraries(image, &others)
 }
 
-/// Adds the programs that a command names: the first word, those that a shell would start, and those with a path.
+/// Adds the programs that a command names: the first word, those that a shell would start, and those with a
+/// path.
 fn add_command(
     image: &mut Initramfs,
     command: &[String],
@@ -80,14 +81,15 @@ fn add_command(
             None => {}
         }
     }
-    texts.iter().try_for_each(|text| {
+    for text in texts.iter() {
         packages.add_basic_programs(image, text)?;
-        add_named_files(image, text, packages, installations)
-    })
+        add_named_files(image, text, packages, installations)?;
+    }
+    Ok(())
 }
 
-/// Adds a program with its package or installation. The interpreter of a script and the programs that a shell script starts are
-/// added in the same way.
+/// Adds a program with its package or installation. The interpreter of a script and the programs that a shell
+/// script starts are added in the same way.
 fn add_program(
     image: &mut Initramfs,
     program: &Path,
@@ -106,7 +108,10 @@ fn add_program(
     let started = started_programs(&script).into_iter();
     let started = started.filter_map(|name| programs::find(name).or_else(|| beside(name)));
     let mut others = programs::interpreters(&program)?.into_iter().chain(started);
-    others.try_for_each(|program| add_program(image, &program, packages, installations))
+    for program in others {
+        add_program(image, &program, packages, installations)?;
+    }
+    Ok(())
 }
 
 /// Adds programs, files and directories with an absolute path in a text, with their packages.
@@ -157,9 +162,11 @@ mod tests {
         Definition::parse(&text, Some(home.to_owned())).unwrap()
     }
 
-    /// Returns a directory with the files of a machine for a definition in `home` that starts nodes by this command.
+    /// Returns a directory with the files of a machine for a definition in `home` that starts nodes by this
+    /// command.
     fn machine(home: &Path, start: &str) -> TempDir {
-        let (definition, mut image) = (definition(home, start), Initramfs::default());
+        let definition = definition(home, start);
+        let mut image = Initramfs::default();
         let project = ProjectFiles::of_definition(&definition, Path::new(""), true).unwrap();
         project.add_to(&mut image).unwrap();
         add_programs(&mut image, &definition, Path::new(""), &project).unwrap();
@@ -168,8 +175,8 @@ mod tests {
         machine
     }
 
-    /// Creates a program with this name beside a definition. Returns whether the machine has the program's interpreter, which
-    /// is elsewhere, if nodes are started by this command.
+    /// Creates a program with this name beside a definition. Returns whether the machine has the program's
+    /// interpreter, which is elsewhere, if nodes are started by this command.
     fn is_found(program: &str, start: &str) -> bool {
         let folders = [TempDir::new().unwrap(), TempDir::new().unwrap()];
         let [home, other] = [0, 1].map(|folder| folders[folder].path().canonicalize().unwrap());
@@ -192,7 +199,8 @@ mod tests {
         let [home, other] = [0, 1].map(|folder| folders[folder].path().canonicalize().unwrap());
         write_program(&other.join("server"), "#!/bin/sh\n");
         let refused = |start: String| {
-            let (mut image, project) = (Initramfs::default(), ProjectFiles::default());
+            let mut image = Initramfs::default();
+            let project = ProjectFiles::default();
             let added = add_programs(&mut image, &definition(&home, &start), Path::new(""), &project);
             added.unwrap_err().to_string()
         };
@@ -280,7 +288,9 @@ mod tests {
         add_programs(&mut image, &galera, Path::new(""), &ProjectFiles::default()).unwrap();
         let mut needed = Initramfs::default();
         let others = ["rsync", "my_print_defaults", "ps", "sed"].map(|name| programs::find(name).unwrap());
-        others.iter().chain([&script]).for_each(|program| drop(needed.add_path(program).unwrap()));
+        for program in others.iter().chain([&script]) {
+            drop(needed.add_path(program).unwrap());
+        }
         needed.remove_all_of(&image);
         assert_eq!(needed.sizes().into_keys().next(), None);
     }

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use systems::Definition;
 
-/// Returns the commands of a definition, and those in the shell scripts of its directory that they name: each script counts as
-/// the command `sh` with its text.
+/// Returns the commands of a definition, and those in the shell scripts of its directory that they name: each
+/// script counts as the command `sh` with its text.
 pub fn commands(definition: &Definition) -> Vec<Vec<String>> {
-    let (mut commands, mut scripts, mut next) = (definition.commands(), BTreeSet::new(), 0);
+    let mut commands = definition.commands();
+    let mut scripts = BTreeSet::new();
+    let mut next = 0;
     while let Some(command) = commands.get(next) {
         let named = named_scripts(command, definition);
         let new = named.into_iter().filter(|(path, _)| scripts.insert(path.clone()));
@@ -27,8 +29,9 @@ fn named_scripts(command: &[String], definition: &Definition) -> Vec<(PathBuf, S
     paths.filter_map(|path| shell_script(&path).map(|text| (path, text))).collect()
 }
 
-/// Returns a template with the directory of the definition and its settings in place of their variables. Other variables have
-/// another value on each node: in their place is a zero byte, with which [`words`] leaves out the rest of a path.
+/// Returns a template with the directory of the definition and its settings in place of their variables.
+/// Other variables have another value on each node: in their place is a zero byte, with which [`words`]
+/// leaves out the rest of a path.
 pub fn fill_in(template: &str, definition: &Definition) -> String {
     let value = |variable: &str| match variable.strip_prefix("settings.") {
         Some(name) => {
@@ -43,7 +46,8 @@ pub fn fill_in(template: &str, definition: &Definition) -> String {
     replace_tags(&text, ("{{", "}}"), value)
 }
 
-/// Returns a text with the values of its tags, such as `{{ home }}`, in their place, and a zero byte for those without a value.
+/// Returns a text with the values of its tags, such as `{{ home }}`, in their place, and a zero byte for
+/// those without a value.
 fn replace_tags(text: &str, (begin, end): (&str, &str), value: impl Fn(&str) -> Option<String>) -> String {
     let mut parts = text.split(begin);
     let first = parts.next().unwrap_or_default().to_owned();
@@ -56,7 +60,8 @@ fn replace_tags(text: &str, (begin, end): (&str, &str), value: impl Fn(&str) -> 
     })
 }
 
-/// Returns the parts of a text that may be names of programs or files. The first one is the whole text, if it has one line.
+/// Returns the parts of a text that may be names of programs or files. The first one is the whole text, if it
+/// has one line.
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
     let is_separator = |c: char| !(c.is_alphanumeric() || "_-+./\0".contains(c));
     // A name with other characters, such as spaces.

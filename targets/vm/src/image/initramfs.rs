@@ -16,8 +16,8 @@ const MOST_LINKS: usize = 40;
 /// Directories with files that describe the running host. The machine has its own.
 const RUNNING_SYSTEM: [&str; 4] = ["/dev", "/proc", "/run", "/sys"];
 
-/// The files of a virtual machine by absolute path. [`Initramfs::write`] writes them as the machine's initramfs. Files
-/// to copy from the host are not read before.
+/// The files of a virtual machine by absolute path. [`Initramfs::write`] writes them as the machine's
+/// initramfs. Files to copy from the host are not read before.
 #[derive(Debug, Clone, Default)]
 pub struct Initramfs {
     entries: BTreeMap<PathBuf, Entry>,
@@ -45,8 +45,8 @@ enum Entry {
 }
 
 impl Initramfs {
-    /// Adds an empty directory at `path` with these mode bits, such as `0o755`. Changes nothing if `path` was added
-    /// before.
+    /// Adds an empty directory at `path` with these mode bits, such as `0o755`. Changes nothing if `path` was
+    /// added before.
     pub fn add_directory(&mut self, path: impl AsRef<Path>, permissions: u32) {
         self.insert(path.as_ref(), Entry::Directory { permissions });
     }
@@ -72,14 +72,14 @@ impl Initramfs {
         self.insert(path.as_ref(), Entry::Copy(original.to_owned()));
     }
 
-    /// Adds a copy of a module that Python has compiled on the host, at the same path. Python uses it in the machine, although
-    /// the time of its source is another one there.
+    /// Adds a copy of a module that Python has compiled on the host, at the same path. Python uses it in the
+    /// machine, although the time of its source is another one there.
     pub fn add_bytecode(&mut self, file: &Path) {
         self.insert(file, Entry::Bytecode(file.to_owned()));
     }
 
-    /// Puts all files of the host's directory `from` that are added later into `to`. Changes nothing if the machine has a
-    /// directory `from` already, or one of the two contains the other.
+    /// Puts all files of the host's directory `from` that are added later into `to`. Changes nothing if the
+    /// machine has a directory `from` already, or one of the two contains the other.
     pub fn move_directory(&mut self, from: &Path, to: &Path) {
         let is_apart = !from.starts_with(to) && !to.starts_with(from);
         if is_apart && !self.entries.contains_key(from) {
@@ -95,19 +95,24 @@ impl Initramfs {
         }
     }
 
-    /// Returns the absolute target of a relative link that leads out of the moved directory, since other directories are above
-    /// it in the machine. `None` for other links. `link` must be the path of a link without links before its name.
+    /// Returns the absolute target of a relative link that leads out of the moved directory, since other
+    /// directories are above it in the machine. `None` for other links. `link` must be the path of a link
+    /// without links before its name.
     fn target_outside(&self, link: &Path, target: &Path) -> Option<PathBuf> {
         let (moved, _) = self.moved.as_ref()?;
         let directory = link.parent().filter(|parent| target.is_relative() && parent.starts_with(moved));
-        let (mut directory, mut rest) = (directory?, target.components());
+        let mut directory = directory?;
+        let mut rest = target.components();
         while let Some(part @ (Component::CurDir | Component::ParentDir)) = rest.clone().next() {
             if part == Component::ParentDir {
                 directory = directory.parent().unwrap_or(directory);
             }
             rest.next();
         }
-        (!directory.starts_with(moved)).then(|| directory.join(rest.as_path()))
+        if directory.starts_with(moved) {
+            return None;
+        }
+        Some(directory.join(rest.as_path()))
     }
 
     /// Returns the path in the machine of a file of the host.
@@ -122,15 +127,17 @@ impl Initramfs {
         }
     }
 
-    /// Adds a file or an empty directory of the host at the same path, with all symbolic links that lead to it. Returns its
-    /// path without links. Adds nothing from directories that describe the running host, such as `/proc`.
+    /// Adds a file or an empty directory of the host at the same path, with all symbolic links that lead to
+    /// it. Returns its path without links. Adds nothing from directories that describe the running host, such
+    /// as `/proc`.
     ///
     /// # Errors
     /// If it does not exist.
     pub fn add_path(&mut self, path: &Path) -> io::Result<PathBuf> {
         let names = |path: &Path| path.components().map(|part| part.as_os_str().to_owned()).collect();
-        let (mut real, mut rest, mut links): (_, VecDeque<OsString>, _) =
-            (PathBuf::from("/"), names(path), 0);
+        let mut real = PathBuf::from("/");
+        let mut rest: VecDeque<OsString> = names(path);
+        let mut links = 0;
         while let Some(name) = rest.pop_front() {
             match Path::new(&name).components().next() {
                 Some(Component::RootDir) => real = PathBuf::from("/"),
@@ -172,13 +179,14 @@ impl Initramfs {
             && self.moved.as_ref().is_none_or(is_apart)
     }
 
-    /// Marks the libraries of a program as added, so that each program is handled once. Returns false if they were
-    /// marked before.
+    /// Marks the libraries of a program as added, so that each program is handled once. Returns false if they
+    /// were marked before.
     pub fn mark_libraries_added(&mut self, program: &Path) -> bool {
         self.complete.insert(program.to_owned())
     }
 
-    /// Marks the files of a package as added, so that each package is added once. Returns false if it was marked before.
+    /// Marks the files of a package as added, so that each package is added once. Returns false if it was
+    /// marked before.
     pub fn mark_package_added(&mut self, name: &str) -> bool {
         self.packages.insert(name.to_owned())
     }
@@ -212,7 +220,8 @@ impl Initramfs {
         }
     }
 
-    /// Returns how many bytes of memory the files take, for each directory that is as far from the root as `/usr/lib`.
+    /// Returns how many bytes of memory the files take, for each directory that is as far from the root as
+    /// `/usr/lib`.
     pub fn sizes(&self) -> BTreeMap<PathBuf, u64> {
         let mut sizes: BTreeMap<PathBuf, u64> = BTreeMap::new();
         for (path, entry) in &self.entries {
@@ -229,8 +238,8 @@ impl Initramfs {
         sizes
     }
 
-    /// Writes the initramfs to the file `to`, and returns the [`digest`] of that file. The same files give the same
-    /// bytes.
+    /// Writes the initramfs to the file `to`, and returns the [`digest`] of that file. The same files give
+    /// the same bytes.
     ///
     /// # Errors
     /// If a file cannot be read or written.
@@ -284,7 +293,9 @@ impl Initramfs {
 /// # Errors
 /// If the file cannot be read.
 pub fn digest(path: &Path) -> io::Result<String> {
-    let (mut file, mut digest, mut block) = (File::open(path)?, Xxh3::new(), vec![0; 1 << 20]);
+    let mut file = File::open(path)?;
+    let mut digest = Xxh3::new();
+    let mut block = vec![0; 1 << 20];
     loop {
         match file.read(&mut block)? {
             0 => return Ok(format!("{:032x}", digest.digest128())),

@@ -1,5 +1,5 @@
-//! Programs outside of packages, such as a Python of pyenv, conda or uv, node of nvm, or a JDK in `/opt`: copies the files of
-//! their installations into a virtual machine.
+//! Programs outside of packages, such as a Python of pyenv, conda or uv, node of nvm, or a JDK in `/opt`:
+//! copies the files of their installations into a virtual machine.
 
 use crate::image::contents::HOME;
 use crate::image::initramfs::Initramfs;
@@ -17,10 +17,11 @@ use std::process::{Command, Stdio};
 
 /// One of these is beside `bin` in the directory of an installation.
 const LIBRARIES: [&str; 6] = ["lib", "lib64", "libs", "libexec", "jre", "conf"];
-/// Where directories belong to programs. Elsewhere they may have data of this host, such as that of a service or a user.
+/// Where directories belong to programs. Elsewhere they may have data of this host, such as that of a service
+/// or a user.
 const PROGRAMS: [&str; 2] = ["/opt", "/usr"];
-/// Parts of an installation that no program needs while it runs: for compilers, documentation, the modules and sources of a
-/// JDK, and conda's downloads and other environments.
+/// Parts of an installation that no program needs while it runs: for compilers, documentation, the modules
+/// and sources of a JDK, and conda's downloads and other environments.
 const UNUSED: [&str; 9] =
     ["include", "man", "share/doc", "share/info", "share/man", "jmods", "lib/src.zip", "pkgs", "envs"];
 
@@ -44,8 +45,8 @@ pub struct Installations {
 }
 
 impl Installations {
-    /// Creates an empty set. `home` is the directory of the system's definition, if it has one, and `store` that with recorded
-    /// runs. Neither is part of an installation.
+    /// Creates an empty set. `home` is the directory of the system's definition, if it has one, and `store`
+    /// that with recorded runs. Neither is part of an installation.
     pub fn new(home: Option<&Path>, store: &Path) -> Installations {
         Installations {
             home: home.map(Path::to_owned),
@@ -58,8 +59,8 @@ impl Installations {
         }
     }
 
-    /// Counts the files of the definition's directory `home` that the machine has, with this size in bytes. `is_complete` is
-    /// true if it has all of them.
+    /// Counts the files of the definition's directory `home` that the machine has, with this size in bytes.
+    /// `is_complete` is true if it has all of them.
     pub fn count_project(&mut self, home: &Path, size: u64, is_complete: bool) {
         self.sizes.insert(home.to_owned(), size);
         self.project = is_complete.then(|| home.to_owned());
@@ -70,9 +71,9 @@ impl Installations {
         self.project.as_ref().is_some_and(|project| directory.starts_with(project))
     }
 
-    /// Adds a program of the host to the image, with its libraries. If no package installed it, the other files of its
-    /// installation are added, too. Returns the program that runs: another one if `program` is a shim, as those of pyenv.
-    /// Returns `None` if it was added before.
+    /// Adds a program of the host to the image, with its libraries. If no package installed it, the other
+    /// files of its installation are added, too. Returns the program that runs: another one if `program` is a
+    /// shim, as those of pyenv. Returns `None` if it was added before.
     ///
     /// # Errors
     /// If a file cannot be read, or the installations are too large.
@@ -96,8 +97,8 @@ impl Installations {
         if started != program {
             self.launchers.insert(program.to_owned(), started.clone());
         }
-        // A link would not do: Python finds its virtual environment, and many scripts their files, by the path that was
-        // started.
+        // A link would not do: Python finds its virtual environment, and many scripts their files, by the
+        // path that was started.
         if let Some(path) = programs::path_for_name(program) {
             self.launchers.insert(path, started.clone());
         }
@@ -117,7 +118,8 @@ impl Installations {
         Ok(Some(started))
     }
 
-    /// Adds the files of a directory that a definition names, if it belongs to a program and no package installed it.
+    /// Adds the files of a directory that a definition names, if it belongs to a program and no package
+    /// installed it.
     ///
     /// # Errors
     /// If a file cannot be read, or the installations are too large.
@@ -139,8 +141,8 @@ impl Installations {
         file.ancestors().any(|directory| self.directories.contains(directory))
     }
 
-    /// Writes the scripts that start programs which the machine would not find under the names that they have on this host.
-    /// They replace shims, so this must come last.
+    /// Writes the scripts that start programs which the machine would not find under the names that they have
+    /// on this host. They replace shims, so this must come last.
     pub fn add_launchers(&self, image: &mut Initramfs) {
         for (path, program) in &self.launchers {
             let program = history::typed::shell_word(&image.location(program).display().to_string());
@@ -154,7 +156,8 @@ impl Installations {
             if image.location(path) != *path {
                 image.link_moved_directory();
             }
-            // The machine has what it needs of the definition's directory. `PYTHONPATH` may name the user's home directory.
+            // The machine has what it needs of the definition's directory. `PYTHONPATH` may name the user's
+            // home directory.
             if self.home.as_ref() != Some(path) && !is_shared(path) {
                 self.add_directory(image, path, is_unused_by_python)?;
             }
@@ -168,8 +171,8 @@ impl Installations {
         Ok(())
     }
 
-    /// Adds a directory with all its files, except for those that are unused: `is_unused` gets the path of the directory, and
-    /// that of a file or directory in it. Instead of a directory, it may be a file.
+    /// Adds a directory with all its files, except for those that are unused: `is_unused` gets the path of
+    /// the directory, and that of a file or directory in it. Instead of a directory, it may be a file.
     fn add_directory(
         &mut self,
         image: &mut Initramfs,
@@ -185,7 +188,8 @@ impl Installations {
             return Ok(());
         }
         let mut tree = Tree::default();
-        let (home, store) = (self.home.as_deref(), &self.store);
+        let home = self.home.as_deref();
+        let store = &self.store;
         tree.read(&root, &|path: &Path| is_unused(&root, path) || home == Some(path) || path == store);
         // Those in the directory of the definition were counted with it.
         if !self.is_in_project(&root) {
@@ -243,8 +247,9 @@ impl Tree {
     }
 }
 
-/// Returns the directories with the files of a program that has an installation of its own: `PREFIX` for `PREFIX/bin/NAME`. Of
-/// `/usr/local`, which programs share, those with the program's name. None if it is in another directory that programs share.
+/// Returns the directories with the files of a program that has an installation of its own: `PREFIX` for
+/// `PREFIX/bin/NAME`. Of `/usr/local`, which programs share, those with the program's name. None if it is in
+/// another directory that programs share.
 fn installation(program: &Path) -> Vec<PathBuf> {
     let prefix = program.parent().filter(|folder| folder.ends_with("bin")).and_then(Path::parent);
     let (Some(prefix), Some(name)) = (prefix, program.file_name().and_then(OsStr::to_str)) else {
@@ -257,8 +262,8 @@ fn installation(program: &Path) -> Vec<PathBuf> {
     if has_libraries && !is_shared(prefix) { vec![prefix.to_owned()] } else { Vec::new() }
 }
 
-/// Returns the files and directories of the program `name` in a directory that several programs share: `lib/NAME*` and
-/// `share/NAME*`.
+/// Returns the files and directories of the program `name` in a directory that several programs share:
+/// `lib/NAME*` and `share/NAME*`.
 fn shared_installation(prefix: &Path, name: &str) -> Vec<PathBuf> {
     // Python reports its own files.
     if name.starts_with("python") {
@@ -278,8 +283,8 @@ fn belongs_to_program(directory: &Path) -> bool {
     PROGRAMS.iter().any(|place| directory.starts_with(place)) && !is_shared(directory)
 }
 
-/// Returns whether no program of the installation `prefix` needs this file or directory while it runs. Python's modules count
-/// as unused, because the interpreter reports which of them it loads.
+/// Returns whether no program of the installation `prefix` needs this file or directory while it runs.
+/// Python's modules count as unused, because the interpreter reports which of them it loads.
 fn is_unused(prefix: &Path, path: &Path) -> bool {
     let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
     name == "__pycache__"
@@ -288,8 +293,8 @@ fn is_unused(prefix: &Path, path: &Path) -> bool {
         || (name.starts_with("python") || name.starts_with("pypy")) && path == prefix.join("lib").join(name)
 }
 
-/// Returns whether Python does not need this file or directory of the directory `modules`. Installed packages are in
-/// directories of their own, which Python reports if it uses them.
+/// Returns whether Python does not need this file or directory of the directory `modules`. Installed packages
+/// are in directories of their own, which Python reports if it uses them.
 fn is_unused_by_python(modules: &Path, path: &Path) -> bool {
     is_unused_anywhere(path)
         || path.ends_with("site-packages")
@@ -302,7 +307,8 @@ fn is_unused_anywhere(path: &Path) -> bool {
     path.ends_with(".git") || path.extension().is_some_and(|extension| extension == "a")
 }
 
-/// Returns the program that a shim of pyenv, rbenv, nodenv or asdf starts in this directory; `None` if it is no shim.
+/// Returns the program that a shim of pyenv, rbenv, nodenv or asdf starts in this directory; `None` if it is
+/// no shim.
 fn shim_target(program: &Path, directory: &Path) -> Option<PathBuf> {
     program.parent().filter(|folder| folder.ends_with("shims"))?;
     let text = fs::read_to_string(program).ok()?;
@@ -337,7 +343,8 @@ mod tests {
 
     #[test]
     fn a_program_comes_with_its_installation_except_for_unused_files() {
-        let (folder, machine) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let folder = TempDir::new().unwrap();
+        let machine = TempDir::new().unwrap();
         let root = real_path(&folder);
         let program = write(&root, "tool/bin/server", "#!/bin/sh\n");
         let used = ["tool/lib/module.js", "tool/lib/include/a.js", "tool/share/data"];
@@ -359,7 +366,8 @@ mod tests {
 
     #[test]
     fn a_shim_is_replaced_by_the_program_that_it_starts() {
-        let (folder, machine) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let folder = TempDir::new().unwrap();
+        let machine = TempDir::new().unwrap();
         let root = real_path(&folder);
         // `env which sh` prints a path, as `pyenv which sh` does.
         let shim = write(&root, "shims/sh", "#!/bin/sh\nexec \"/usr/bin/env\" exec \"$program\" \"$@\"\n");

@@ -1,4 +1,5 @@
-//! Debian packages, which list the files that programs load while they run: modules, templates, class libraries.
+//! Debian packages, which list the files that programs load while they run: modules, templates, class
+//! libraries.
 
 use crate::image::definition_texts::words;
 use crate::image::initramfs::Initramfs;
@@ -13,7 +14,8 @@ use std::process::Command;
 /// The installed Debian packages of the host, with their dependencies; none on other distributions.
 #[derive(Debug, Default)]
 pub struct Packages {
-    /// The packages by name. Each program of a basic package also counts as a package, with its path without links as name.
+    /// The packages by name. Each program of a basic package also counts as a package, with its path without
+    /// links as name.
     installed: BTreeMap<String, Package>,
     /// The package that provides a virtual one.
     provided: BTreeMap<String, String>,
@@ -21,7 +23,8 @@ pub struct Packages {
 
 #[derive(Debug, Default)]
 struct Package {
-    /// Whether it belongs to every Debian system. Of such packages, a machine gets only the programs that scripts name.
+    /// Whether it belongs to every Debian system. Of such packages, a machine gets only the programs that
+    /// scripts name.
     basic: bool,
     needs: Vec<String>,
     /// The paths of its files and directories.
@@ -58,7 +61,9 @@ impl Packages {
         let files = basic.flat_map(|package| &package.files).filter(|file| file.contains("bin/"));
         let programs = files.filter_map(|file| Path::new(file).canonicalize().ok());
         let programs: BTreeSet<PathBuf> = programs.filter(|program| is_used(program)).collect();
-        programs.iter().for_each(|program| packages.insert_program(program));
+        for program in programs.iter() {
+            packages.insert_program(program);
+        }
         packages
     }
 
@@ -98,8 +103,8 @@ impl Packages {
         packages
     }
 
-    /// Adds the files of the packages that own this file or directory to the image, and of those that they need. Of a basic
-    /// package, only the program at this path is added.
+    /// Adds the files of the packages that own this file or directory to the image, and of those that they
+    /// need. Of a basic package, only the program at this path is added.
     ///
     /// # Errors
     /// If a file cannot be read.
@@ -110,7 +115,8 @@ impl Packages {
 
     /// Adds these files with what the programs among them need.
     fn add_files(&self, image: &mut Initramfs, files: &[PathBuf]) -> Result<(), HarnessError> {
-        let (mut executables, mut scripts): (Vec<PathBuf>, Vec<String>) = (Vec::new(), Vec::new());
+        let mut executables: Vec<PathBuf> = Vec::new();
+        let mut scripts: Vec<String> = Vec::new();
         for file in files {
             let real = image.add_path(file).map_err(|error| programs::copy_error(file, error))?;
             if programs::is_executable(&real) {
@@ -122,8 +128,8 @@ impl Packages {
         if scripts.is_empty() { Ok(()) } else { self.add_basic_programs(image, &scripts.join("\n")) }
     }
 
-    /// Adds the programs of basic packages, such as `sed`, that the text of a shell script names. No package lists them as
-    /// dependencies.
+    /// Adds the programs of basic packages, such as `sed`, that the text of a shell script names. No package
+    /// lists them as dependencies.
     ///
     /// # Errors
     /// If a file cannot be read.
@@ -138,8 +144,8 @@ impl Packages {
         self.add_files(image, &files)
     }
 
-    /// Returns the path of the program with this name, if it is in a basic package. The user's `PATH` does not matter: on the
-    /// host, a script may find another one.
+    /// Returns the path of the program with this name, if it is in a basic package. The user's `PATH` does
+    /// not matter: on the host, a script may find another one.
     fn find_basic_program(&self, name: &str) -> Option<PathBuf> {
         let is_basic = |path: &PathBuf| {
             path.canonicalize().is_ok_and(|real| self.installed.contains_key(&*real.to_string_lossy()))
@@ -147,8 +153,8 @@ impl Packages {
         SEARCH_PATH.split(':').map(|folder| Path::new(folder).join(name)).find(is_basic)
     }
 
-    /// Returns the files of the packages that own this file or directory, and of the packages that those need, except for
-    /// packages that were added to the image before.
+    /// Returns the files of the packages that own this file or directory, and of the packages that those
+    /// need, except for packages that were added to the image before.
     fn files_with(&self, image: &mut Initramfs, path: &Path) -> Vec<PathBuf> {
         let owners = self.owners(path);
         if owners.len() > MOST_OWNERS {
@@ -166,7 +172,8 @@ impl Packages {
         !self.owners(file).is_empty()
     }
 
-    /// Returns the packages that own a path. Where `/bin` is a link to `/usr/bin`, packages may have either path.
+    /// Returns the packages that own a path. Where `/bin` is a link to `/usr/bin`, packages may have either
+    /// path.
     fn owners(&self, path: &Path) -> Vec<&String> {
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let path = path.to_string_lossy();
@@ -191,14 +198,15 @@ impl Packages {
     }
 }
 
-/// Returns whether a machine gets this file of a package. Files that no program needs while it runs are left out, and those
-/// that only some users can read: they may have passwords, and a program that is started by a test has its own configuration.
+/// Returns whether a machine gets this file of a package. Files that no program needs while it runs are left
+/// out, and those that only some users can read: they may have passwords, and a program that is started by a
+/// test has its own configuration.
 fn is_used(file: &Path) -> bool {
     !UNUSED.iter().any(|unused| file.starts_with(unused)) && is_readable_by_all(file)
 }
 
-/// Returns whether every user can read a file, or reach a directory. This does not depend on the user who runs this program, so
-/// that all get the same machine.
+/// Returns whether every user can read a file, or reach a directory. This does not depend on the user who
+/// runs this program, so that all get the same machine.
 fn is_readable_by_all(path: &Path) -> bool {
     let mode = |path: &Path| path.metadata().map_or(0, |file| file.permissions().mode());
     let is_reachable = |path: &Path| path.ancestors().skip(1).all(|directory| mode(directory) & 0o001 != 0);
@@ -249,7 +257,8 @@ mod tests {
 
     #[test]
     fn shell_scripts_come_with_the_basic_programs_that_they_name() {
-        let (folder, machine) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let folder = TempDir::new().unwrap();
+        let machine = TempDir::new().unwrap();
         fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
         let script = folder.path().canonicalize().unwrap().join("functions");
         fs::write(&script, "for tool in sed; do command -v $tool; done").unwrap();
@@ -257,7 +266,9 @@ mod tests {
         let sed = programs::find("sed").unwrap().canonicalize().unwrap();
         let mut packages = Packages::installed();
         assert!(packages.installed.is_empty() || packages.installed.contains_key(sed.to_str().unwrap()));
-        [&script, &sed].into_iter().for_each(|program| packages.insert_program(program));
+        for program in [&script, &sed] {
+            packages.insert_program(program);
+        }
         let mut image = Initramfs::default();
         packages.add(&mut image, &script).unwrap();
         archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
@@ -267,7 +278,8 @@ mod tests {
     #[test]
     fn files_of_single_users_are_left_out_for_root_too() {
         let folder = TempDir::new().unwrap();
-        let (directory, file) = (folder.path().join("conf"), folder.path().join("conf/server.conf"));
+        let directory = folder.path().join("conf");
+        let file = folder.path().join("conf/server.conf");
         fs::create_dir(&directory).unwrap();
         fs::write(&file, "password").unwrap();
         let set = |path: &Path, mode| fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();

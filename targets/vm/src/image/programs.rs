@@ -9,7 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The directory in a virtual machine for programs that the host finds in other directories than the usual ones.
+/// The directory in a virtual machine for programs that the host finds in other directories than the usual
+/// ones.
 const OTHER_PROGRAMS: &str = "/tribunal/bin";
 /// The directories in which programs are found in a virtual machine (`PATH`).
 pub const SEARCH_PATH: &str = "/tribunal/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -19,7 +20,8 @@ pub fn is_executable(path: &Path) -> bool {
     path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
 }
 
-/// Returns the executable file that a shell would run for this name in every directory; `None` if there is none.
+/// Returns the executable file that a shell would run for this name in every directory; `None` if there is
+/// none.
 pub fn find(name: &str) -> Option<PathBuf> {
     // `PATH` may contain relative paths.
     let runs = |path: &PathBuf| path.is_absolute() && is_executable(path);
@@ -43,7 +45,8 @@ pub fn copy_error(file: &Path, error: io::Error) -> HarnessError {
     }
 }
 
-/// Adds a program of the host to the image with what it needs, so that the virtual machine finds it by its name.
+/// Adds a program of the host to the image with what it needs, so that the virtual machine finds it by its
+/// name.
 ///
 /// # Errors
 /// If a file cannot be read.
@@ -55,12 +58,17 @@ pub fn add(image: &mut Initramfs, program: &Path) -> Result<(), HarnessError> {
     add_dependencies(image, &[real])
 }
 
-/// Returns the path at which the virtual machine needs a program to find it by its name, as this host does; `None` if it
-/// finds it anyway, or if this host finds another program, or none.
+/// Returns the path at which the virtual machine needs a program to find it by its name, as this host does;
+/// `None` if it finds it anyway, or if this host finds another program, or none.
 pub fn path_for_name(program: &Path) -> Option<PathBuf> {
-    let (folder, name) = (program.parent()?.to_str()?, program.file_name()?.to_str()?);
+    let folder = program.parent()?.to_str()?;
+    let name = program.file_name()?.to_str()?;
     let is_searched = SEARCH_PATH.split(':').any(|searched| searched == folder);
-    (!is_searched && find(name).as_deref() == Some(program)).then(|| Path::new(OTHER_PROGRAMS).join(name))
+    if !is_searched && find(name).as_deref() == Some(program) {
+        Some(Path::new(OTHER_PROGRAMS).join(name))
+    } else {
+        None
+    }
 }
 
 /// Adds what these programs need to the image: their shared libraries, or the interpreters of scripts.
@@ -76,10 +84,13 @@ pub fn add_dependencies(image: &mut Initramfs, programs: &[PathBuf]) -> Result<(
         if is_binary(program).map_err(|error| copy_error(program, error))? {
             binaries.push(program.clone());
         } else {
-            interpreters(program)?.iter().try_for_each(|program| add(image, program))?;
+            for program in interpreters(program)?.iter() {
+                add(image, program)?;
+            }
         }
     }
-    let (text, mut program) = (dependencies(&binaries)?, "");
+    let text = dependencies(&binaries)?;
+    let mut program = "";
     for line in text.lines() {
         if line.contains("not found") {
             return Err(HarnessError::new(format!("find the libraries of {program}"), line.trim()));
@@ -89,8 +100,8 @@ pub fn add_dependencies(image: &mut Initramfs, programs: &[PathBuf]) -> Result<(
     add_found(image, &text)
 }
 
-/// Adds the shared libraries to the image that these programs and libraries need. Those that are missing on this host are left
-/// out, because large installations have parts that work only with other software.
+/// Adds the shared libraries to the image that these programs and libraries need. Those that are missing on
+/// this host are left out, because large installations have parts that work only with other software.
 ///
 /// # Errors
 /// If `ldd` is missing, or a library cannot be read.
@@ -134,8 +145,8 @@ fn first_bytes(file: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns what `ldd` prints about these files: the path of each with a colon, and lines with the shared libraries that the
-/// dynamic linker loads for it. A statically linked program has none.
+/// Returns what `ldd` prints about these files: the path of each with a colon, and lines with the shared
+/// libraries that the dynamic linker loads for it. A statically linked program has none.
 fn dependencies(files: &[PathBuf]) -> Result<String, HarnessError> {
     let mut text = String::new();
     // As many as fit into a command line.

@@ -1,5 +1,5 @@
-//! The files of a Python interpreter. It reports where its modules are: in a package, an installation of its own, a virtual
-//! environment, or the user's home directory.
+//! The files of a Python interpreter. It reports where its modules are: in a package, an installation of its
+//! own, a virtual environment, or the user's home directory.
 
 use serde::Deserialize;
 use std::ffi::OsStr;
@@ -34,16 +34,16 @@ const FEWEST_MODULES: usize = 50;
 pub struct Python {
     /// The interpreter itself, if a script was started that starts it.
     pub executable: PathBuf,
-    /// The files and directories with its modules, the settings of its virtual environment, and the interpreter on which that
-    /// is based. Some may not exist.
+    /// The files and directories with its modules, the settings of its virtual environment, and the
+    /// interpreter on which that is based. Some may not exist.
     pub files: Vec<PathBuf>,
     /// The directory with the modules of this user, and its path below `~/.local`; `None` if it is not used.
     pub user: Option<(PathBuf, PathBuf)>,
 }
 
 impl Python {
-    /// Starts `program` in this directory, if it has the name of a Python interpreter, and returns its report. `None` if it
-    /// is no interpreter, or does not work.
+    /// Starts `program` in this directory, if it has the name of a Python interpreter, and returns its
+    /// report. `None` if it is no interpreter, or does not work.
     pub fn query(program: &Path, directory: &Path) -> Option<Python> {
         if !is_python(program) {
             return None;
@@ -65,9 +65,9 @@ fn is_python(program: &Path) -> bool {
         .is_some_and(|version| version.trim_end_matches('t').chars().all(|c| c.is_ascii_digit() || c == '.'))
 }
 
-/// Removes the compiled modules from the files of a directory. Returns those that are valid, if nearly all modules have been
-/// compiled: then this happened during the installation. Otherwise Python compiles each module when it is first used, so that
-/// the files would change with every use.
+/// Removes the compiled modules from the files of a directory. Returns those that are valid, if nearly all
+/// modules have been compiled: then this happened during the installation. Otherwise Python compiles each
+/// module when it is first used, so that the files would change with every use.
 pub fn take_bytecode(files: &mut Vec<PathBuf>) -> Vec<PathBuf> {
     let modules = files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "py"));
     let modules = modules.count();
@@ -85,8 +85,8 @@ pub fn take_bytecode(files: &mut Vec<PathBuf>) -> Vec<PathBuf> {
     compiled
 }
 
-/// Returns the source of a compiled module: `m.py` for `__pycache__/m.cpython-313.pyc`. `None` if the file is something else,
-/// or has no source.
+/// Returns the source of a compiled module: `m.py` for `__pycache__/m.cpython-313.pyc`. `None` if the file is
+/// something else, or has no source.
 fn source(file: &Path) -> Option<PathBuf> {
     let name = file.file_name()?.to_str()?.strip_suffix(".pyc")?;
     let directory = file.parent()?;
@@ -94,7 +94,8 @@ fn source(file: &Path) -> Option<PathBuf> {
     Some(directory.join(name.split('.').next()?).with_extension("py")).filter(|source| source.is_file())
 }
 
-/// Returns whether Python uses a compiled module without an option such as `-O`: it contains the time and size of its source.
+/// Returns whether Python uses a compiled module without an option such as `-O`: it contains the time and
+/// size of its source.
 fn is_valid(bytecode: &Path, source: &Path) -> bool {
     let mut header = [0; 16];
     let read = File::open(bytecode).and_then(|mut file| file.read_exact(&mut header));
@@ -104,8 +105,8 @@ fn is_valid(bytecode: &Path, source: &Path) -> bool {
     !is_optimized && header[4..] == *expected.as_flattened()
 }
 
-/// Returns the content of a compiled module without the time of its source. Python does not compare it with the source then (an
-/// "unchecked hash-based pyc").
+/// Returns the content of a compiled module without the time of its source. Python does not compare it with
+/// the source then (an "unchecked hash-based pyc").
 pub fn without_time(mut content: Vec<u8>) -> Vec<u8> {
     if let Some(fields) = content.get_mut(4..12) {
         fields.copy_from_slice(&[1, 0, 0, 0, 0, 0, 0, 0]);

@@ -41,8 +41,8 @@ const OF_SYSTEM: &[&str] = &[
 /// Those in the home directory of a user, and this directory itself.
 const OF_USER: &[&str] = &["", ".config", ".local", ".local/bin", "Desktop", "Documents", "Downloads", "bin"];
 
-/// Returns whether several programs, projects or users have files in this directory, so that it must not be copied as a whole.
-/// Only its path decides, which must have no links.
+/// Returns whether several programs, projects or users have files in this directory, so that it must not be
+/// copied as a whole. Only its path decides, which must have no links.
 pub fn is_shared(directory: &Path) -> bool {
     let home = std::env::var_os("HOME").map(PathBuf::from).filter(|home| home.is_absolute());
     is_shared_with_home(directory, home.and_then(|home| home.canonicalize().ok()).as_deref())

@@ -29,12 +29,15 @@ pub fn shell_script(path: &Path) -> Option<String> {
     Some(lines.collect::<Vec<_>>().join("\n"))
 }
 
-/// Returns the words of a shell script that are where the shell starts a program, and the values of assignments, such as
-/// `JAVA=java`. Not all of them name a program.
+/// Returns the words of a shell script that are where the shell starts a program, and the values of
+/// assignments, such as `JAVA=java`. Not all of them name a program.
 pub fn started_programs(script: &str) -> BTreeSet<&str> {
-    let (mut found, mut lines) = (BTreeSet::new(), script.lines());
+    let mut found = BTreeSet::new();
+    let mut lines = script.lines();
     while let Some(line) = lines.next() {
-        line.split([';', '&', '|', '(', ')', '`']).for_each(|command| add_started(command, &mut found));
+        for command in line.split([';', '&', '|', '(', ')', '`']) {
+            add_started(command, &mut found);
+        }
         // The text of a here-document is no code.
         let is_separator = |c: char| !c.is_alphanumeric() && c != '_';
         let after = line.split_once("<<").map(|(_, after)| after);

@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// How many bytes the files of a machine may have. While it boots, its 3 GiB of memory contain them twice: packed, and in the
-/// root file system, which Linux limits to half of the memory that the packed files leave.
+/// How many bytes the files of a machine may have. While it boots, its 3 GiB of memory contain them twice:
+/// packed, and in the root file system, which Linux limits to half of the memory that the packed files leave.
 pub const LIMIT: u64 = 900 << 20;
 /// The least that a file takes: a page of memory.
 const PAGE: u64 = 4096;
@@ -29,8 +29,8 @@ pub fn check(sizes: &BTreeMap<PathBuf, u64>) -> Result<(), HarnessError> {
     if sizes.values().sum::<u64>() > LIMIT { Err(error(sizes)) } else { Ok(()) }
 }
 
-/// Returns the error for files and directories that do not fit into a machine. It names the largest ones. Sizes above the limit
-/// need not be exact.
+/// Returns the error for files and directories that do not fit into a machine. It names the largest ones.
+/// Sizes above the limit need not be exact.
 pub fn error(sizes: &BTreeMap<PathBuf, u64>) -> HarnessError {
     let mut largest: Vec<_> = sizes.iter().collect();
     largest.sort_by_key(|(_, size)| Reverse(**size));

@@ -14,7 +14,8 @@ pub struct KernelImage {
     pub unpacked: Option<Vec<u8>>,
 }
 
-/// Reads the release from the header of a kernel for x86-64, as Documentation/x86/boot.rst of Linux describes it.
+/// Reads the release from the header of a kernel for x86-64, as Documentation/x86/boot.rst of Linux describes
+/// it.
 pub fn read_x86_64(mut kernel: File) -> io::Result<Option<KernelImage>> {
     let mut header = Vec::new();
     (&kernel).take(0x210).read_to_end(&mut header)?;
@@ -30,9 +31,10 @@ pub fn read_x86_64(mut kernel: File) -> io::Result<Option<KernelImage>> {
     Ok(release.map(|release| KernelImage { release: release.to_owned(), unpacked: None }))
 }
 
-/// Reads a kernel for ARM64. Its header has no release, but the kernel contains the text that it prints first.
-/// Documentation/arm64/booting.rst of Linux describes the format. The file may be compressed as a whole, or it is a program for
-/// EFI that contains the compressed kernel (drivers/firmware/efi/libstub/zboot-header.S).
+/// Reads a kernel for ARM64. Its header has no release, but the kernel contains the text that it prints
+/// first. Documentation/arm64/booting.rst of Linux describes the format. The file may be compressed as a
+/// whole, or it is a program for EFI that contains the compressed kernel
+/// (drivers/firmware/efi/libstub/zboot-header.S).
 pub fn read_arm64(mut file: File) -> io::Result<Option<KernelImage>> {
     let mut contents = Vec::new();
     file.read_to_end(&mut contents)?;
@@ -53,8 +55,8 @@ pub fn read_arm64(mut file: File) -> io::Result<Option<KernelImage>> {
     Ok(release.map(|release| KernelImage { release, unpacked }))
 }
 
-/// Returns the kernel in a program for EFI. Its header has the place and the size of the compressed data, and the name of the
-/// format.
+/// Returns the kernel in a program for EFI. Its header has the place and the size of the compressed data, and
+/// the name of the format.
 fn unpack_efi_program(program: &[u8]) -> io::Result<Vec<u8>> {
     let broken = || io::Error::other("its header is damaged");
     let number = |at: usize| {
@@ -136,7 +138,8 @@ mod tests {
 
     #[test]
     fn kernels_for_arm64_are_read_in_every_format() {
-        let (kernel, release) = (kernel(), RELEASE.to_owned());
+        let kernel = kernel();
+        let release = RELEASE.to_owned();
         let plain = KernelImage { release: release.clone(), unpacked: None };
         assert_eq!(read(&kernel).unwrap(), Some(plain));
         let unpacked = KernelImage { release, unpacked: Some(kernel.clone()) };

@@ -38,8 +38,8 @@ fn how_to_get(processor: &Processor) -> String {
 }
 
 impl Kernel {
-    /// Finds the kernel to boot on this processor: `given`, or else the file that the environment variable `TRIBUNAL_KERNEL`
-    /// names, or else the file in `/boot` that was changed last.
+    /// Finds the kernel to boot on this processor: `given`, or else the file that the environment variable
+    /// `TRIBUNAL_KERNEL` names, or else the file in `/boot` that was changed last.
     ///
     /// # Errors
     /// If this kernel or its modules are missing or unreadable. The error says how to get a kernel.
@@ -69,14 +69,17 @@ impl Kernel {
         Ok(Kernel { processor, file, release, modules, _unpacked: unpacked })
     }
 
-    /// Returns the names and contents of these modules and those that they need, in the order in which they must be
-    /// loaded. Modules without a file are left out, because they are built into the kernel.
+    /// Returns the names and contents of these modules and those that they need, in the order in which they
+    /// must be loaded. Modules without a file are left out, because they are built into the kernel.
     ///
     /// # Errors
     /// If a module cannot be read.
     pub fn modules(&self, names: &[&str]) -> Result<Vec<(String, Vec<u8>)>, HarnessError> {
-        let (mut seen, mut ordered) = (BTreeSet::new(), Vec::new());
-        names.iter().try_for_each(|name| self.collect(name, &mut seen, &mut ordered))?;
+        let mut seen = BTreeSet::new();
+        let mut ordered = Vec::new();
+        for name in names.iter() {
+            self.collect(name, &mut seen, &mut ordered)?;
+        }
         Ok(ordered)
     }
 
@@ -91,7 +94,8 @@ impl Kernel {
         let content = read_module(path).map_err(|error| {
             HarnessError::new(format!("read the kernel module {}", path.display()), error)
         })?;
-        // The kernel would request the implementation of an algorithm from modprobe. The generic one suits every processor.
+        // The kernel would request the implementation of an algorithm from modprobe. The generic one suits
+        // every processor.
         let soft = soft_dependencies(&content).into_iter().flat_map(|name| [format!("{name}_generic"), name]);
         for needed in soft.chain(dependencies(&content)) {
             self.collect(&needed, seen, ordered)?;
@@ -129,7 +133,8 @@ fn modules_of(file: &Path, release: &str) -> Option<PathBuf> {
 
 fn list_modules(folder: &Path, modules: &mut BTreeMap<String, PathBuf>) -> io::Result<()> {
     let mut entries = fs::read_dir(folder)?.collect::<io::Result<Vec<_>>>()?;
-    // Of modules with the same name, the last one counts: those in `updates` replace the kernel's own, as for depmod.
+    // Of modules with the same name, the last one counts: those in `updates` replace the kernel's own, as for
+    // depmod.
     entries.sort_by_key(fs::DirEntry::file_name);
     for entry in entries {
         if entry.file_type()?.is_dir() {
@@ -168,7 +173,8 @@ fn dependencies(module: &[u8]) -> Vec<String> {
     lists.iter().flat_map(|list| list.split(',')).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
-/// Returns the modules or algorithms that must be loaded before a module: `softdep=pre: a b post: c` (modprobe.d(5)).
+/// Returns the modules or algorithms that must be loaded before a module: `softdep=pre: a b post: c`
+/// (modprobe.d(5)).
 fn soft_dependencies(module: &[u8]) -> Vec<String> {
     let lists = field(module, "softdep");
     let before = lists.iter().flat_map(|list| {

@@ -1,5 +1,5 @@
-//! The processors for which there are virtual machines, and everything on the host's side in which these machines differ.
-//! Requests from a machine to QEMU differ, too: `linux::virtual_machine`.
+//! The processors for which there are virtual machines, and everything on the host's side in which these
+//! machines differ. Requests from a machine to QEMU differ, too: `linux::virtual_machine`.
 
 use crate::kernel::kernel_image::{self, KernelImage};
 use cluster::HarnessError;
@@ -23,8 +23,8 @@ pub struct Processor {
     pub read_kernel: fn(File) -> io::Result<Option<KernelImage>>,
     /// QEMU's name of the machine.
     pub machine: &'static str,
-    /// QEMU's name of the processor, and its features. It has no instructions for random numbers, whose results would differ
-    /// each time, and nothing that depends on the host.
+    /// QEMU's name of the processor, and its features. It has no instructions for random numbers, whose
+    /// results would differ each time, and nothing that depends on the host.
     pub cpu: &'static str,
     /// The device with which the machine pauses itself.
     pub pause_device: &'static str,
@@ -63,7 +63,8 @@ pub static ARM64: Processor = Processor {
 };
 
 impl Processor {
-    /// Returns the processor of this host. Virtual machines have the same, because they run the programs of the host.
+    /// Returns the processor of this host. Virtual machines have the same, because they run the programs of
+    /// the host.
     ///
     /// # Errors
     /// If there are no virtual machines with it.

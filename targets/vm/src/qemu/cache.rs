@@ -1,4 +1,5 @@
-//! Directories that are expensive to create, for use by all runs of a user. Several processes can use them at the same time.
+//! Directories that are expensive to create, for use by all runs of a user. Several processes can use them at
+//! the same time.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -118,7 +119,8 @@ impl Drop for Entry {
     }
 }
 
-/// Removes all entries that no process uses, except for the `kept` ones that were used last. Returns how many were removed.
+/// Removes all entries that no process uses, except for the `kept` ones that were used last. Returns how many
+/// were removed.
 ///
 /// # Errors
 /// If an entry cannot be removed.

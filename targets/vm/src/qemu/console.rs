@@ -1,4 +1,5 @@
-//! The console of a virtual machine: QEMU writes it to a file, and users see a part of it. A line of input interrupts the test.
+//! The console of a virtual machine: QEMU writes it to a file, and users see a part of it. A line of input
+//! interrupts the test.
 
 use crate::qemu::watchdog::Watchdog;
 use crate::qemu::{escaped, messages};
@@ -43,7 +44,8 @@ pub struct ConsoleInput {
 }
 
 impl ConsoleInput {
-    /// Gives the machine that `qemu` starts a console, which writes to the file `console`. Creates its pipe in `folder`.
+    /// Gives the machine that `qemu` starts a console, which writes to the file `console`. Creates its pipe
+    /// in `folder`.
     ///
     /// # Errors
     /// If the pipe cannot be created.
@@ -52,7 +54,8 @@ impl ConsoleInput {
         let name = folder.join("console");
         symlink(path::absolute(console)?, name.with_extension("out"))?;
         mkfifo(&name.with_extension("in"), Mode::S_IRUSR | Mode::S_IWUSR)?;
-        // While QEMU records and skips idle time, it holds back the input of serial ports, but not that of a multiplexer.
+        // While QEMU records and skips idle time, it holds back the input of serial ports, but not that of a
+        // multiplexer.
         let device = format!("pipe,id=console,mux=on,path={}", escaped(&name));
         qemu.args(["-chardev", &device, "-serial", "chardev:console"]);
         // Only for writing, it could not be opened before QEMU has done so.
@@ -77,8 +80,8 @@ impl ConsoleInput {
     }
 }
 
-/// Passes on what the machine prints until it is switched off, or `is_done` returns true. When `stop` becomes true, the test is
-/// interrupted through `input`.
+/// Passes on what the machine prints until it is switched off, or `is_done` returns true. When `stop` becomes
+/// true, the test is interrupted through `input`.
 ///
 /// # Errors
 /// If the console cannot be used, the machine hangs, or `stop` becomes true and there is no `input`.

@@ -16,7 +16,8 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Memory of a machine in MiB. The host only provides what is used. [`crate::image::size_limit::LIMIT`] depends on it.
+/// Memory of a machine in MiB. The host only provides what is used. [`crate::image::size_limit::LIMIT`]
+/// depends on it.
 const MEMORY: u32 = 3072;
 
 /// What happens to changes of a machine's memory, which is a file.
@@ -28,9 +29,10 @@ pub enum MemoryChanges {
     Private,
 }
 
-/// Returns the command that starts a machine with this processor and kernel. `memory` is the file with its memory. The caller
-/// adds the serial port for the console, and the character devices `results` and `shell`. Output to the console must never
-/// wait, so that it cannot affect the machine. Input arrives at other times in each run, so a test does not repeat after any.
+/// Returns the command that starts a machine with this processor and kernel. `memory` is the file with its
+/// memory. The caller adds the serial port for the console, and the character devices `results` and `shell`.
+/// Output to the console must never wait, so that it cannot affect the machine. Input arrives at other times
+/// in each run, so a test does not repeat after any.
 pub fn command(processor: &Processor, kernel: &Path, memory: &Path, changes: MemoryChanges) -> Command {
     let mut command = Command::new(processor.qemu);
     let share = if changes == MemoryChanges::Kept { "on" } else { "off" };
@@ -38,8 +40,9 @@ pub fn command(processor: &Processor, kernel: &Path, memory: &Path, changes: Mem
     command
         .args(["-nodefaults", "-no-user-config", "-no-reboot", "-display", "none"])
         .args(["-accel", "tcg,thread=single", "-smp", "1"])
-        // Time advances with executed instructions, and idle time is skipped. While QEMU records, its threads alternate.
-        // Otherwise one of them sometimes skips idle time before the other has counted the last instructions.
+        // Time advances with executed instructions, and idle time is skipped. While QEMU records, its threads
+        // alternate. Otherwise one of them sometimes skips idle time before the other has counted the last
+        // instructions.
         .args(["-icount", "shift=2,sleep=off,rr=record,rrfile=/dev/null"])
         .args(["-rtc", "base=2026-01-01T00:00:00,clock=vm"])
         .args(["-cpu", processor.cpu, "-seed", "1", "-m", &MEMORY.to_string()])
@@ -51,7 +54,8 @@ pub fn command(processor: &Processor, kernel: &Path, memory: &Path, changes: Mem
         .args(["-global", "migration.store-global-state=off"])
         // With this device the machine pauses itself.
         .args(["-device", processor.pause_device])
-        // The machine uses these ports only when the test has ended. Even an unused disk would affect its timing.
+        // The machine uses these ports only when the test has ended. Even an unused disk would affect its
+        // timing.
         .args(["-device", "virtio-serial-pci", "-device", "virtserialport,chardev=results"])
         .args(["-device", "virtserialport,chardev=shell"])
         .arg("-kernel")
@@ -63,8 +67,9 @@ pub fn command(processor: &Processor, kernel: &Path, memory: &Path, changes: Mem
     command
 }
 
-/// Starts QEMU, which writes the machine's console to the file `console`. It ends with this process. The machine continues
-/// with `devices`, the saved state of its devices; without it, the caller has to start the machine through QEMU's monitor.
+/// Starts QEMU, which writes the machine's console to the file `console`. It ends with this process. The
+/// machine continues with `devices`, the saved state of its devices; without it, the caller has to start the
+/// machine through QEMU's monitor.
 ///
 /// # Errors
 /// If QEMU or the file cannot be used.
@@ -97,8 +102,9 @@ pub fn messages(console: &Path) -> String {
     last_lines(&log(console))
 }
 
-/// Stops the clock of QEMU that shows the time of day. QEMU shrinks its cache of page table entries (TLB) when its use was low
-/// for 100 ms. What is in this cache can affect the machine: rarely, but then a run takes another course.
+/// Stops the clock of QEMU that shows the time of day. QEMU shrinks its cache of page table entries (TLB)
+/// when its use was low for 100 ms. What is in this cache can affect the machine: rarely, but then a run
+/// takes another course.
 fn stop_wall_clock(qemu: i32) -> Result<(), ClockError> {
     // Kept until QEMU ends: dropping it would restore the clock.
     let clock = ManuallyDrop::new(Skew::attach(qemu)?);
@@ -111,12 +117,14 @@ pub fn escaped(path: &Path) -> String {
     path.display().to_string().replace(',', ",,")
 }
 
-/// Returns the version of the QEMU that emulates this processor, as it prints it, such as `7.2.9 (Debian 1:7.2+dfsg-7)`.
+/// Returns the version of the QEMU that emulates this processor, as it prints it, such as
+/// `7.2.9 (Debian 1:7.2+dfsg-7)`.
 ///
 /// # Errors
 /// If it is not installed, with the command that installs it.
 pub fn version(processor: &Processor) -> Result<String, HarnessError> {
-    let (program, package) = (processor.qemu, processor.qemu_package);
+    let program = processor.qemu;
+    let package = processor.qemu_package;
     let failed = |why: String| {
         HarnessError::new("start a virtual machine", why)
             .advise(format!("Install QEMU, on Debian and Ubuntu with: apt install {package}"))

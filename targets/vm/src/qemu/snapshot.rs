@@ -1,5 +1,5 @@
-//! Saved machines in which everything is ready for a test. Every test starts from one of them, so that only the first has to
-//! boot the kernel.
+//! Saved machines in which everything is ready for a test. Every test starts from one of them, so that only
+//! the first has to boot the kernel.
 
 use crate::guest::TASK;
 use crate::image::contents::PROGRAM;
@@ -35,10 +35,10 @@ const DEVICES: &str = "devices";
 const DIGEST: &str = "digest";
 /// The file with the output of the machine until it was saved.
 const CONSOLE: &str = "console.log";
-/// The kernel's options for all processors. The console shows the progress of the test and no messages, a machine whose kernel
-/// fails ends, and tests of cryptography, which would take three seconds, are left out. Nothing in the machine has to be
-/// protected from attacks, which makes it faster. `norandmaps` does most: as a program has the same addresses in all its
-/// processes, QEMU translates it only once.
+/// The kernel's options for all processors. The console shows the progress of the test and no messages, a
+/// machine whose kernel fails ends, and tests of cryptography, which would take three seconds, are left out.
+/// Nothing in the machine has to be protected from attacks, which makes it faster. `norandmaps` does most: as
+/// a program has the same addresses in all its processes, QEMU translates it only once.
 const KERNEL_OPTIONS: &str = "quiet panic=-1 cryptomgr.notests norandmaps mitigations=off lsm= init_on_alloc=0 \
     hardened_usercopy=off randomize_kstack_offset=off psi=0";
 /// How long a read from the monitor waits.
@@ -49,8 +49,8 @@ const ADVANCING: &str = "run the test up to the time of the branch";
 const NS_PER_INSTRUCTION: u64 = 4;
 /// The subsection of QEMU's saved state that has the time of the machine, after the length of its name.
 const CLOCK: &[u8] = b"\x0ctimer/icount";
-/// The section of QEMU's saved state about what it has recorded, up to its version: one byte, after the length of its name, the
-/// name, and seven zeros.
+/// The section of QEMU's saved state about what it has recorded, up to its version: one byte, after the
+/// length of its name, the name, and seven zeros.
 const RECORDING: &[u8] = b"\x06replay\0\0\0\0\0\0\0";
 
 /// The state of a machine that is ready for a test.
@@ -64,7 +64,8 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// Returns the saved machine with this name. `create` saves it in a directory, unless an earlier run has done so.
+    /// Returns the saved machine with this name. `create` saves it in a directory, unless an earlier run has
+    /// done so.
     ///
     /// # Errors
     /// If it cannot be created, or `stop` becomes true.
@@ -110,7 +111,8 @@ impl Snapshot {
     }
 }
 
-/// Boots a machine until its first process pauses it, and saves it in `directory`. `digest` is that of the files in `image`.
+/// Boots a machine until its first process pauses it, and saves it in `directory`. `digest` is that of the
+/// files in `image`.
 ///
 /// # Errors
 /// If it does not boot, or `stop` becomes true.
@@ -140,8 +142,8 @@ pub fn boot(
     fs::remove_file(initramfs).map_err(failed)
 }
 
-/// Copies the saved machine `start`, and continues the copy with the test in the file `task` until the test pauses it. Saves
-/// it in `directory`.
+/// Copies the saved machine `start`, and continues the copy with the test in the file `task` until the test
+/// pauses it. Saves it in `directory`.
 ///
 /// # Errors
 /// If the test ends before, or `stop` becomes true.
@@ -160,7 +162,8 @@ pub fn advance(
     save_when_paused(command, Some(&devices), directory, stop)
 }
 
-/// Starts a machine, and saves it in `directory` when it pauses itself. It boots, or continues with the state `devices`.
+/// Starts a machine, and saves it in `directory` when it pauses itself. It boots, or continues with the state
+/// `devices`.
 fn save_when_paused(
     mut command: Command,
     devices: Option<&[u8]>,
@@ -205,8 +208,8 @@ struct Monitor<'s> {
 }
 
 impl Monitor<'_> {
-    /// Waits until the machine pauses itself, and saves the state of its processor and devices in the file `to`. Starts it if
-    /// it `waits`.
+    /// Waits until the machine pauses itself, and saves the state of its processor and devices in the file
+    /// `to`. Starts it if it `waits`.
     fn save_paused_machine(&mut self, waits: bool, to: &Path) -> io::Result<()> {
         self.execute(&json!({ "execute": "qmp_capabilities" }))?;
         if waits {
@@ -274,8 +277,8 @@ fn finish(directory: &Path) -> io::Result<()> {
     fs::write(directory.join(DIGEST), format!("{:032x}", digest.digest128()))
 }
 
-/// Sets the clock of a saved machine to the time at which it was paused. Before QEMU pauses, it may skip idle time, and it
-/// saves times of the host. Returns `None` if there is no such clock.
+/// Sets the clock of a saved machine to the time at which it was paused. Before QEMU pauses, it may skip idle
+/// time, and it saves times of the host. Returns `None` if there is no such clock.
 fn remove_host_times(state: &mut [u8]) -> Option<()> {
     let find = |state: &[u8], text: &[u8]| state.windows(text.len()).position(|window| window == text);
     let number = |state: &[u8], at: usize| Some(u64::from_be_bytes(*state.get(at..)?.first_chunk()?));
@@ -293,8 +296,9 @@ fn remove_host_times(state: &mut [u8]) -> Option<()> {
     Some(())
 }
 
-/// Removes from a saved machine how many events QEMU had recorded, which depends on the moments at which its threads ran.
-/// Nothing uses the recording. Only the digest of the machine needs this, so other versions of the section stay as they are.
+/// Removes from a saved machine how many events QEMU had recorded, which depends on the moments at which its
+/// threads ran. Nothing uses the recording. Only the digest of the machine needs this, so other versions of
+/// the section stay as they are.
 fn remove_recorded_events(state: &mut [u8], executed: u64) {
     let Some(place) = state.windows(RECORDING.len()).position(|window| window == RECORDING) else { return };
     let version = place + RECORDING.len();
@@ -309,7 +313,8 @@ fn remove_recorded_events(state: &mut [u8], executed: u64) {
 
 /// Copies a file without its zeros, which take no space in the copy.
 fn copy_sparse(from: &Path, to: &Path) -> io::Result<()> {
-    let (from, to) = (File::open(from)?, File::create(to)?);
+    let from = File::open(from)?;
+    let to = File::create(to)?;
     to.set_len(from.metadata()?.len())?;
     for_each_block(&from, |offset, block| to.write_all_at(block, offset))
 }
@@ -317,7 +322,8 @@ fn copy_sparse(from: &Path, to: &Path) -> io::Result<()> {
 /// Calls `handle` with the offset and the contents of all blocks of a file that contain anything but zeros.
 fn for_each_block(file: &File, mut handle: impl FnMut(u64, &[u8]) -> io::Result<()>) -> io::Result<()> {
     const BLOCK: usize = 64 << 10;
-    let (mut block, mut offset) = (vec![0; BLOCK], 0);
+    let mut block = vec![0; BLOCK];
+    let mut offset = 0;
     loop {
         // Holes are skipped at once.
         match lseek(file, offset, Whence::SeekData) {
@@ -337,7 +343,8 @@ fn for_each_block(file: &File, mut handle: impl FnMut(u64, &[u8]) -> io::Result<
 mod tests {
     use super::*;
 
-    /// Returns the beginning of a state as QEMU saves it, with this version of the section about its recording.
+    /// Returns the beginning of a state as QEMU saves it, with this version of the section about its
+    /// recording.
     fn saved(version: u8, idle: u64, recorded: u64, position: u64) -> Vec<u8> {
         let host_time = idle + recorded;
         let clock =

@@ -6,9 +6,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How long a machine may print nothing. It shows the progress of a test, but not that of booting, or of starting a cluster.
+/// How long a machine may print nothing. It shows the progress of a test, but not that of booting, or of
+/// starting a cluster.
 const SILENCE: Duration = Duration::from_secs(30 * 60);
-/// The same after QEMU has reported an error. It goes on running after one in a device, for which the machine then waits forever.
+/// The same after QEMU has reported an error. It goes on running after one in a device, for which the machine
+/// then waits forever.
 const SILENCE_AFTER_ERROR: Duration = Duration::from_secs(30);
 
 /// Watches the console of a machine, and the errors of QEMU.
@@ -16,7 +18,8 @@ const SILENCE_AFTER_ERROR: Duration = Duration::from_secs(30);
 pub struct Watchdog {
     console: PathBuf,
     length: u64,
-    /// The waits since the console grew. Unlike the time of a clock, they do not include a suspension of this process.
+    /// The waits since the console grew. Unlike the time of a clock, they do not include a suspension of this
+    /// process.
     silence: Duration,
 }
 

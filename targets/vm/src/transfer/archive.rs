@@ -1,5 +1,5 @@
-//! Archives in the format "newc" of cpio. The kernel of a virtual machine fills its root directory from one, and the
-//! files of the run come back in another.
+//! Archives in the format "newc" of cpio. The kernel of a virtual machine fills its root directory from one,
+//! and the files of the run come back in another.
 
 use crate::transfer::zero_compression::SparseWriter;
 use std::fs::{self, File};
@@ -16,8 +16,8 @@ const DIRECTORY: u32 = 0o040_000;
 const REGULAR: u32 = 0o100_000;
 const LINK: u32 = 0o120_000;
 
-/// Writes a cpio archive. The same files always give the same bytes: times and owners are 0, and inodes are numbered in
-/// order. Add a directory before its contents.
+/// Writes a cpio archive. The same files always give the same bytes: times and owners are 0, and inodes are
+/// numbered in order. Add a directory before its contents.
 pub struct CpioWriter<W: Write> {
     to: W,
     written: u64,
@@ -89,13 +89,15 @@ impl<W: Write> CpioWriter<W> {
     }
 }
 
-/// Adds everything below `directory` to the archive, under the path `name` and sorted by name. Sockets and pipes are
-/// left out.
+/// Adds everything below `directory` to the archive, under the path `name` and sorted by name. Sockets and
+/// pipes are left out.
 pub fn add_tree<W: Write>(archive: &mut CpioWriter<W>, directory: &Path, name: &Path) -> io::Result<()> {
     let mut entries = fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()?;
     entries.sort_by_key(fs::DirEntry::file_name);
     for entry in entries {
-        let (path, name, kind) = (entry.path(), name.join(entry.file_name()), entry.file_type()?);
+        let path = entry.path();
+        let name = name.join(entry.file_name());
+        let kind = entry.file_type()?;
         if kind.is_dir() {
             archive.add_directory(&name, 0o755)?;
             add_tree(archive, &path, &name)?;
@@ -108,8 +110,8 @@ pub fn add_tree<W: Write>(archive: &mut CpioWriter<W>, directory: &Path, name: &
     Ok(())
 }
 
-/// Unpacks a cpio archive, as [`CpioWriter`] writes it, into an existing directory. Replaces files that exist there. Reads
-/// nothing after the archive.
+/// Unpacks a cpio archive, as [`CpioWriter`] writes it, into an existing directory. Replaces files that exist
+/// there. Reads nothing after the archive.
 ///
 /// # Errors
 /// If the archive is incomplete or names files outside of the directory, or a file cannot be written.
@@ -194,7 +196,8 @@ mod tests {
 
     #[test]
     fn a_tree_comes_back_as_it_was() {
-        let (from, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let from = TempDir::new().unwrap();
+        let to = TempDir::new().unwrap();
         let large = [vec![7; 100_001], vec![0; 1 << 20], vec![9]].concat();
         fs::create_dir_all(from.path().join("a/b")).unwrap();
         fs::write(from.path().join("a/b/large"), &large).unwrap();

@@ -1,4 +1,5 @@
-//! The messages between the host and the shell in a stopped virtual machine. They go through a virtual serial port.
+//! The messages between the host and the shell in a stopped virtual machine. They go through a virtual serial
+//! port.
 
 use linux::terminal::Size;
 use serde::{Deserialize, Serialize};
@@ -62,7 +63,8 @@ pub fn send(to: &mut impl Write, kind: Kind, contents: &[u8]) -> io::Result<()> 
 
 /// Encodes the size of a terminal as the contents of [`Kind::Resize`].
 pub fn encode_size(size: Size) -> [u8; 4] {
-    let ([a, b], [c, d]) = (size.rows.to_le_bytes(), size.columns.to_le_bytes());
+    let [a, b] = size.rows.to_le_bytes();
+    let [c, d] = size.columns.to_le_bytes();
     [a, b, c, d]
 }
 
@@ -111,7 +113,8 @@ mod tests {
             send(&mut sent, kind, &vec![7; kind as usize * 100]).unwrap();
         }
         for part in [1, 3, sent.len()] {
-            let (mut buffer, mut received) = (MessageBuffer::default(), Vec::new());
+            let mut buffer = MessageBuffer::default();
+            let mut received = Vec::new();
             for bytes in sent.chunks(part) {
                 buffer.add(bytes);
                 while let Some((kind, contents)) = buffer.next().unwrap() {

@@ -30,8 +30,8 @@ fn is_zero(block: &[u8]) -> bool {
     block.iter().all(|byte| *byte == 0)
 }
 
-/// Shortens what is written to it: a block of 64 KiB that contains only zeros becomes four bytes. Other blocks stay as
-/// they are. [`ZeroDecompressor`] reads the result.
+/// Shortens what is written to it: a block of 64 KiB that contains only zeros becomes four bytes. Other
+/// blocks stay as they are. [`ZeroDecompressor`] reads the result.
 pub struct ZeroCompressor<W> {
     to: W,
     block: Blocks,

@@ -1,6 +1,7 @@
 //! Reads the operations of an OpenAPI document of version 2, 3.0 or 3.1.
 //!
-//! Real documents often break the specification, so this reads only the keys that it needs, and only for included operations.
+//! Real documents often break the specification, so this reads only the keys that it needs, and only for
+//! included operations.
 
 mod schema;
 #[cfg(test)]
@@ -30,7 +31,8 @@ impl Summary {
     /// # Errors
     /// If the text is no such document: why, and where.
     pub fn of(text: &str) -> Result<Summary, String> {
-        let (root, include) = (document::parse(text)?, Some(String::new().try_into()?));
+        let root = document::parse(text)?;
+        let include = Some(String::new().try_into()?);
         let Described { writes, reads, skipped, .. } =
             operations(&root, &ApiWorkload { include, ..ApiWorkload::default() })?;
         let [writes, reads] = [writes, reads].map(|all| all.into_iter().map(|it| it.name).collect());
@@ -58,7 +60,8 @@ fn operations(root: &Json, options: &ApiWorkload) -> Result<Described, String> {
         return Err("it has neither the key `openapi` nor `swagger`".to_owned());
     }
 
-    let (mut described, mut first) = (Described { base: base(root), ..Described::default() }, None);
+    let mut described = Described { base: base(root), ..Described::default() };
+    let mut first = None;
     for (path, item) in entries(&root["paths"]).filter(|(path, _)| path.starts_with('/')) {
         let name = |method: &str| format!("{} {path}", method.to_uppercase());
         let item = match Schemas::new(root).resolve(item) {
@@ -110,7 +113,8 @@ fn parts<'d>(
     options: &ApiWorkload,
 ) -> Result<Vec<Part>, String> {
     // By their places and names. Those of the operation replace those of its path.
-    let (mut parameters, own) = (BTreeMap::new(), schemas.resolve(own)?);
+    let mut parameters = BTreeMap::new();
+    let own = schemas.resolve(own)?;
     for parameter in elements(&item["parameters"]).chain(elements(&own["parameters"])) {
         let parameter = schemas.resolve(parameter)?;
         let [place, key] = ["in", "name"].map(|it| parameter[it].as_str().unwrap_or_default());
@@ -124,10 +128,15 @@ fn parts<'d>(
         }
     }
     let at = |wanted: &str| {
-        Vec::from_iter(parameters.iter().filter(|((place, _), _)| *place == wanted).map(|it| it.1.clone()))
+        parameters
+            .iter()
+            .filter(|((place, _), _)| *place == wanted)
+            .map(|it| it.1.clone())
+            .collect::<Vec<_>>()
     };
 
-    let (mut parts, mut rest) = (Vec::new(), name.split('#').next().unwrap_or(name));
+    let mut parts = Vec::new();
+    let mut rest = name.split('#').next().unwrap_or(name);
     while let Some((before, hole)) = rest.split_once('{')
         && let Some((key, after)) = hole.split_once('}')
     {

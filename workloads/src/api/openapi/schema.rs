@@ -100,7 +100,8 @@ impl<'d> Schemas<'d> {
     }
 
     fn object(&mut self, schema: &'d Json, name: &str, depth: usize) -> Result<Shape, String> {
-        let (mut fields, mut other) = (Vec::<Field>::new(), None);
+        let mut fields = Vec::<Field>::new();
+        let mut other = None;
         for part in elements(&schema["allOf"]) {
             match self.shape(part, name, depth + 1)? {
                 Shape::Object(more) => fields.extend(more),
@@ -135,8 +136,8 @@ fn numbers(schema: &Json) -> Shape {
 
 fn strings(schema: &Json, name: &str) -> Shape {
     let both = |one: &str, other: &str| Shape::Choice(vec![one.into(), other.into()]);
-    let (format, last) =
-        (schema["format"].as_str().unwrap_or_default(), words(name).pop().unwrap_or_default());
+    let format = schema["format"].as_str().unwrap_or_default();
+    let last = words(name).pop().unwrap_or_default();
     match (format, &*last) {
         // The checker leaves out the times before 2090.
         ("date-time", _) => return both("2098-01-01T00:00:00Z", "2099-01-01T00:00:00Z"),
@@ -161,7 +162,8 @@ fn strings(schema: &Json, name: &str) -> Shape {
     } else {
         texts("", &padding)
     };
-    // An example may have a format that the schema omits. But it must be no address, and no name that other spaces use too.
+    // An example may have a format that the schema omits. But it must be no address, and no name that other
+    // spaces use too.
     let is_harmless =
         |text: &&str| text.chars().all(|it| it.is_ascii_alphanumeric() || "#+-_* ".contains(it));
     let example =

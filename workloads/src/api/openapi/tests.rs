@@ -78,7 +78,8 @@ fn a_broken_cyclic_or_huge_document_is_refused_with_its_place() {
 
 #[test]
 fn no_mistake_in_a_document_gives_a_request_its_host() {
-    let (mut rng, mut read) = (Rng::new(1), 0);
+    let mut rng = Rng::new(1);
+    let mut read = 0;
     for text in [VERSION_2, VERSION_3].repeat(150) {
         let mut words = Vec::from_iter(text.split_inclusive([' ', '{', '[', '\n']));
         let at = rng.below(words.len() as u64) as usize;

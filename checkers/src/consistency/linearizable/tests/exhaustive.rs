@@ -49,7 +49,8 @@ const ACTIONS: [(Option<i64>, Option<i64>); 9] = [
     (Some(2), Some(1)),
 ];
 
-/// Checks every assignment of operations to `shape` with every algorithm, for a register with this initial value.
+/// Checks every assignment of operations to `shape` with every algorithm, for a register with this initial
+/// value.
 fn check_shape(shape: &[Interval], initial: i64) -> Count {
     let at = indexes(shape);
     // An operation of unknown outcome has no other after it.
@@ -104,8 +105,8 @@ fn the_shapes_are_the_interval_orders() {
     assert_eq!([1, 2, 3, 4, 5].map(|n| shapes(n).len()), [1, 2, 5, 15, 53]);
 }
 
-/// Checks both kinds of register: initially empty, and with the first of the two values. The expected counts were
-/// measured once; they can only change with the enumeration.
+/// Checks both kinds of register: initially empty, and with the first of the two values. The expected counts
+/// were measured once; they can only change with the enumeration.
 #[test]
 fn algorithms_agree_with_brute_force_on_every_history_of_a_few_operations() {
     let counted = |initial| {
@@ -140,7 +141,9 @@ fn outcomes(call: &Call) -> Vec<Outcome> {
 }
 
 fn calls() -> Vec<Call> {
-    let (key, one, two) = (Key(7), Value(1), Value(2));
+    let key = Key(7);
+    let one = Value(1);
+    let two = Value(2);
     let mut calls =
         vec![Call::Read { key }, Call::Write { key, value: one }, Call::Write { key, value: two }];
     for expected in [None, Some(one), Some(two)] {
@@ -180,14 +183,16 @@ fn translated(call: &Call, outcome: &Outcome, (from, to): Interval) -> Result<Op
 fn verdicts_agree_with_brute_force_for_every_call_and_outcome_in_a_few_operations() {
     let labels: Vec<(Call, Outcome)> =
         calls().iter().flat_map(|call| outcomes(call).into_iter().map(|o| (call.clone(), o))).collect();
-    let (mut yes, mut no) = (0, 0);
+    let mut yes = 0;
+    let mut no = 0;
     for shape in (1..=tiers::scaled(2, 3)).flat_map(shapes) {
         let at = indexes(&shape);
         label(&shape, &|_| labels.len(), &mut |chosen| {
             let mut events = vec![None; 2 * shape.len()];
             let mut operations = Ok(Vec::new());
             for (i, (l, (from, to))) in chosen.iter().zip(&at).enumerate() {
-                let (process, (call, outcome)) = (ProcessId(i as u32), labels[*l].clone());
+                let process = ProcessId(i as u32);
+                let (call, outcome) = labels[*l].clone();
                 match (translated(&call, &outcome, (*from, *to)), &mut operations) {
                     (Ok(operation), Ok(operations)) => operations.extend(operation),
                     (Ok(_), Err(())) => {}

@@ -93,7 +93,9 @@ fn an_undecided_key_does_not_hide_a_violation_on_another() {
         mix: [1, 1, 1],
     };
     let mut history = simulate(shape, 1);
-    let (process, node, key) = (ProcessId(1_000_000), NodeId(1), Key(9));
+    let process = ProcessId(1_000_000);
+    let node = NodeId(1);
+    let key = Key(9);
     let end = history.entries().last().unwrap().time;
     history.push(end, Event::Invoke { process, node, call: Call::Read { key } }).unwrap();
     let outcome = Outcome::Ok(Reply::Read(Some(Value(4))));
@@ -115,7 +117,9 @@ fn a_long_search_is_cut_short_if_another_key_has_a_violation() {
         mix: [1, 1, 1],
     };
     let mut history = simulate(shape, 1);
-    let (process, node, key) = (ProcessId(1_000_000), NodeId(1), Key(9));
+    let process = ProcessId(1_000_000);
+    let node = NodeId(1);
+    let key = Key(9);
     let end = history.entries().last().unwrap().time;
     history.push(end, Event::Invoke { process, node, call: Call::Read { key } }).unwrap();
     history
@@ -134,7 +138,8 @@ fn an_empty_history_is_unknown() {
 
 #[test]
 fn the_measures_show_what_was_checked_and_how() {
-    let (one, two) = ("A:w1[0,1]; B:w1[2,3]; C:wx1[4,?]", "D:rynil[5,6]; E:ry?[7,?]");
+    let one = "A:w1[0,1]; B:w1[2,3]; C:wx1[4,?]";
+    let two = "D:rynil[5,6]; E:ry?[7,?]";
     let overlapping = "F:wz1[8,10]; G:wz1[9,12]; H:wz2[11,13]; I:rz1[14,15]";
     let history = text::parse(&format!("{one}; {two}; {overlapping}")).unwrap();
     let report = check(&history, &Budget::default());
@@ -163,7 +168,8 @@ fn equal_times_and_other_events_do_not_matter() {
 #[test]
 fn a_result_that_does_not_belong_to_its_call_is_unknown_and_named() {
     let mut history = History::new();
-    let (process, node) = (ProcessId(0), NodeId(1));
+    let process = ProcessId(0);
+    let node = NodeId(1);
     let call = Call::Write { key: Key(0), value: Value(1) };
     history.push(Time(0), Event::Invoke { process, node, call }).unwrap();
     history.push(Time(1), Event::Complete { process, outcome: Outcome::Ok(Reply::Read(None)) }).unwrap();
@@ -192,8 +198,8 @@ fn every_key_with_a_violation_is_counted_and_the_first_twenty_are_explained() {
     assert_eq!(keys, (0..20).map(Key).collect::<Vec<_>>());
 }
 
-/// One read among four hundred operations returns a value that was overwritten long before. The explanation contains
-/// only a few operations.
+/// One read among four hundred operations returns a value that was overwritten long before. The explanation
+/// contains only a few operations.
 #[test]
 fn an_explanation_from_a_search_is_short() {
     let mut found = 0;

@@ -18,8 +18,8 @@ use crate::objects::register::{sources, unique};
 use crate::{Budget, Checker, Verdict};
 use history::{History, Value, text};
 
-/// Checks these items with every algorithm that applies; all must return `expected`. Returns whether the values were
-/// unique.
+/// Checks these items with every algorithm that applies; all must return `expected`. Returns whether the
+/// values were unique.
 fn check_all(initial: Option<Value>, items: &[Item<Action>], expected: bool) -> bool {
     let model = Register { initial };
     let shared = SharedBudget::new(&Budget::default());

@@ -1,5 +1,5 @@
-//! The brute-force checker: tries every order of every choice of the operations of unknown outcome. It shares no code
-//! with the checker that it tests.
+//! The brute-force checker: tries every order of every choice of the operations of unknown outcome. It shares
+//! no code with the checker that it tests.
 
 /// One operation on a register.
 #[derive(Debug, Clone, Copy)]

@@ -75,11 +75,12 @@ fn oracle_op(op: &Op<'_>) -> Option<OracleOp> {
     Some(OracleOp { saw, left, from: op.invoked, to })
 }
 
-/// An explanation says that the listed operations alone rule out every order, whether the other changes took effect or
-/// not.
+/// An explanation says that the listed operations alone rule out every order, whether the other changes took
+/// effect or not.
 #[test]
 fn the_listed_operations_alone_rule_out_every_order() {
-    let (mut rng, mut found) = (Rng::new(5), 0);
+    let mut rng = Rng::new(5);
+    let mut found = 0;
     for seed in 0..cases(40_000) {
         let shape = Shape { keys: 1, values: Some(3), ..small(&mut rng) };
         let history = changed(&simulate(shape, seed), &mut rng);
@@ -88,11 +89,13 @@ fn the_listed_operations_alone_rule_out_every_order() {
             let alone = |op: Op<'_>| match (oracle_op(&op)?, anomaly.events.contains(&op.invoked)) {
                 (listed, true) => Some(listed),
                 // A compare-and-set from a value to itself changes nothing.
-                (other, false) => (other.left.is_some() && other.left != other.saw).then_some(OracleOp {
-                    saw: None,
-                    to: None,
-                    ..other
-                }),
+                (other, false) => {
+                    if other.left.is_some() && other.left != other.saw {
+                        Some(OracleOp { saw: None, to: None, ..other })
+                    } else {
+                        None
+                    }
+                }
             };
             let operations: Vec<OracleOp> = history.ops().filter_map(alone).collect();
             assert!(!explains(&operations, 0), "{}: {}", shown(&history), anomaly.story);
@@ -105,7 +108,8 @@ fn the_listed_operations_alone_rule_out_every_order() {
 /// An explanation that a value had replaced another names one that was written.
 #[test]
 fn no_value_is_replaced_by_one_that_was_never_written() {
-    let (mut rng, mut found) = (Rng::new(6), 0);
+    let mut rng = Rng::new(6);
+    let mut found = 0;
     for seed in 0..cases(20_000) {
         let shape = Shape { keys: 1, values: Some(3), ..small(&mut rng) };
         let history = changed(&simulate(shape, seed), &mut rng);
@@ -132,7 +136,8 @@ fn small(rng: &mut Rng) -> Shape {
 #[test]
 fn verdicts_on_random_histories_agree_with_brute_force() {
     let mut rng = Rng::new(1);
-    let (mut yes, mut no) = (0, 0);
+    let mut yes = 0;
+    let mut no = 0;
     for seed in 0..cases(100_000) {
         let history = simulate(small(&mut rng), seed);
         let unchanged = rng.below(3) == 0;
@@ -148,7 +153,8 @@ fn verdicts_on_random_histories_agree_with_brute_force() {
 #[test]
 fn both_algorithms_agree_on_long_histories_of_unique_values() {
     let mut rng = Rng::new(2);
-    let (mut yes, mut no) = (0, 0);
+    let mut yes = 0;
+    let mut no = 0;
     let seeds = tiers::scaled(100, 2_000);
     for seed in 0..seeds {
         let shape = Shape {
@@ -210,7 +216,7 @@ fn relaxing_a_history_never_makes_it_invalid() {
     };
     let mut healed = 0;
     for seed in 0..tiers::scaled(300, 3_000) {
-        let values = (seed % 2 == 0).then_some(3);
+        let values = if seed % 2 == 0 { Some(3) } else { None };
         let shape = Shape {
             ops: 25,
             clients: 4,

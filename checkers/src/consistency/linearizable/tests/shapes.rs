@@ -1,17 +1,19 @@
 //! The enumeration of all ways in which operations can overlap.
 
-/// The place of an operation in time: the instants at which it begins and ends. It precedes another one exactly if it
-/// ends at an earlier instant than the other begins.
+/// The place of an operation in time: the instants at which it begins and ends. It precedes another one
+/// exactly if it ends at an earlier instant than the other begins.
 pub(crate) type Interval = (usize, usize);
 
-/// Returns every way in which `n` operations can overlap, without regard to their names. These are the interval
-/// orders, each in its smallest representation: at every instant some operation begins and some operation ends. Their
-/// number is Fishburn's (OEIS A022493): 1, 2, 5, 15, 53.
+/// Returns every way in which `n` operations can overlap, without regard to their names. These are the
+/// interval orders, each in its smallest representation: at every instant some operation begins and some
+/// operation ends. Their number is Fishburn's (OEIS A022493): 1, 2, 5, 15, 53.
 pub(crate) fn shapes(n: usize) -> Vec<Vec<Interval>> {
     fn extend(shape: &mut Vec<Interval>, n: usize, width: usize, found: &mut Vec<Vec<Interval>>) {
         if shape.len() == n {
             let used = |at| shape.iter().any(|(a, _)| *a == at) && shape.iter().any(|(_, b)| *b == at);
-            found.extend((0..width).all(used).then(|| shape.clone()));
+            if (0..width).all(used) {
+                found.push(shape.clone());
+            }
             return;
         }
         let least = shape.last().copied().unwrap_or((0, 0));

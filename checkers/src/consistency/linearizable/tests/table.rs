@@ -20,7 +20,7 @@ fn cases() -> Vec<Case<'static>> {
     let case = |line: &'static str| {
         let fields: Vec<&str> = line.split(" | ").collect();
         let [id, initial, history, expected, _why] = fields[..] else { panic!("not five fields: {line}") };
-        let initial = (initial != "nil").then(|| Value(initial.parse().expect(line)));
+        let initial = if initial != "nil" { Some(Value(initial.parse().expect(line))) } else { None };
         Case { id, initial, history: text::parse(history).expect(line), expected }
     };
     lines.map(case).collect()

@@ -78,11 +78,13 @@ struct Broker<'r> {
 
 /// Returns a history, and whether its last consumer has read all logs after all other calls had ended.
 pub fn history(rng: &mut Rng, bug: Option<Bug>) -> (History, bool) {
-    let (mut calls, is_complete) = (rng.between(2, 8), rng.coin(0.6));
+    let mut calls = rng.between(2, 8);
+    let is_complete = rng.coin(0.6);
     let positions = Positions::from(KEYS.map(|key| (key, 0)));
     let workers =
         [0, 1, 2].map(|process| Worker { process, positions: positions.clone(), ..Worker::default() });
-    let (logs, history) = (BTreeMap::new(), History::new());
+    let logs = BTreeMap::new();
+    let history = History::new();
     let mut broker = Broker { rng, bug, logs, group: positions, workers, values: 0, history };
 
     while calls > 0 || is_complete && broker.workers.iter().any(|worker| worker.open.is_some()) {
@@ -147,7 +149,8 @@ impl Broker<'_> {
         let shared = self.rng.coin(0.4);
         let resume = [Resume::Kept, Resume::Beginning, Resume::Committed]
             [self.rng.below(if shared { 1 } else { 3 }) as usize];
-        let (process, call) = (self.workers[worker].process, Call::Assign { keys: keys.clone(), shared });
+        let process = self.workers[worker].process;
+        let call = Call::Assign { keys: keys.clone(), shared };
         if self.rng.coin(0.1) {
             return self.call(process, call, Some(Outcome::Fail(FailReason::Unreachable)));
         }
@@ -199,7 +202,8 @@ impl Broker<'_> {
     }
 
     fn poll(&mut self, positions: &mut Positions, most: usize) -> MopResult {
-        let (is_dirty, shows_aborted) = (self.has(Bug::ShowsUncommitted), self.has(Bug::ShowsAborted));
+        let is_dirty = self.has(Bug::ShowsUncommitted);
+        let shows_aborted = self.has(Bug::ShowsAborted);
         let mut messages = Vec::new();
         for (key, position) in positions {
             if self.has(Bug::Rewinds) {
@@ -214,7 +218,9 @@ impl Broker<'_> {
                 visible.map(|((_, offset), (value, _))| (*offset, *value)).collect::<Vec<_>>()
             {
                 *position = offset + 1;
-                messages.extend((!self.has(Bug::Skips)).then_some((*key, offset, value)));
+                if !self.has(Bug::Skips) {
+                    messages.push((*key, offset, value));
+                }
             }
         }
         if self.has(Bug::ShowsNextMessage) {
@@ -224,7 +230,8 @@ impl Broker<'_> {
     }
 
     fn end(&mut self, worker: usize, Txn { mut results, positions, rebalanced, .. }: Txn) {
-        let (commits, is_known) = (self.rng.coin(0.75), self.rng.coin(0.75));
+        let commits = self.rng.coin(0.75);
+        let is_known = self.rng.coin(0.75);
         for (_, state) in self.logs.values_mut().filter(|(_, state)| *state == State::Pending(worker)) {
             *state = if commits { State::Committed } else { State::Aborted };
         }
@@ -258,7 +265,8 @@ impl Broker<'_> {
         let outcome = Unfinished { outcome, results, rebalanced }.pack();
         self.push(Event::Complete { process: ProcessId(process), outcome });
         if !is_known {
-            let (process, positions) = (process + WORKERS as u32, self.group.clone());
+            let process = process + WORKERS as u32;
+            let positions = self.group.clone();
             self.workers[worker] = Worker { process, positions, ..Worker::default() };
         }
     }

@@ -15,7 +15,8 @@ fn shown(history: &History) -> String {
 
 #[test]
 fn random_histories_get_the_verdict_of_the_oracle() {
-    let (mut verdicts, mut names) = (BTreeMap::new(), BTreeMap::new());
+    let mut verdicts = BTreeMap::new();
+    let mut names = BTreeMap::new();
     for seed in 0..cases(100_000) {
         let mut rng = Rng::new(seed);
         let bug = rng.pick(&broker::BUGS).copied().filter(|_| seed % 5 != 0);
@@ -32,7 +33,9 @@ fn random_histories_get_the_verdict_of_the_oracle() {
         let mut found: Vec<String> = report.anomalies.into_iter().map(|anomaly| anomaly.name).collect();
         found.sort_unstable();
         found.dedup();
-        found.into_iter().for_each(|name| *names.entry(name).or_insert(0) += 1);
+        for name in found {
+            *names.entry(name).or_insert(0) += 1;
+        }
     }
     println!("{verdicts:?} {names:?}");
     assert_eq!(

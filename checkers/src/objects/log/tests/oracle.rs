@@ -1,7 +1,7 @@
 //! Decides small histories of logs by brute force, and shares no code with the checker.
 //!
-//! A history is allowed if it obeys all rules for some choice of the unknown transactions that have committed, and some order of
-//! all transactions. Each message must be sent only once.
+//! A history is allowed if it obeys all rules for some choice of the unknown transactions that have
+//! committed, and some order of all transactions. Each message must be sent only once.
 
 use crate::Verdict;
 use history::internal::{Resume, Unfinished};
@@ -83,8 +83,8 @@ pub fn verdict(history: &History) -> Verdict {
     }
 }
 
-/// Tries all orders of the operations that are not in the set `done`. Each must follow the senders of what it polled, and what
-/// had ended before it began.
+/// Tries all orders of the operations that are not in the set `done`. Each must follow the senders of what it
+/// polled, and what had ended before it began.
 fn has_order(txns: &[Txn<'_>], done: usize, tried: &mut [bool]) -> bool {
     let left: Vec<usize> = (0..txns.len()).filter(|at| done >> at & 1 == 0).collect();
     let precedes = |first: &Txn<'_>, second: &Txn<'_>| {
@@ -158,7 +158,8 @@ impl<'t, 'h> World<'t, 'h> {
 
     /// Looks back from the message with this place in a transaction.
     fn last(&self, at: usize, place: usize) -> Last {
-        let (txn, key) = (&self.txns[at], self.txns[at].polled[place].0);
+        let txn = &self.txns[at];
+        let key = self.txns[at].polled[place].0;
         let last_of = |polled: &[Placed]| polled.iter().rfind(|it| it.0 == key).map(|it| Last::Polled(it.1));
         if txn.moved.contains(&key) {
             return Last::Unknown;
@@ -167,7 +168,8 @@ impl<'t, 'h> World<'t, 'h> {
             return last;
         }
 
-        // A poll counts only if the process had no subscription at that time, which a later step of the walk shows.
+        // A poll counts only if the process had no subscription at that time, which a later step of the walk
+        // shows.
         let mut last = None;
         for earlier in self.txns[..at].iter().rev().filter(|it| it.op.process == txn.op.process) {
             match (earlier.op.call, earlier.op.outcome) {

@@ -20,9 +20,11 @@ use std::time::{Duration, Instant};
 const SCRIPT_INTERVAL: Duration = Duration::from_millis(400);
 /// The same for a test runner in a main phase that is extended.
 const LATE_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a test runner and a script are tried after the repair. Each stale connection of a pool may fail one request.
+/// How often a test runner and a script are tried after the repair. Each stale connection of a pool may fail
+/// one request.
 const TRIES: [u32; 2] = [3, 10];
-/// With `--expect recovery`, a pass hangs if it takes ten times as long as without faults, and this much more.
+/// With `--expect recovery`, a pass hangs if it takes ten times as long as without faults, and this much
+/// more.
 const PATIENCE: Duration = Duration::from_secs(45);
 /// The number of failed passes under faults whose outputs are kept, and the size of each.
 const MAX_OUTPUTS: usize = 20;
@@ -57,7 +59,8 @@ impl Watch {
             Some(control) => {
                 // The other run has begun with whole passes too, and the first one may set something up.
                 if self.pass(&mut looks, self.check.timeout).is_some() {
-                    // The damage of the other run has reached this one, for example by a file outside the nodes.
+                    // The damage of the other run has reached this one, for example by a file outside the
+                    // nodes.
                     looks.error = Some("it fails before any interruption".to_owned());
                 } else {
                     for moment in &control.interruptions {
@@ -77,7 +80,8 @@ impl Watch {
         let _ended = report.send(looks);
     }
 
-    /// Learns how the suite behaves without faults. One that cannot run twice on the same data would seem to fail because of them.
+    /// Learns how the suite behaves without faults. One that cannot run twice on the same data would seem to
+    /// fail because of them.
     fn try_suite(&self, trial: &mut Looks) {
         let mut failing = BTreeSet::new();
         let mut usual: Option<Ending> = None;
@@ -122,7 +126,8 @@ impl Watch {
     /// Runs the passes of the main phase. Returns whether all faults are then repaired.
     fn repeat_under_faults(&self, looks: &mut Looks, repaired: &Receiver<PathBuf>) -> bool {
         let interval = self.check.suite.interval.filter(|it| looks.is_runner && !it.is_zero());
-        let (begin, mut is_first) = (Instant::now(), true);
+        let begin = Instant::now();
+        let mut is_first = true;
         let mut pause = if interval.is_some() { Duration::ZERO } else { PAUSE };
 
         loop {
@@ -148,7 +153,8 @@ impl Watch {
         }
     }
 
-    /// Returns the time until the next multiple of `interval` in the main phase. Passes after that are only for its extension.
+    /// Returns the time until the next multiple of `interval` in the main phase. Passes after that are only
+    /// for its extension.
     fn pause_of_runner(&self, elapsed: Duration, interval: Duration) -> Duration {
         let next = interval.saturating_mul((elapsed.as_nanos() / interval.as_nanos()) as u32 + 1);
         match next < self.check.time_limit {
@@ -165,7 +171,8 @@ impl Watch {
         looks.is_repaired = true;
         let repair = Instant::now();
         for number in 0..tries {
-            let (begin, pause) = (Instant::now(), self.check.within * 2 * number / (tries * (tries - 1)));
+            let begin = Instant::now();
+            let pause = self.check.within * 2 * number / (tries * (tries - 1));
             while begin.elapsed() < pause && !is_control && !self.abort.load(Ordering::Relaxed) {
                 sleep(PAUSE);
             }
@@ -208,7 +215,9 @@ impl Watch {
         let is_observed = !self.is_relayed
             && self.check.in_service.as_ref().is_none_or(|it| it.has_own_container && is_inside());
 
-        self.runs.iter().for_each(|runs| runs.begin());
+        for runs in self.runs.iter() {
+            runs.begin();
+        }
         let begin = time(Instant::now());
         let (finished, answer) = match &self.pods {
             Some(pods) => answers::of_pods(pods, run),
@@ -253,14 +262,17 @@ impl Watch {
             Some(pass).filter(|it| !it.failures.is_empty())
         });
         let has_passed = failed.is_none() && looks.error.is_none();
-        self.runs.iter().for_each(|runs| runs.end(has_passed));
+        for runs in self.runs.iter() {
+            runs.end(has_passed);
+        }
         if has_passed {
             looks.passes.push(Pass { begin, end, answer: answer.map(time) });
         }
         failed
     }
 
-    /// Returns whether a pass that was aborted, or `is_late`, counts as a failure. Otherwise it leaves the run undecided.
+    /// Returns whether a pass that was aborted, or `is_late`, counts as a failure. Otherwise it leaves the
+    /// run undecided.
     fn is_failure(&self, looks: &Looks, is_late: bool) -> bool {
         let is_expected = self.check.expects_recovery
             || self.check.suite.control.is_some()

@@ -23,8 +23,8 @@ impl Run {
              [[check]]\nname = 'works'\nprogress = 'done'\nwithin = '{WITHIN}s'"
         );
         let definition = systems::internal::Description::parse(&text, None).unwrap();
-        let (rules, directory) =
-            (crate::spec::rules::Rules::of(&definition).unwrap(), TempDir::new().unwrap());
+        let rules = crate::spec::rules::Rules::of(&definition).unwrap();
+        let directory = TempDir::new().unwrap();
         let checks = ProgressChecks::new(&rules.checks, directory.path());
         Run { checks, directory, workers: NodeId::all(workers), tick: 0, is_stuck: false }
     }
@@ -87,7 +87,8 @@ fn orders(period: u64) -> impl FnMut(&mut Run) {
 fn suite(run: &mut Run, seconds: u64) -> impl FnMut(&mut Run) + use<> {
     let runs = run.checks.add_suite();
     move |run| {
-        let (number, tick) = (run.tick / (10 * seconds), run.tick % (10 * seconds));
+        let number = run.tick / (10 * seconds);
+        let tick = run.tick % (10 * seconds);
         if tick == 0 {
             runs.begin();
             run.give_job(1 + number % run.workers.len() as u64);
@@ -167,7 +168,8 @@ fn a_suite_counts_as_work_only_when_it_has_run_again() {
 #[test]
 fn given_operations_show_a_worker_that_stops_at_any_time_after_the_repair() {
     for (stuck_at, verdict) in [(60, Invalid), (100, Invalid), (299, Valid), (u64::MAX, Valid)] {
-        let (mut run, mut load) = (Run::new(1), orders(1));
+        let mut run = Run::new(1);
+        let mut load = orders(1);
         run.checks.with_given_operations(true);
         while run.tick < 300 && !run.checks.is_stuck() {
             match run.tick {
@@ -190,11 +192,16 @@ fn given_operations_show_a_worker_that_stops_at_any_time_after_the_repair() {
 #[test]
 fn a_wait_that_is_interrupted_accuses_no_worker() {
     for ticks in 0..10 * WITHIN {
-        let (mut run, mut load) = (Run::new(1), orders(1));
-        (0..20).for_each(|_| load(&mut run));
+        let mut run = Run::new(1);
+        let mut load = orders(1);
+        for _ in 0..20 {
+            load(&mut run);
+        }
         run.checks.record_fault();
         run.checks.is_waiting(Time::ZERO);
-        (0..ticks).for_each(|_| run.succeed("order"));
+        for _ in 0..ticks {
+            run.succeed("order");
+        }
         run.checks.is_waiting(Time::from_millis(100 * ticks));
         assert_eq!(run.finish().0, Unknown);
     }

@@ -1,5 +1,5 @@
-//! Finds the nodes that exit during the last passes of a test suite, when the history has already ended. A service often meets its
-//! broken connection only then.
+//! Finds the nodes that exit during the last passes of a test suite, when the history has already ended. A
+//! service often meets its broken connection only then.
 
 use super::NAME;
 use checkers::{Budget, Checker, Report, UnexpectedExits, Verdict};
@@ -19,7 +19,8 @@ pub fn late_exits(history: &History, cluster: &mut dyn Cluster) -> Option<Report
     }
 
     let before = history.entries().iter().take_while(|it| it.event != Event::Phase(Phase::Done));
-    let (end, mut longer) = (before.clone().count(), History::new());
+    let end = before.clone().count();
+    let mut longer = History::new();
     for (time, event) in before.map(|it| (it.time, it.event.clone())).chain(exits) {
         longer.push(time, event).ok()?;
     }

@@ -31,9 +31,8 @@ pub fn pattern(line: &str) -> String {
 /// Returns whether a line reports a failure. Statistics such as `errors=0` and `0 failed` do not.
 fn is_failure(line: &str) -> bool {
     let line = line.to_lowercase();
-    let words = Vec::from_iter(
-        line.split([' ', '\t', '=', ':', '"', ',', '(', ')', '}']).filter(|it| !it.is_empty()),
-    );
+    let words: Vec<_> =
+        line.split([' ', '\t', '=', ':', '"', ',', '(', ')', '}']).filter(|it| !it.is_empty()).collect();
     let is_count = |at: usize| {
         words
             .get(at + 1)
@@ -41,7 +40,8 @@ fn is_failure(line: &str) -> bool {
             || at > 0 && ["0", "no"].contains(&words[at - 1])
             || words[at].ends_with('s')
     };
-    let others = Vec::from_iter((0..words.len()).filter(|at| !is_count(*at)).map(|at| words[at])).join(" ");
+    let others =
+        (0..words.len()).filter(|at| !is_count(*at)).map(|at| words[at]).collect::<Vec<_>>().join(" ");
     OF_FAILURES.iter().any(|it| others.contains(it))
 }
 
@@ -71,7 +71,7 @@ impl<'r> Log<'r> {
         let Some((mut file, size)) = self.open() else { return Vec::new() };
         let _stays_at_end = file.seek(SeekFrom::Start(self.from.max(size.saturating_sub(TAIL))));
         let text = |line: Vec<u8>| {
-            String::from_iter(String::from_utf8_lossy(&line).trim().chars().take(LONGEST_LINE))
+            String::from_utf8_lossy(&line).trim().chars().take(LONGEST_LINE).collect::<String>()
         };
         let mut lines =
             Vec::from_iter(files::lines(file).map_while(Result::ok).map(text).filter(|it| !it.is_empty()));
@@ -87,8 +87,8 @@ impl<'r> Log<'r> {
 
     /// Returns those of its last lines that repeat an earlier one of them.
     fn repeated(&self) -> Vec<String> {
-        let lines = Vec::from_iter(self.lines().into_iter().take(LAST_LINES));
-        let patterns = Vec::from_iter(lines.iter().map(|it| pattern(it)));
+        let lines: Vec<_> = self.lines().into_iter().take(LAST_LINES).collect();
+        let patterns: Vec<_> = lines.iter().map(|it| pattern(it)).collect();
         let repeated =
             lines.into_iter().enumerate().filter(|(at, _)| patterns[at + 1..].contains(&patterns[*at]));
         repeated.map(|(_, line)| line).collect()

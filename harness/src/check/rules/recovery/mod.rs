@@ -1,7 +1,8 @@
 //! Finds a system that never works again after its faults are repaired.
 //!
-//! This runs after the history has ended, so it changes no history. The end of the history and of the logs shows which [`Stall`]s are
-//! possible. In the simulator, where time does not depend on the load, these are then watched until they end or [`PATIENCE`] is over.
+//! This runs after the history has ended, so it changes no history. The end of the history and of the logs
+//! shows which [`Stall`]s are possible. In the simulator, where time does not depend on the load, these are
+//! then watched until they end or [`PATIENCE`] is over.
 
 mod exits;
 mod logs;
@@ -113,10 +114,13 @@ impl RecoveryCheck<'_> {
 
     /// Lets time pass, and keeps only the retries that are logged meanwhile.
     fn watch(&self, stalls: &mut [Stall], period: Duration, cluster: &mut dyn Cluster, stop: &AtomicBool) {
-        let retries = Vec::from_iter(stalls.iter_mut().filter_map(|stall| match stall {
-            Stall::Retrying(node, patterns) => Some((Log::of(self.run, *node).at_end(), patterns)),
-            _ => None,
-        }));
+        let retries: Vec<_> = stalls
+            .iter_mut()
+            .filter_map(|stall| match stall {
+                Stall::Retrying(node, patterns) => Some((Log::of(self.run, *node).at_end(), patterns)),
+                _ => None,
+            })
+            .collect();
         let end = cluster.now() + period;
         while cluster.now() < end && !stop.load(Ordering::Relaxed) && cluster.next(end).is_ok() {}
 
@@ -182,7 +186,8 @@ impl RecoveryCheck<'_> {
         Some(Report::unknown(NAME, summary))
     }
 
-    /// Returns that the recovery is unknown, if some writes have failed to the end and no node accepts one soon.
+    /// Returns that the recovery is unknown, if some writes have failed to the end and no node accepts one
+    /// soon.
     fn without_writes(
         &self,
         prober: &mut Prober,
@@ -228,7 +233,8 @@ pub fn retried_line(report: &Report) -> Option<&str> {
     anomaly.story.split_once(BEFORE_LINE)?.1.lines().next()
 }
 
-/// Returns whether one of so many nodes has logged such a line in the second half of a run, when its start was long over.
+/// Returns whether one of so many nodes has logged such a line in the second half of a run, when its start
+/// was long over.
 pub fn is_logged_late(line: &str, run: &Path, history: &History, nodes: u16) -> bool {
     let (Some(first), Some(last)) = (history.entries().first(), history.entries().last()) else {
         return false;

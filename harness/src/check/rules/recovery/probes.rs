@@ -38,8 +38,9 @@ impl Service {
 
 impl Display for Service {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let nodes = Vec::from_iter(self.nodes.iter().map(NodeId::to_string)).join(", ");
-        let (call, outcome) = (self.call.to_string(), self.outcome.to_string());
+        let nodes = self.nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+        let call = self.call.to_string();
+        let outcome = self.outcome.to_string();
         write!(f, "{} through {nodes} still fail: \"{call:.100}\" ends with \"{outcome:.300}\"", self.class)
     }
 }
@@ -78,7 +79,8 @@ fn has_worked(class: &str, outcome: &Outcome) -> bool {
     }
 }
 
-/// Returns the services that have not worked at the end of a history. `clients` are the nodes that serve clients.
+/// Returns the services that have not worked at the end of a history. `clients` are the nodes that serve
+/// clients.
 pub fn suspects(history: &History, clients: &[NodeId], may_write: bool) -> Vec<Service> {
     let first_fault = history.entries().iter().position(|it| matches!(it.event, Event::Inject(_)));
     let mut found = Vec::new();
@@ -98,13 +100,12 @@ pub fn suspects(history: &History, clients: &[NodeId], may_write: bool) -> Vec<S
                 outcome: last.outcome.clone(),
             })
         };
-        let nodes = |ops: &[Op<'_>]| Vec::from_iter(BTreeSet::from_iter(ops.iter().map(|op| op.node)));
+        let nodes = |ops: &[Op<'_>]| Vec::from_iter(ops.iter().map(|op| op.node).collect::<BTreeSet<_>>());
         found.extend(service(clients.to_vec()));
 
         // A single node need not serve, unless all did so before the faults.
-        let calm = Vec::from_iter(
-            ops.iter().filter(|op| op.completed.is_some_and(|it| Some(it) < first_fault)).copied(),
-        );
+        let calm: Vec<_> =
+            ops.iter().filter(|op| op.completed.is_some_and(|it| Some(it) < first_fault)).copied().collect();
         if nodes(&calm).len() > 1 && calm.iter().all(|op| has_worked(name, op.outcome)) {
             found.extend(nodes(&calm).into_iter().filter_map(|node| service(vec![node])));
         }

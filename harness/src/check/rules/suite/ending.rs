@@ -1,4 +1,5 @@
-//! Reads how many tests a runner has executed, and what else a pass has printed. Both show failures that have no name.
+//! Reads how many tests a runner has executed, and what else a pass has printed. Both show failures that have
+//! no name.
 
 use super::any_of;
 use super::failures::{self, last_line};
@@ -164,7 +165,8 @@ impl Ending {
         self.code != usual.code || self.failed > usual.failed
     }
 
-    /// Returns whether other lines than usual surround the runner's report. Another step of a script may have failed.
+    /// Returns whether other lines than usual surround the runner's report. Another step of a script may have
+    /// failed.
     pub fn has_other_lines(self, usual: Ending) -> bool {
         let hashes = [(self.leading, usual.leading), (self.trailing, usual.trailing)];
         hashes.into_iter().any(|(own, usual)| usual != 0 && own != usual)

@@ -24,7 +24,8 @@ pub struct Failure {
     /// The full names of the test and of its failed subtests. There are none if the test is [`UNNAMED`].
     #[serde(default)]
     pub full_names: BTreeSet<String>,
-    /// The type of the exception and the place of the assertion; or, for an unnamed test, its last line without numbers.
+    /// The type of the exception and the place of the assertion; or, for an unnamed test, its last line
+    /// without numbers.
     pub kind: String,
     /// The part of the output that belongs to it.
     pub traceback: String,
@@ -127,7 +128,8 @@ static RUNNERS: LazyLock<Vec<Runner>> = LazyLock::new(|| {
     ]
 });
 
-/// Returns the lines of an output as a terminal shows them: without colours, and of a progress bar only its last state.
+/// Returns the lines of an output as a terminal shows them: without colours, and of a progress bar only its
+/// last state.
 pub fn as_shown(output: &str) -> String {
     let output = plain(output);
     let lines = output
@@ -205,7 +207,8 @@ fn traceback(sections: &[(&str, &str)], reported: &Reported<'_>, file: &str, sho
     if own.is_empty() { None } else { Some(own.concat()) }
 }
 
-/// Returns what an output without sections has about the failure that this `line` reports, at this `place` among `count` failures.
+/// Returns what an output without sections has about the failure that this `line` reports, at this `place`
+/// among `count` failures.
 fn without_section(output: &str, line: &str, place: usize, count: usize) -> String {
     // `pytest --tb=line` has one such line for each failure, in their order.
     static ONE_LINE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^[^ \n]+\.py:[0-9]+: .*$"));
@@ -241,8 +244,8 @@ impl Runner {
 
     /// Returns the name and the output of each test that has a heading.
     fn sections<'o>(&self, output: &'o str) -> Vec<(&'o str, &'o str)> {
-        let headings =
-            Vec::from_iter(self.heading.captures_iter(output).filter_map(|it| Some((it.get(0)?, it.get(1)))));
+        let headings: Vec<_> =
+            self.heading.captures_iter(output).filter_map(|it| Some((it.get(0)?, it.get(1)))).collect();
         let ends = headings.iter().skip(1).map(|(line, _)| line.start()).chain([output.len()]);
         let sections = headings.iter().zip(ends);
         sections
@@ -315,7 +318,7 @@ fn kind(traceback: &str, file_of_test: &str) -> String {
 
     // An assertion in a helper is another one for each line of the test that calls it.
     let short = |[path, line]: &[&str; 2]| format!("{}:{line}", path.rsplit('/').next().unwrap_or(path));
-    let mut ends = Vec::from_iter(places.first().into_iter().chain(places.last()).map(short));
+    let mut ends: Vec<_> = places.first().into_iter().chain(places.last()).map(short).collect();
     ends.dedup();
     if ends.is_empty() { name.to_owned() } else { format!("{name} at {}", ends.join(", ")) }
 }
@@ -324,7 +327,7 @@ fn kind(traceback: &str, file_of_test: &str) -> String {
 fn excerpt(text: &str, [first, last]: [usize; 2]) -> String {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
     let mut lines =
-        Vec::from_iter(lines.map(|line| String::from_iter(line.trim_end().chars().take(LONGEST_LINE))));
+        Vec::from_iter(lines.map(|line| line.trim_end().chars().take(LONGEST_LINE).collect::<String>()));
     if lines.len() > first + last + 1 {
         let gap = first..lines.len() - last;
         lines.splice(gap.clone(), [format!("… {} more lines …", gap.len())]);
@@ -337,7 +340,10 @@ mod tests {
     use super::*;
 
     fn kinds(output: &str) -> String {
-        Vec::from_iter(read(&as_shown(output)).iter().map(|it| format!("{}: {}", it.test, it.kind)))
+        read(&as_shown(output))
+            .iter()
+            .map(|it| format!("{}: {}", it.test, it.kind))
+            .collect::<Vec<_>>()
             .join("; ")
     }
 
@@ -394,7 +400,7 @@ mod tests {
         ];
         let mut rng = history::Rng::new(1);
         for _ in 0..300 {
-            let output = String::from_iter((0..30).map(|_| *rng.pick(&parts).unwrap()));
+            let output: String = (0..30).map(|_| *rng.pick(&parts).unwrap()).collect();
             assert!(!read(&as_shown(&output)).is_empty());
         }
     }

@@ -66,7 +66,8 @@ impl InService {
         files::replace(run, &start, serde_json::to_string(&self.command).unwrap_or_default())
             .map_err(failed)?;
 
-        let (begin, exit) = (Instant::now(), run.join(start.with_extension("exit")));
+        let begin = Instant::now();
+        let exit = run.join(start.with_extension("exit"));
         while begin.elapsed() < limit && !stop.load(Ordering::Relaxed) {
             if exit.exists()
                 && let Ok(code) = read("exit").parse::<u8>()

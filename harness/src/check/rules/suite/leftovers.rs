@@ -1,5 +1,6 @@
-//! Decides whether a test fails for ever only because an interrupted pass has left data behind, for example between creating a row and
-//! deleting it. Only a control run can show that: it has no faults, but kills the suite.
+//! Decides whether a test fails for ever only because an interrupted pass has left data behind, for example
+//! between creating a row and deleting it. Only a control run can show that: it has no faults, but kills the
+//! suite.
 
 use super::failures::{self, Failure};
 use super::log::{FailedPass, SuiteLog};
@@ -21,7 +22,8 @@ const OF_DUPLICATES: [&str; 7] = [
 ];
 
 impl SuiteLog {
-    /// Returns whether data of an interrupted pass could explain a lasting failure. It cannot make a server unreachable.
+    /// Returns whether data of an interrupted pass could explain a lasting failure. It cannot make a server
+    /// unreachable.
     pub fn may_have_leftovers(&self) -> bool {
         let mut unexplained = self.unexplained();
         unexplained.any(|(_, failure)| !failure.is_of_connection())
@@ -101,8 +103,9 @@ impl SuiteLog {
         self.doubtful.extend(doubtful);
     }
 
-    /// Withdraws the accusation of the tests that a fault has interrupted, and that now say that their data exists already. That is
-    /// no excuse. It is for targets on which a control run is impossible, or can miss the moment.
+    /// Withdraws the accusation of the tests that a fault has interrupted, and that now say that their data
+    /// exists already. That is no excuse. It is for targets on which a control run is impossible, or can miss
+    /// the moment.
     pub fn doubt_duplicates(&mut self) {
         let mut doubtful = Vec::new();
         for (_, failure) in self.unexplained() {

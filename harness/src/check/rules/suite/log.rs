@@ -1,7 +1,8 @@
 //! The failed passes of a suite in one run, and the verdict that follows from them.
 //!
-//! A failure either came during a fault, and the system then recovered, or it is still there after the repair. The name of its anomaly
-//! has all that tells it from others: `TEST [KIND; WHEN]`. Users' known findings contain these names.
+//! A failure either came during a fault, and the system then recovered, or it is still there after the
+//! repair. The name of its anomaly has all that tells it from others: `TEST [KIND; WHEN]`. Users' known
+//! findings contain these names.
 
 use super::super::finding::{anomaly, faults_between};
 use super::failures::{self, CONNECTION_ERROR, Failure, UNNAMED};
@@ -22,7 +23,8 @@ pub const FOLDER: &str = "suite";
 pub const USUAL_OUTPUT: &str = "suite/without-faults.log";
 /// The name of the measure with the number of tests that the suite executes without faults.
 pub const EXECUTED: &str = "tests";
-/// How the explanation of each failure of a command begins, and what precedes the last line of its output there.
+/// How the explanation of each failure of a command begins, and what precedes the last line of its output
+/// there.
 pub const OF_SUITE: &str = "The command ran from";
 const LAST_LINE: &str = "Its last line: ";
 const DURING: &str = "during a fault";
@@ -137,10 +139,11 @@ pub fn is_lasting(name: &str) -> bool {
     name.ends_with(&format!("; {AFTER}]"))
 }
 
-/// Returns the messages by which version 417a6f0d may have known the failure of a suite: its test, or else its last line. Returns
-/// `None` for other anomalies.
+/// Returns the messages by which version 417a6f0d may have known the failure of a suite: its test, or else
+/// its last line. Returns `None` for other anomalies.
 pub fn earlier_messages(Anomaly { name, story, .. }: &Anomaly) -> Option<[String; 2]> {
-    let (test, last_line) = (parts(name)?.0, story.rsplit_once(LAST_LINE)?.1);
+    let test = parts(name)?.0;
+    let last_line = story.rsplit_once(LAST_LINE)?.1;
     Some([test.split([' ', '(']).next().unwrap_or(test).to_owned(), masked(last_line, &["0", "1"])])
 }
 
@@ -186,7 +189,8 @@ impl SuiteLog {
         })
     }
 
-    /// Returns why a pass with this ending does not show that all tests pass again, although it names no further failure.
+    /// Returns why a pass with this ending does not show that all tests pass again, although it names no
+    /// further failure.
     pub fn shortfall(&self, ending: Ending) -> Option<String> {
         let usual = self.baseline.ending?;
         if ending.executed < usual.executed {
@@ -321,7 +325,8 @@ impl SuiteLog {
 
     /// Returns the report of the suite; `None` if no pass has failed.
     pub fn report(&self, check: &Check, history: &History) -> Option<Report> {
-        let (last, remarks) = (self.failed.last()?, self.remarks());
+        let last = self.failed.last()?;
+        let remarks = self.remarks();
         let tries = self.failed.iter().filter(|pass| pass.is_after_repair).count();
         let sequel =
             format!("All faults were repaired by then, and {tries} of {tries} passes have failed since.");

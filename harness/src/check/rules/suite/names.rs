@@ -1,5 +1,5 @@
-//! Finds the full names of failed tests. A runner reports a failure under a short name, which may also belong to a test of another
-//! class or package, or to several subtests.
+//! Finds the full names of failed tests. A runner reports a failure under a short name, which may also belong
+//! to a test of another class or package, or to several subtests.
 
 use super::failures::pattern;
 use regex::Regex;
@@ -29,7 +29,8 @@ pub fn of_pytest(Reported { test, line, .. }: &Reported<'_>) -> Vec<String> {
     }
 }
 
-/// unittest writes `FAIL: test_b (module.Class.test_b) (size=1)`. Before Python 3.11, the name is not repeated.
+/// unittest writes `FAIL: test_b (module.Class.test_b) (size=1)`. Before Python 3.11, the name is not
+/// repeated.
 pub fn of_unittest(Reported { test, line, .. }: &Reported<'_>) -> Vec<String> {
     let Some((class, subtest)) = line.split_once(" (").and_then(|(_, rest)| rest.split_once(')')) else {
         return vec![(*test).to_owned()];
@@ -48,7 +49,8 @@ pub fn of_go(Reported { test, after, .. }: &Reported<'_>) -> Vec<String> {
     names.map(|name| package.map_or(name.to_owned(), |package| format!("{package}.{name}"))).collect()
 }
 
-/// Cargo names each program of tests on the other stream. So these are counted: `running 3 tests` begins the output of one.
+/// Cargo names each program of tests on the other stream. So these are counted: `running 3 tests` begins the
+/// output of one.
 pub fn of_cargo(Reported { test, before, .. }: &Reported<'_>) -> Vec<String> {
     static RUNNING: LazyLock<Regex> = LazyLock::new(|| pattern(r"^running [0-9]+ tests?$"));
     match RUNNING.find_iter(before).count() {

@@ -1,4 +1,5 @@
-//! Runs the test commands of Antithesis in simulated containers: one to prepare, many under faults, and one after the repairs.
+//! Runs the test commands of Antithesis in simulated containers: one to prepare, many under faults, and one
+//! after the repairs.
 
 mod template;
 
@@ -52,8 +53,8 @@ enum Failure {
 }
 
 impl TestCommands {
-    /// Waits for `setup_complete`, runs a first command, and lets the drivers begin, if the check is of this kind. They set `violated`
-    /// at a failure.
+    /// Waits for `setup_complete`, runs a first command, and lets the drivers begin, if the check is of this
+    /// kind. They set `violated` at a failure.
     pub fn start(
         check: &Check,
         (definition, run): (&Description, &Path),
@@ -61,7 +62,8 @@ impl TestCommands {
         (violated, stop): (&Arc<AtomicBool>, &AtomicBool),
     ) -> Result<Option<TestCommands>, HarnessError> {
         let Method::TestCommands { seed } = check.method else { return Ok(None) };
-        let (clock, failed) = ((Instant::now(), now), |why| HarnessError::new("run the test commands", why));
+        let clock = (Instant::now(), now);
+        let failed = |why| HarnessError::new("run the test commands", why);
         let found =
             await_setup(run, Duration::from_secs(definition.cluster.start_seconds.unwrap_or(120)), stop);
         let template = found
@@ -84,10 +86,11 @@ impl TestCommands {
         })?;
         runs.passed.clear();
 
-        let ((alive, ended), violated) = (mpsc::channel(), Arc::clone(violated));
+        let (alive, ended) = mpsc::channel();
+        let violated = Arc::clone(violated);
         let thread = thread::spawn(move || {
             let mut ticks = std::iter::from_fn(|| {
-                (ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout)).then_some(())
+                if ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) { Some(()) } else { None }
             });
             let failure = ticks.find_map(|()| runs.drive().err());
             violated.fetch_or(failure.is_some(), Ordering::Relaxed);
@@ -132,7 +135,8 @@ impl TestCommands {
     }
 }
 
-/// Waits in the simulator until the jobs of a Compose file have ended, and until a service that is the workload is set up.
+/// Waits in the simulator until the jobs of a Compose file have ended, and until a service that is the
+/// workload is set up.
 ///
 /// # Errors
 /// If no service reports that.
@@ -144,7 +148,8 @@ pub fn await_services(
 ) -> Result<(), HarnessError> {
     /// A service may have the name of a job and never end.
     const LONGEST_JOB: Duration = Duration::from_secs(60);
-    let (begin, directories) = (Instant::now(), files::list(run, "nodes").unwrap_or_default());
+    let begin = Instant::now();
+    let directories = files::list(run, "nodes").unwrap_or_default();
     while directories.iter().any(|it| systems::supervisor::test_commands::is_working_job(&run.join(it)))
         && begin.elapsed() < LONGEST_JOB
         && !stop.load(Ordering::Relaxed)
@@ -161,16 +166,17 @@ pub fn await_services(
     Ok(())
 }
 
-/// Returns the files of the templates with their folders, once all containers have started and one has reported that it is set up.
+/// Returns the files of the templates with their folders, once all containers have started and one has
+/// reported that it is set up.
 fn await_setup(run: &Path, limit: Duration, stop: &AtomicBool) -> Result<Vec<(String, PathBuf)>, String> {
-    let (mut directories, begin) =
-        (files::list(run, "nodes").map_err(|why| why.to_string())?, Instant::now());
+    let mut directories = files::list(run, "nodes").map_err(|why| why.to_string())?;
+    let begin = Instant::now();
     directories.retain(|it| !it.ends_with("volumes") && run.join(it).is_dir());
     let list = |directory: &PathBuf| {
         let folder = directory.join(FOLDER);
         let text = files::read_text(run, folder.join(LIST))
             .map_err(|_| format!("{} has not started", directory.display()))?;
-        Ok(Vec::from_iter(text.lines().map(|name| (name.to_owned(), folder.clone()))))
+        Ok(text.lines().map(|name| (name.to_owned(), folder.clone())).collect::<Vec<_>>())
     };
 
     loop {
@@ -209,10 +215,10 @@ impl Runs {
         if !self.template.rng.coin(CHANCE_TO_BEGIN) {
             return Ok(());
         }
-        self.template
-            .due(self.running.iter().map(|it| it.0.kind).collect())
-            .into_iter()
-            .try_for_each(|it| self.begin(it))
+        for it in self.template.due(self.running.iter().map(|it| it.0.kind).collect()) {
+            self.begin(it)?;
+        }
+        Ok(())
     }
 
     /// Takes the results of the commands that have ended.
@@ -294,7 +300,9 @@ impl Runs {
             self.wait(check.within, stop)?;
         }
         if last.as_ref().is_none_or(|it| it.kind == Kind::Eventually) {
-            self.running.iter().try_for_each(|it| self.write(&it.1.with_extension("kill"), ""))?;
+            for it in self.running.iter() {
+                self.write(&it.1.with_extension("kill"), "")?;
+            }
         }
         self.run_alone(last.clone(), check.timeout, stop).map(|()| last.map(|it| it.name))
     }

@@ -66,7 +66,7 @@ impl Template {
         if let Some((name, _)) = templates.iter().find(|(_, commands)| !commands.iter().any(is_work)) {
             return Err(format!("the template {name} has no driver; add one, such as parallel_driver_NAME"));
         }
-        let commands = rng.pick(&Vec::from_iter(templates.into_values())).cloned();
+        let commands = rng.pick(&templates.into_values().collect::<Vec<_>>()).cloned();
         let commands = commands
             .ok_or("no container has one; add /opt/antithesis/test/v1/TEMPLATE/parallel_driver_NAME")?;
         let mut template = Template { commands, next: None, rng };
@@ -76,7 +76,7 @@ impl Template {
 
     pub fn draw(&mut self, kinds: &[Kind]) -> Option<Command> {
         self.rng
-            .pick(&Vec::from_iter(self.commands.iter().filter(|it| kinds.contains(&it.kind))))
+            .pick(&self.commands.iter().filter(|it| kinds.contains(&it.kind)).collect::<Vec<_>>())
             .copied()
             .cloned()
     }
@@ -111,14 +111,15 @@ mod tests {
         let files = PREFIXES
             .iter()
             .flat_map(|(prefix, _)| ["a", "b"].map(|it| (format!("{it}/{prefix}x"), PathBuf::new())));
-        let (mut widest, mut singletons) = (0, 0);
+        let mut widest = 0;
+        let mut singletons = 0;
         for seed in 0..100 {
-            let (mut template, mut all, mut running) =
-                (Template::choose(files.clone().collect(), Rng::new(seed)).unwrap(), Vec::new(), Vec::new());
+            let mut template = Template::choose(files.clone().collect(), Rng::new(seed)).unwrap();
+            let mut all = Vec::new();
+            let mut running = Vec::new();
             for _ in 0..30 {
-                let drivers = Vec::from_iter(
-                    template.due(running.clone()).into_iter().filter(|it| it.kind != Kind::Anytime),
-                );
+                let drivers: Vec<_> =
+                    template.due(running.clone()).into_iter().filter(|it| it.kind != Kind::Anytime).collect();
                 running.extend(drivers.iter().map(|it| it.kind));
                 assert!(running.len() < 2 || running.iter().all(|it| *it == Kind::Parallel), "{running:?}");
                 widest = widest.max(running.len());

@@ -43,8 +43,9 @@ impl Summary {
         }
 
         let spread = |metric| cell.measured.spread(metric).unwrap_or_default();
-        let (down, blocked, [_, served, _]) =
-            (spread(Metric::UnavailableMs), spread(Metric::BlockedMs), spread(Metric::ServedPercent));
+        let down = spread(Metric::UnavailableMs);
+        let blocked = spread(Metric::BlockedMs);
+        let [_, served, _] = spread(Metric::ServedPercent);
         let all = |holds: fn(&Timeline) -> bool| cell.timelines.iter().all(holds);
         let is_stuck = all(Timeline::is_down_until_repair);
         let availability = match down[2] > 0.0 {
@@ -145,7 +146,7 @@ pub fn costs(comparison: &Comparison) -> Vec<Cost> {
     let cost = |(metric, name): (Metric, &str)| {
         let median = |cell: &Cell| Some(cell.measured.spread(metric)?[1]);
         let most = cells.iter().filter_map(median).reduce(f64::max)?;
-        let best = clear_minimum(&Vec::from_iter(cells.iter().map(|cell| cell.measured.values(metric))))
+        let best = clear_minimum(&cells.iter().map(|cell| cell.measured.values(metric)).collect::<Vec<_>>())
             .filter(|_| is_comparable);
 
         let cells = cells.iter().enumerate().map(|(column, cell)| CostCell {
@@ -166,13 +167,15 @@ pub fn costs(comparison: &Comparison) -> Vec<Cost> {
     names.into_iter().filter_map(cost).collect()
 }
 
-/// Returns the column whose values lie below those of each other column, by more than the values of either vary. Fewer than three
-/// runs do not show the noise.
+/// Returns the column whose values lie below those of each other column, by more than the values of either
+/// vary. Fewer than three runs do not show the noise.
 fn clear_minimum(columns: &[&[f64]]) -> Option<usize> {
     let range = |values: &&[f64]| {
-        (values.len() >= 3).then(|| {
-            values.iter().fold((f64::MAX, f64::MIN), |(low, high), it| (low.min(*it), high.max(*it)))
-        })
+        if values.len() >= 3 {
+            Some(values.iter().fold((f64::MAX, f64::MIN), |(low, high), it| (low.min(*it), high.max(*it))))
+        } else {
+            None
+        }
     };
     let ranges = columns.iter().map(range).collect::<Option<Vec<_>>>().filter(|ranges| ranges.len() > 1)?;
 
@@ -190,7 +193,9 @@ mod tests {
 
     #[test]
     fn no_column_wins_within_the_noise() {
-        let (low, near, far) = (&[10.0, 11.0, 12.0][..], &[13.0, 14.0, 15.0][..], &[20.0, 21.0, 22.0][..]);
+        let low = &[10.0, 11.0, 12.0][..];
+        let near = &[13.0, 14.0, 15.0][..];
+        let far = &[20.0, 21.0, 22.0][..];
         assert_eq!(clear_minimum(&[far, low]), Some(1));
         for columns in [
             &[far, low, near][..],

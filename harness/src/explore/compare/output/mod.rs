@@ -20,14 +20,14 @@ const CSV: &str = "compare.csv";
 /// Returns a comparison for a terminal. The matrix comes last, so that it stays on the screen.
 pub fn text(comparison: &Comparison) -> String {
     let heads = |corner: &str| {
-        (corner.to_owned(), Vec::from_iter(comparison.columns().iter().map(|it| it.system.clone())))
+        (corner.to_owned(), comparison.columns().iter().map(|it| it.system.clone()).collect::<Vec<_>>())
     };
     let mut parts = Vec::new();
     if let Some(row) = comparison.row(RANDOM).filter(|_| !comparison.systems.is_empty()) {
         parts.push(table::text([vec![heads(&row.title)], table::rows(row)].concat()));
     }
 
-    let named = Vec::from_iter(comparison.scenarios.iter().filter(|row| row.name != RANDOM));
+    let named: Vec<_> = comparison.scenarios.iter().filter(|row| row.name != RANDOM).collect();
     let mut notes = vec![comparison.conditions.clone()];
     if !named.is_empty() {
         let cells = named
@@ -62,7 +62,8 @@ pub fn text(comparison: &Comparison) -> String {
     parts.join("\n")
 }
 
-/// Writes a comparison into `store`, in place of an earlier one. Returns the paths of its page and of its data.
+/// Writes a comparison into `store`, in place of an earlier one. Returns the paths of its page and of its
+/// data.
 ///
 /// # Errors
 /// If they cannot be written.
@@ -70,8 +71,8 @@ pub fn write(comparison: &Comparison, store: &Path) -> Result<(PathBuf, PathBuf)
     let failed = |error: std::io::Error| {
         HarnessError::new(format!("write the comparison into {}", store.display()), error)
     };
-    let (json, csv) =
-        (serde_json::to_vec_pretty(comparison).map_err(|error| failed(error.into()))?, csv(comparison));
+    let json = serde_json::to_vec_pretty(comparison).map_err(|error| failed(error.into()))?;
+    let csv = csv(comparison);
 
     files::create_directory(store, "")
         .and_then(|_| files::replace(store, DATA, json))

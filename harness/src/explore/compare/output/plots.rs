@@ -52,7 +52,8 @@ impl Axis {
 
     fn place(&self, value: f64, from: f64, to: f64) -> f64 {
         let scaled = |value: f64| if self.is_logarithmic { value.log10() } else { value };
-        let (low, high) = (self.ticks[0], self.ticks[self.ticks.len() - 1]);
+        let low = self.ticks[0];
+        let high = self.ticks[self.ticks.len() - 1];
         from + (to - from) * (scaled(value.clamp(low, high)) - scaled(low)) / (scaled(high) - scaled(low))
     }
 }
@@ -103,7 +104,8 @@ pub fn panels(comparison: &Comparison) -> [Panel; 2] {
     ]
 }
 
-/// Plots a scenario. If its runs have their faults at different times, only the first run of each system is shown.
+/// Plots a scenario. If its runs have their faults at different times, only the first run of each system is
+/// shown.
 pub fn over_time(row: &Row, panels: &[Panel], has_fixed_times: bool) -> Option<String> {
     let runs = |cell: &'_ Cell| cell.timelines.len().min(if has_fixed_times { usize::MAX } else { 1 });
     let first = row.cells.iter().find_map(|cell| cell.timelines.first())?;
@@ -112,10 +114,12 @@ pub fn over_time(row: &Row, panels: &[Panel], has_fixed_times: bool) -> Option<S
         .iter()
         .flat_map(|cell| &cell.timelines[..runs(cell)])
         .map(|it| it.interval * it.throughput.len() as f64);
-    let (time, mut body) = (Axis::linear(ends.fold(0.0, f64::max)), String::new());
+    let time = Axis::linear(ends.fold(0.0, f64::max));
+    let mut body = String::new();
 
     for panel in panels {
-        let (left, right) = (panel.left, panel.left + 525.0);
+        let left = panel.left;
+        let right = panel.left + 525.0;
         let x = |seconds: f64| time.place(seconds, left, right);
         for (from, to) in &first.faults {
             body += &format!(
@@ -145,7 +149,8 @@ pub fn over_time(row: &Row, panels: &[Panel], has_fixed_times: bool) -> Option<S
         );
     }
 
-    let (mut x, mut y) = (50.0, BOTTOM + 38.0);
+    let mut x = 50.0;
+    let mut y = BOTTOM + 38.0;
     let systems = row
         .cells
         .iter()
@@ -168,11 +173,12 @@ pub fn over_time(row: &Row, panels: &[Panel], has_fixed_times: bool) -> Option<S
 }
 
 impl Panel {
-    /// Draws the median of some runs as a line, and their range as a band. Both have gaps where no run has a value.
+    /// Draws the median of some runs as a line, and their range as a band. Both have gaps where no run has a
+    /// value.
     fn curve(&self, runs: &[Timeline], colour: &str, x: &dyn Fn(f64) -> f64) -> String {
         let Some(first) = runs.first() else { return String::new() };
         let points = |at: usize| {
-            let values = Vec::from_iter(runs.iter().filter_map(|run| (self.value)(run, at)));
+            let values: Vec<_> = runs.iter().filter_map(|run| (self.value)(run, at)).collect();
             let point = |share| {
                 Some(format!(
                     "{:.1},{:.1} ",
@@ -183,8 +189,11 @@ impl Panel {
             Some([point(0.0)?, point(0.5)?, point(1.0)?])
         };
 
-        let (mut band, mut line) = (String::new(), String::new());
-        for piece in Vec::from_iter((0..first.throughput.len()).map(points))
+        let mut band = String::new();
+        let mut line = String::new();
+        for piece in (0..first.throughput.len())
+            .map(points)
+            .collect::<Vec<_>>()
             .split(Option::is_none)
             .filter(|piece| !piece.is_empty())
         {
@@ -202,8 +211,10 @@ impl Panel {
 pub fn recoveries(comparison: &Comparison) -> Option<String> {
     let all = || comparison.cells().flat_map(|cell| cell.recoveries_ms.iter().copied());
     all().next()?;
-    let (axis, columns) = (Axis::logarithmic(all()), comparison.columns());
-    let (x, bottom) = (|ms: f64| axis.place(ms, 280.0, WIDTH - 50.0), 36.0 + 34.0 * columns.len() as f64);
+    let axis = Axis::logarithmic(all());
+    let columns = comparison.columns();
+    let x = |ms: f64| axis.place(ms, 280.0, WIDTH - 50.0);
+    let bottom = 36.0 + 34.0 * columns.len() as f64;
 
     let mut body = String::new();
     for tick in &axis.ticks {
@@ -215,15 +226,16 @@ pub fn recoveries(comparison: &Comparison) -> Option<String> {
         let y = 50.0 + 34.0 * column as f64;
         body += &label(265.0, y + 4.0, "end", &measured.system);
 
-        let times = Vec::from_iter(
-            comparison
-                .scenarios
-                .iter()
-                .flat_map(|row| row.cells[column].recoveries_ms.iter().map(|ms| (*ms, &row.title))),
-        );
+        let times: Vec<_> = comparison
+            .scenarios
+            .iter()
+            .flat_map(|row| row.cells[column].recoveries_ms.iter().map(|ms| (*ms, &row.title)))
+            .collect();
         for (number, (ms, title)) in times.iter().enumerate() {
-            let (x, y, colour, title) =
-                (x(*ms), y - 9.0 + (number * 7 % 19) as f64, colour(column), escaped(title));
+            let x = x(*ms);
+            let y = y - 9.0 + (number * 7 % 19) as f64;
+            let colour = colour(column);
+            let title = escaped(title);
             body += &format!(
                 r#"<circle cx="{x:.1}" cy="{y}" r="3" fill="{colour}" opacity=".55"><title>{title}: {ms:.0} ms</title></circle>"#
             );

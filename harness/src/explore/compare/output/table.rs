@@ -9,7 +9,7 @@ const MAX_WIDTH: usize = 46;
 
 /// The rows of the table: a name, and a cell for each system.
 pub fn rows(scenario: &Row) -> Vec<(String, Vec<String>)> {
-    let systems = Vec::from_iter(scenario.cells.iter().map(|cell| &cell.measured));
+    let systems: Vec<_> = scenario.cells.iter().map(|cell| &cell.measured).collect();
     let mut rows = vec![
         ("workload and model".to_owned(), systems.iter().map(|system| system.level.clone()).collect()),
         ("verdict".to_owned(), systems.iter().map(|system| system.verdict.clone()).collect()),

@@ -214,7 +214,8 @@ impl Passed {
         self.reports.iter().find(|report| report.checker == checker)
     }
 
-    /// Returns the evidence that the system has recovered in a control run, which has made these `writes` after its repairs.
+    /// Returns the evidence that the system has recovered in a control run, which has made these `writes`
+    /// after its repairs.
     pub fn recovery(&self, writes: &[Call]) -> Result<String, String> {
         if let Some(report) = self.report(rules::recovery::NAME) {
             return Err(report.summary.clone());
@@ -243,8 +244,8 @@ fn first_fault(history: &History) -> Option<usize> {
     history.entries().iter().position(|entry| matches!(entry.event, Event::Inject(_)))
 }
 
-/// Returns the kinds of the faults of a run that were not skipped, and the places that its strikes have hit. A kind that had a certain
-/// effect is there with both `false` and `true`.
+/// Returns the kinds of the faults of a run that were not skipped, and the places that its strikes have hit.
+/// A kind that had a certain effect is there with both `false` and `true`.
 fn applied_faults(history: &History) -> BTreeSet<(String, bool)> {
     let mut applied = BTreeSet::new();
     for attempt in fault_attempts(history).iter().filter(|attempt| attempt.result != "skipped") {

@@ -1,7 +1,8 @@
 //! Decides whether the bug of a shrunk run is fixed.
 //!
-//! Any change of a system shifts its timing, so one run without the anomaly proves little. The run is therefore also tried with other
-//! seeds, longer pauses and longer faults: its [`neighbours`]. Together these runs must have the [`evidence`] that the stored run had.
+//! Any change of a system shifts its timing, so one run without the anomaly proves little. The run is
+//! therefore also tried with other seeds, longer pauses and longer faults: its [`neighbours`]. Together these
+//! runs must have the [`evidence`] that the stored run had.
 
 mod evidence;
 mod neighbours;
@@ -29,7 +30,8 @@ pub struct Regression {
 }
 
 pub enum Status {
-    /// So many runs have tested the bug, and none has an anomaly. In some, the faults lasted up to this much longer.
+    /// So many runs have tested the bug, and none has an anomaly. In some, the faults lasted up to this much
+    /// longer.
     Fixed { runs: u32, longer_by: Duration },
     /// This run has an anomaly, which may be another one. Its results are not yet written.
     Failed(Box<RunResult>),
@@ -109,8 +111,9 @@ impl Regression {
         })
     }
 
-    /// Adds the claims that need other runs than the neighbours. A fixed system may rightly refuse an operation during the fault.
-    /// But it must answer the read after the repair, and accept the write without the fault.
+    /// Adds the claims that need other runs than the neighbours. A fixed system may rightly refuse an
+    /// operation during the fault. But it must answer the read after the repair, and accept the write without
+    /// the fault.
     fn run_controls(&self, claims: &mut Claims, mut lacking: Needed, stop: &AtomicBool) -> Result<(), Ended> {
         if let Some(control) = self.neighbours.with_recovery() {
             let passed = self.attempt(control.test, stop)?;

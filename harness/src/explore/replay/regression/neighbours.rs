@@ -20,8 +20,8 @@ const GAPS: [u64; 6] = [0, 100, 0, 10, 0, 400];
 /// The largest number of operations and faults between which pauses are added.
 const MAX_STRETCHED: usize = 100;
 
-/// How much longer faults last in some neighbours. Shrinking has cut each fault down to the timeout that it must outlast, and a wrong
-/// fix only raises that timeout.
+/// How much longer faults last in some neighbours. Shrinking has cut each fault down to the timeout that it
+/// must outlast, and a wrong fix only raises that timeout.
 struct Lengthening {
     /// The pause before each step that comes under a fault.
     gap: Duration,
@@ -123,7 +123,8 @@ impl Neighbours {
         let mut neighbour = self.recorded.clone().stretched(gap);
         neighbour.seed = neighbour.seed.wrapping_add(number.into());
 
-        // The workload repeats its final reads until a slower system answers. Other code visits a place more or less often.
+        // The workload repeats its final reads until a slower system answers. Other code visits a place more
+        // or less often.
         neighbour.operations.own_final = !neighbour.operations.finale.is_empty();
         if number % 4 >= 2 {
             for strike in &mut neighbour.strikes {
@@ -133,7 +134,8 @@ impl Neighbours {
         neighbour
     }
 
-    /// Returns the control that shows a recovery; `None` if there are no faults, or a correct system may never recover from them.
+    /// Returns the control that shows a recovery; `None` if there are no faults, or a correct system may
+    /// never recover from them.
     pub fn with_recovery(&self) -> Option<RecoveryControl> {
         let of_steps = self.recorded.faults.iter().map(|step| step.action.kind());
         let of_strikes = self.recorded.strikes.iter().map(|strike| strike.fault.intent.kind.clone());
@@ -176,7 +178,8 @@ impl Neighbours {
     }
 }
 
-/// Returns repetitions of the last write of a run with new values, on each of the nodes that its clients have used.
+/// Returns repetitions of the last write of a run with new values, on each of the nodes that its clients have
+/// used.
 fn later_writes(recorded: &Candidate, history: &History) -> Vec<ScheduledCall> {
     let Some(last) = recorded.operations.main.iter().rfind(|scheduled| is_simple_write(&scheduled.call))
     else {

@@ -1,5 +1,6 @@
-//! Repeats the custom faults of a definition, such as backups and compactions, and kills their nodes only a few times. Among many
-//! stops they hardly ever complete, and one that was interrupted often does its harm only when it is tried again.
+//! Repeats the custom faults of a definition, such as backups and compactions, and kills their nodes only a
+//! few times. Among many stops they hardly ever complete, and one that was interrupted often does its harm
+//! only when it is tried again.
 
 use super::super::actions::{Action, only_at};
 use super::super::aim::Draft;

@@ -1,4 +1,5 @@
-//! The ways to choose strikes. Each has its own random stream, so that one can be left out without changing the draws of the others.
+//! The ways to choose strikes. Each has its own random stream, so that one can be left out without changing
+//! the draws of the others.
 
 mod custom_faults;
 mod graceful_stops;

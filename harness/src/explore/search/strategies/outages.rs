@@ -1,4 +1,5 @@
-//! Cuts servers off for a quarter of the run, so that they fall behind. In an application, this is what stock databases get.
+//! Cuts servers off for a quarter of the run, so that they fall behind. In an application, this is what stock
+//! databases get.
 
 use super::super::actions::{Action, Promise, only_at};
 use super::super::aim::Draft;
@@ -25,8 +26,8 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
     }
 }
 
-/// Restarts the other nodes during each outage. They lose the recent changes that they keep in memory for a slow peer, so a few
-/// seconds have the effect of a long outage.
+/// Restarts the other nodes during each outage. They lose the recent changes that they keep in memory for a
+/// slow peer, so a few seconds have the effect of a long outage.
 fn add_with_restarts(draft: &mut Draft<'_>, lasting: Duration, rng: &mut Rng) {
     let milliseconds = lasting.as_millis() as u64;
     for (slot, _) in draft.slots(2) {

@@ -1,5 +1,5 @@
-//! Lets many stops wait for code outside the path of requests, such as that of snapshots and compactions. That code is tested least,
-//! and a strike that waits in vain costs nothing.
+//! Lets many stops wait for code outside the path of requests, such as that of snapshots and compactions.
+//! That code is tested least, and a strike that waits in vain costs nothing.
 
 use super::super::actions::Action;
 use super::super::aim::Draft;
@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
-    let (mut room, mut places) = (draft.promise.most_stops() as f64 / 4.0, BTreeSet::new());
+    let mut room = draft.promise.most_stops() as f64 / 4.0;
+    let mut places = BTreeSet::new();
     let mut queue = draft.faults.clone();
     for _ in 0..rng.pick(&draft.tuning.rare_counts).copied().unwrap_or(0) {
         // There are few calls and log lines, and the functions between two of them all leave the same files.
@@ -19,7 +20,8 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
             |it: &Class<'_>| it.frequency != Frequency::Steady && (has_code || it.sort != Sort::Code);
         let Some(pair) = queue.next(is_wanted, rng) else { continue };
 
-        // Nearly every run reaches the code of a restart. Many stops there would keep the nodes down, so that nothing rare happens.
+        // Nearly every run reaches the code of a restart. Many stops there would keep the nodes down, so that
+        // nothing rare happens.
         if room > 0.0 && !rng.coin(pair.chance) && places.insert(pair.name) {
             add_stop(draft, pair, rng);
             room -= pair.chance;

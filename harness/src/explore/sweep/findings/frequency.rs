@@ -1,10 +1,12 @@
 //! Tells a new bug from known findings that have the same symptom, by how often runs fail in which way.
 //!
-//! Many bugs of Raft break leader completeness. But their runs have different traits: the steps of their sequence diagrams, and their
-//! exact symptoms. An entry records how many runs had each trait when it was accepted. If far more runs share some traits than all
-//! entries together account for, these runs are not excused. Without any trait, this finds a finding that has become more frequent.
+//! Many bugs of Raft break leader completeness. But their runs have different traits: the steps of their
+//! sequence diagrams, and their exact symptoms. An entry records how many runs had each trait when it was
+//! accepted. If far more runs share some traits than all entries together account for, these runs are not
+//! excused. Without any trait, this finds a finding that has become more frequent.
 //!
-//! A rare bug has too few runs for that. It shows if most runs with one symptom share traits that the accepted runs with it have lacked.
+//! A rare bug has too few runs for that. It shows if most runs with one symptom share traits that the
+//! accepted runs with it have lacked.
 
 use crate::check::signs::family;
 use crate::explore::sweep::results::TestLine;
@@ -60,13 +62,14 @@ impl Seen {
     }
 }
 
-/// Returns those of the `excused` runs, among `total` runs, that the entries cannot account for, with a sentence that says why.
+/// Returns those of the `excused` runs, among `total` runs, that the entries cannot account for, with a
+/// sentence that says why.
 pub fn excess<'l>(
     excused: &[&'l TestLine],
     total: usize,
     entries: &[&Seen],
 ) -> Option<(Vec<&'l TestLine>, String)> {
-    let families = BTreeSet::from_iter(excused.iter().flat_map(|it| it.symptoms()).map(family));
+    let families: BTreeSet<_> = excused.iter().flat_map(|it| it.symptoms()).map(family).collect();
     too_many(excused, total, entries)
         .or_else(|| families.into_iter().find_map(|it| unlike(it, excused, total, entries)))
 }
@@ -78,7 +81,8 @@ fn described(conditions: &[Condition<'_>]) -> String {
         .collect()
 }
 
-/// Looks for one or two conditions that most runs with a family of symptoms meet, but hardly any accepted run with it.
+/// Looks for one or two conditions that most runs with a family of symptoms meet, but hardly any accepted run
+/// with it.
 fn unlike<'l>(
     name: &str,
     excused: &[&'l TestLine],
@@ -91,7 +95,7 @@ fn unlike<'l>(
     let with_it = |seen: &Seen| {
         seen.traits.iter().filter(|it| family(it.0) == name).map(|it| f64::from(*it.1)).sum::<f64>()
     };
-    let entries = Vec::from_iter(entries.iter().map(|it| (it, with_it(it))).filter(|it| it.1 > 0.0));
+    let entries: Vec<_> = entries.iter().map(|it| (it, with_it(it))).filter(|it| it.1 > 0.0).collect();
     let accepted = |conditions: &[Condition<'_>]| {
         entries
             .iter()
@@ -108,24 +112,31 @@ fn unlike<'l>(
     };
 
     let listed = entries.iter().flat_map(|it| it.0.traits.keys().map(String::as_str));
-    let names = BTreeSet::from_iter(listed.chain(runs.iter().flat_map(|it| it.1.iter().copied())));
-    let mut common = Vec::from_iter(
-        names.into_iter().flat_map(|it| [(it, false), (it, true)]).filter(|it| most(&[*it]).is_some()),
-    );
+    let names: BTreeSet<_> = listed.chain(runs.iter().flat_map(|it| it.1.iter().copied())).collect();
+    let mut common: Vec<_> = names
+        .into_iter()
+        .flat_map(|it| [(it, false), (it, true)])
+        .filter(|it| most(&[*it]).is_some())
+        .collect();
     common.sort_by_cached_key(|it| accepted(&[*it]) as u64);
     common.truncate(25);
 
     let pairs = common.iter().flat_map(|one| common.iter().map(|other| vec![*one, *other]));
     common.iter().map(|it| vec![*it]).chain(pairs).find_map(|conditions| {
-        let (meeting, [before, all]) = (most(&conditions)?, [accepted(&conditions), accepted(&[])]);
-        let (count, expected) = (meeting.len() as f64, before / earlier * total as f64);
+        let meeting = most(&conditions)?;
+        let [before, all] = [accepted(&conditions), accepted(&[])];
+        let count = meeting.len() as f64;
+        let expected = before / earlier * total as f64;
         let why = format!(
             "{count} of {} runs with a known symptom are{} but only {before} of the {all} accepted runs were",
             runs.len(),
             described(&conditions)
         );
-        (count >= FACTOR * expected && chance([count, runs.len() as f64], [before, all]) < CHANCE_OF_MOST)
-            .then_some((meeting, why))
+        if count >= FACTOR * expected && chance([count, runs.len() as f64], [before, all]) < CHANCE_OF_MOST {
+            Some((meeting, why))
+        } else {
+            None
+        }
     })
 }
 
@@ -137,13 +148,14 @@ fn too_many<'l>(
 ) -> Option<(Vec<&'l TestLine>, String)> {
     let earlier = entries.iter().map(|it| it.of).min()?;
     let share = |conditions: &[Condition<'_>]| entries.iter().map(|it| it.share(conditions)).sum::<f64>();
-    let mut runs = Vec::from_iter(excused.iter().map(|line| (*line, BTreeSet::from_iter(traits(line)))));
+    let mut runs: Vec<_> = excused.iter().map(|line| (*line, BTreeSet::from_iter(traits(line)))).collect();
     let listed = entries.iter().flat_map(|it| it.traits.keys().map(String::as_str));
-    let names = BTreeSet::from_iter(listed.chain(excused.iter().flat_map(|line| traits(line))));
+    let names: BTreeSet<_> = listed.chain(excused.iter().flat_map(|line| traits(line))).collect();
 
     let mut conditions = Vec::new();
     while conditions.len() <= MAX_TRAITS {
-        let (count, expected) = (runs.len() as f64, share(&conditions) * total as f64);
+        let count = runs.len() as f64;
+        let expected = share(&conditions) * total as f64;
         let before = (share(&conditions) * f64::from(earlier)).round();
         if count >= FACTOR * expected && chance([count, total as f64], [before, earlier.into()]) < CHANCE {
             let why = format!(
@@ -170,8 +182,8 @@ fn too_many<'l>(
     None
 }
 
-/// Returns the chance that the first sample has at least its hits, if both samples have the same rate (Fisher's exact test). Each is a
-/// number of hits and a number of runs.
+/// Returns the chance that the first sample has at least its hits, if both samples have the same rate
+/// (Fisher's exact test). Each is a number of hits and a number of runs.
 fn chance([hits, runs]: [f64; 2], [other_hits, other_runs]: [f64; 2]) -> f64 {
     let log_choose =
         |n: f64, k: f64| (0..k as u32).map(|i| ((n - f64::from(i)) / f64::from(i + 1)).ln()).sum::<f64>();
@@ -195,9 +207,8 @@ mod tests {
 
     /// Returns the failures among 100 runs. Each has one of 40 steps by chance, and all have `step`.
     fn night(rng: &mut Rng, rate: f64, step: &str) -> Vec<TestLine> {
-        let mut lines = Vec::from_iter(
-            (0..100).filter(|_| rng.coin(rate)).map(|seed| TestLine::showing(seed, "a: b", "kill")),
-        );
+        let mut lines: Vec<_> =
+            (0..100).filter(|_| rng.coin(rate)).map(|seed| TestLine::showing(seed, "a: b", "kill")).collect();
         for line in &mut lines {
             line.signs.steps =
                 (0..40).filter(|it| rng.coin(f64::from(*it) / 40.0)).map(|it| it.to_string()).collect();

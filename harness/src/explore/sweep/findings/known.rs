@@ -189,8 +189,8 @@ impl Entry {
             && self.needs.iter().all(|need| line.signs.had(need))
     }
 
-    /// Returns whether a checker of histories has found a symptom beside one of this finding, which is rare. A new bug would mostly show in
-    /// other runs.
+    /// Returns whether a checker of histories has found a symptom beside one of this finding, which is rare.
+    /// A new bug would mostly show in other runs.
     fn has_consequence(&self, line: &TestLine, symptom: &str) -> bool {
         let checker = ["linearizable: ", "list-append: ", "rw-register: "]
             .into_iter()

@@ -1,4 +1,5 @@
-//! Sorts the runs of a sweep into findings: first by the family of their symptoms, and then by the faults and places that shrinking has left.
+//! Sorts the runs of a sweep into findings: first by the family of their symptoms, and then by the faults and
+//! places that shrinking has left.
 
 mod frequency;
 pub mod known;
@@ -106,7 +107,8 @@ impl Finding<'_> {
         self.smallest.as_ref()?.0.place.as_ref()
     }
 
-    /// Returns the entry that would make it known, without a reason. `of` is the number of all runs, if they are a fair sample.
+    /// Returns the entry that would make it known, without a reason. `of` is the number of all runs, if they
+    /// are a fair sample.
     pub fn entry(&self, of: Option<usize>) -> Entry {
         let mut families = BTreeSet::new();
         Entry {
@@ -178,10 +180,10 @@ impl Triage {
             // An entry without counts excuses any number of runs.
             let is_counted =
                 |line: &TestLine| self.known.0.iter().all(|it| it.seen.is_some() || !explains(it, line));
-            let excused =
-                Vec::from_iter(lines.iter().copied().filter(|it| self.known.excuses(it) && is_counted(it)));
+            let excused: Vec<_> =
+                lines.iter().copied().filter(|it| self.known.excuses(it) && is_counted(it)).collect();
             let entries = self.known.0.iter().filter(|it| excused.iter().any(|line| explains(it, line)));
-            let entries = Vec::from_iter(entries.filter_map(|it| it.seen.as_ref()));
+            let entries: Vec<_> = entries.filter_map(|it| it.seen.as_ref()).collect();
 
             if let Some((runs, why)) = frequency::excess(&excused, lines.len(), &entries) {
                 self.excesses.push(format!("{name}: {why}; so they count as a new finding"));
@@ -201,7 +203,9 @@ impl Triage {
                 .0
                 .iter_mut()
                 .filter(|it| it.place == shrunk.place && it.is_of(&line.subject.system));
-            same.for_each(|entry| entry.recognised.push(shrunk.symptom.clone()));
+            for entry in same {
+                entry.recognised.push(shrunk.symptom.clone());
+            }
         }
     }
 
@@ -229,10 +233,11 @@ impl Triage {
             .collect()
     }
 
-    /// Returns the new findings, and then the runs without a verdict by their causes. A run can be in several findings.
+    /// Returns the new findings, and then the runs without a verdict by their causes. A run can be in several
+    /// findings.
     pub fn findings<'r>(&'r self, results: &'r [TestLine]) -> Vec<Finding<'r>> {
         // Threads finish in any order.
-        let mut lines = Vec::from_iter(results.iter().filter(|line| line.verdict != Conclusion::Valid));
+        let mut lines: Vec<_> = results.iter().filter(|line| line.verdict != Conclusion::Valid).collect();
         lines.sort_by_key(|it| {
             (
                 it.run.is_none(),
@@ -295,21 +300,24 @@ impl Triage {
                 |line: &TestLine| smallest.iter().flat_map(|it| &it.1).all(|need| line.signs.had(need));
             let (runs, symptoms): (Vec<_>, Vec<_>) = runs.extract_if(.., |(line, _)| fits(line)).unzip();
             let mut counts = BTreeMap::<&str, usize>::new();
-            symptoms
-                .iter()
-                .flat_map(|all| all.iter().chain(all.first()))
-                .for_each(|it| *counts.entry(it).or_default() += 1);
-            let mut symptoms = Vec::from_iter(counts.keys().copied());
+            for it in symptoms.iter().flat_map(|all| all.iter().chain(all.first())) {
+                *counts.entry(it).or_default() += 1;
+            }
+            let mut symptoms: Vec<_> = counts.keys().copied().collect();
             symptoms.sort_by_key(|it| Reverse(counts[it]));
-            findings.extend((!runs.is_empty()).then_some(Finding { runs, symptoms, smallest }));
+            if !runs.is_empty() {
+                findings.push(Finding { runs, symptoms, smallest });
+            }
         }
         findings
     }
 }
 
-/// Joins the findings of a system whose smallest runs have the same place. Each workload has its own names for a lost write.
+/// Joins the findings of a system whose smallest runs have the same place. Each workload has its own names
+/// for a lost write.
 fn by_places<'r>(findings: impl Iterator<Item = Finding<'r>>) -> Vec<Finding<'r>> {
-    let (mut all, mut placed) = (Vec::<Finding<'r>>::new(), BTreeMap::new());
+    let mut all = Vec::<Finding<'r>>::new();
+    let mut placed = BTreeMap::new();
     for finding in findings {
         let key = finding.place().map(|place| (finding.runs[0].subject.name(), place.clone()));
         let at = key.map_or(all.len(), |key| *placed.entry(key).or_insert(all.len()));
@@ -318,17 +326,18 @@ fn by_places<'r>(findings: impl Iterator<Item = Finding<'r>>) -> Vec<Finding<'r>
             continue;
         };
 
-        let tests = BTreeSet::from_iter(first.runs.iter().map(|it| &it.test));
+        let tests: BTreeSet<_> = first.runs.iter().map(|it| &it.test).collect();
         first.runs.extend(finding.runs.into_iter().filter(|it| !tests.contains(&it.test)));
         first.symptoms.extend(finding.symptoms);
     }
     all
 }
 
-/// Returns whether two smallest runs need something in common, or one needs nothing. Holds at different places are different races.
+/// Returns whether two smallest runs need something in common, or one needs nothing. Holds at different
+/// places are different races.
 fn overlap(one: &BTreeSet<String>, other: &BTreeSet<String>) -> bool {
-    let (common, has_place) =
-        (one & other, |needs: &BTreeSet<String>| needs.iter().any(|it| it.starts_with(HOLD_AT)));
+    let common = one & other;
+    let has_place = |needs: &BTreeSet<String>| needs.iter().any(|it| it.starts_with(HOLD_AT));
     one.is_empty()
         || other.is_empty()
         || if has_place(one) && has_place(other) { has_place(&common) } else { !common.is_empty() }
@@ -343,8 +352,8 @@ fn with_consequences<'r>(
         |runs: &BTreeMap<usize, Vec<&str>>| runs.values().next().is_some_and(|it| is_exit(it[0]));
     families.sort_by_key(|runs| (Reverse(runs.len()), !is_of_exit(runs)));
 
-    let (mut kept, mut of_run) =
-        (Vec::<BTreeMap<usize, Vec<&str>>>::new(), BTreeMap::<usize, Vec<usize>>::new());
+    let mut kept = Vec::<BTreeMap<usize, Vec<&str>>>::new();
+    let mut of_run = BTreeMap::<usize, Vec<usize>>::new();
     for runs in families {
         let mut beside =
             runs.keys().next().and_then(|first| of_run.get(first)).into_iter().flatten().copied();
@@ -357,11 +366,15 @@ fn with_consequences<'r>(
             })
         };
         match beside.find(|other| !is_of_exit(&runs) && runs.keys().all(|run| covers(&kept[*other], run))) {
-            Some(other) => runs
-                .into_iter()
-                .for_each(|(run, symptoms)| kept[other].entry(run).or_default().extend(symptoms)),
+            Some(other) => {
+                for (run, symptoms) in runs {
+                    kept[other].entry(run).or_default().extend(symptoms);
+                }
+            }
             None => {
-                runs.keys().for_each(|run| of_run.entry(*run).or_default().push(kept.len()));
+                for run in runs.keys() {
+                    of_run.entry(*run).or_default().push(kept.len());
+                }
                 kept.push(runs);
             }
         }
@@ -373,13 +386,14 @@ fn with_consequences<'r>(
 mod tests {
     use super::*;
 
-    /// Returns the seeds of each finding. Each run has its symptoms, its faults, and those that are left if it was shrunk.
+    /// Returns the seeds of each finding. Each run has its symptoms, its faults, and those that are left if
+    /// it was shrunk.
     fn seeds(runs: &[(&str, &str, Option<&str>)]) -> Vec<Vec<u64>> {
-        let lines = Vec::from_iter(
-            runs.iter()
-                .zip(1..)
-                .map(|((symptoms, faults, _), seed)| TestLine::showing(seed, symptoms, faults)),
-        );
+        let lines: Vec<_> = runs
+            .iter()
+            .zip(1..)
+            .map(|((symptoms, faults, _), seed)| TestLine::showing(seed, symptoms, faults))
+            .collect();
         let shrunk = runs.iter().zip(&lines).filter_map(|(run, line)| {
             let needs = run.2?.split_whitespace().map(str::to_owned).collect();
             Some(Shrunk { test: line.test.clone(), symptom: run.0.to_owned(), needs, ..Shrunk::default() })
@@ -435,8 +449,9 @@ mod tests {
             ..Shrunk::default()
         });
         let mut triage = Triage { shrunk: shrunk.collect(), ..Triage::default() };
-        let new =
-            |triage: &Triage| Vec::from_iter(triage.findings(&lines).iter().map(|it| it.symptoms.concat()));
+        let new = |triage: &Triage| {
+            triage.findings(&lines).iter().map(|it| it.symptoms.concat()).collect::<Vec<_>>()
+        };
         assert_eq!(new(&triage), ["ab", "c", "d", "e"]);
 
         triage.known = Known([0, 3].map(|run| triage.findings(&lines[run..=run])[0].entry(None)).into());

@@ -62,8 +62,9 @@ impl Sweep {
         let own = own.ok_or("its run has another target, command or setting than these tests")?;
 
         let (on, _) = own.on.clone().resolve_for(&own.system).map_err(failed)?;
-        let (system, bug, store) =
-            (own.system.clone(), own.bug.clone(), self.directory.join(kept_runs::SMALLEST));
+        let system = own.system.clone();
+        let bug = own.bug.clone();
+        let store = self.directory.join(kept_runs::SMALLEST);
         let spec =
             TestSpec { system, on, bug, store, ..stored.spec.clone() }.with_files_read().map_err(failed)?;
         match Regression::of(&stored, spec).and_then(|it| it.run(stop, &Silent)).map_err(failed)? {

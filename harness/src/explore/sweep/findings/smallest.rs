@@ -47,11 +47,11 @@ impl Sweep {
         let cheap = self.specs.iter().filter(|(_, spec)| spec.as_ref().is_ok_and(is_cheap));
         let cheap: BTreeSet<_> = cheap.map(|(words, _)| passwords::hide(words)).collect();
 
-        let (mut tried, mut unfinished) = (BTreeSet::new(), 0);
+        let mut tried = BTreeSet::new();
+        let mut unfinished = 0;
         for _ in 0..ROUNDS {
-            let mut due = Vec::from_iter(
-                triage.findings(results).iter().filter_map(|it| first_cheap(it, &cheap, &tried)),
-            );
+            let mut due: Vec<_> =
+                triage.findings(results).iter().filter_map(|it| first_cheap(it, &cheap, &tried)).collect();
             due.retain(|(line, symptom)| {
                 tried.len() < MAX_SHRUNK && tried.insert((line.test.clone(), symptom.clone()))
             });
@@ -127,12 +127,13 @@ impl Sweep {
         let smallest = search.best.clone();
         let has_one_fault = search.best.size().1 == 1;
         let rest = if is_unfinished { " (unfinished, `tribunal shrink` goes on)" } else { "" };
-        let (size, mut result) = (format!("{}{rest}", search.best), search.finish(&mut Silent).ok()?);
+        let size = format!("{}{rest}", search.best);
+        let mut result = search.finish(&mut Silent).ok()?;
         result.write().ok()?;
         Portable::write(&result.run_directory, &result.test.spec.system).ok()?;
 
-        // With another message, it may be another bug. The message of an exit says more than the faults do. An unfinished shrink
-        // leaves needless faults, which only make an entry narrower.
+        // With another message, it may be another bug. The message of an exit says more than the faults do.
+        // An unfinished shrink leaves needless faults, which only make an entry narrower.
         let left = Signs::of(&result.analysis.reports, &result.history);
         let is_telling = left.symptoms.contains_key(&symptom) && !signs::is_exit(&symptom);
         let needs_power_cut =
@@ -160,7 +161,8 @@ impl Sweep {
     }
 }
 
-/// Returns whether the smallest run, which has given this result, also has its symptom with kills in place of its power cuts.
+/// Returns whether the smallest run, which has given this result, also has its symptom with kills in place of
+/// its power cuts.
 fn shows_with_kills(smallest: Candidate, result: &RunResult, symptom: &str, stop: &AtomicBool) -> bool {
     let with_kills = smallest.clone().with_kills();
     if with_kills == smallest {
@@ -176,7 +178,8 @@ fn shows_with_kills(smallest: Candidate, result: &RunResult, symptom: &str, stop
         && shown.symptoms.keys().any(|other| signs::family(other) == signs::family(symptom))
 }
 
-/// Returns where the only fault of a run has met its bug: the place of a hold, or the files that have lost an acknowledged write.
+/// Returns where the only fault of a run has met its bug: the place of a hold, or the files that have lost an
+/// acknowledged write.
 fn place_of(left: &Signs, course: Option<&Course>) -> Option<String> {
     left.faults.iter().find(|it| it.starts_with(signs::HOLD_AT)).cloned().or_else(|| {
         let (_, cut) = course?.unsynced_write()?;
@@ -185,7 +188,8 @@ fn place_of(left: &Signs, course: Option<&Course>) -> Option<String> {
     })
 }
 
-/// Returns the first untried test of a new finding among these combinations, with its symptom, unless the finding has a smallest run.
+/// Returns the first untried test of a new finding among these combinations, with its symptom, unless the
+/// finding has a smallest run.
 fn first_cheap(
     finding: &Finding<'_>,
     among: &BTreeSet<Vec<String>>,
@@ -197,7 +201,11 @@ fn first_cheap(
             let symptom =
                 (*finding.symptoms.iter().find(|symptom| line.symptoms().any(|it| it == **symptom))?)
                     .to_owned();
-            (!tried.contains(&(line.test.clone(), symptom.clone()))).then(|| ((*line).clone(), symptom))
+            if !tried.contains(&(line.test.clone(), symptom.clone())) {
+                Some(((*line).clone(), symptom))
+            } else {
+                None
+            }
         },
     )
 }
@@ -220,8 +228,8 @@ mod tests {
         }
     }
 
-    /// Shrinks three different anomalies, of which the second is one of real processes. Returns the stores whose runs were
-    /// opened, and the numbers of unfinished searches and of warnings.
+    /// Shrinks three different anomalies, of which the second is one of real processes. Returns the stores
+    /// whose runs were opened, and the numbers of unfinished searches and of warnings.
     fn opened(is_interrupted: bool) -> (Vec<String>, usize, usize) {
         let local = json!({"systems": ["raft"], "options": ["--on", "local"]});
         let suite = json!({"seeds": "2", "test": [{"systems": ["raft"]}, local]});
@@ -238,7 +246,8 @@ mod tests {
                 TestLine { run, ..TestLine::of(test, "invalid", name) }
             });
 
-        let (stop, opened) = (Arc::new(AtomicBool::new(false)), RefCell::new(Vec::new()));
+        let stop = Arc::new(AtomicBool::new(false));
+        let opened = RefCell::new(Vec::new());
         let open = |path: &Path| {
             opened.borrow_mut().push(path.file_name().unwrap().display().to_string());
             stop.store(is_interrupted, Ordering::Relaxed);

@@ -40,11 +40,16 @@ pub(super) fn run(
     listener: &dyn Listener,
 ) -> Result<Shared, HarnessError> {
     let Submission { job, replaced, inputs, .. } = submission;
-    let files =
-        (!inputs.files.is_empty()).then(|| messages::pack(Path::new("/"), inputs.files.iter().cloned()));
+    let files = if !inputs.files.is_empty() {
+        Some(messages::pack(Path::new("/"), inputs.files.iter().cloned()))
+    } else {
+        None
+    };
     let files = files.transpose().map_err(|error| HarnessError::new("pack the files of the tests", error))?;
 
-    replaced.iter().for_each(|earlier| remove_or_warn(earlier, listener));
+    for earlier in replaced.iter() {
+        remove_or_warn(earlier, listener);
+    }
     job.write(&sweep.directory)?;
 
     let mut shared = sweep.shared()?;
@@ -115,7 +120,8 @@ fn submit(
     Ok(())
 }
 
-/// Removes the Job with the label of this sweep, if there is one. Kubernetes first removes its pods and its Secret.
+/// Removes the Job with the label of this sweep, if there is one. Kubernetes first removes its pods and its
+/// Secret.
 fn remove(job: &Job) -> Result<(), HarnessError> {
     let arguments =
         ["delete", "jobs.batch", &format!("--selector={LABEL}={}", job.name), "--cascade=foreground"];
@@ -220,7 +226,8 @@ impl<'c> Controller<'c> {
         let mut connections: BTreeMap<usize, Connection<'s>> = BTreeMap::new();
         let mut wait =
             Wait { since: Instant::now(), has_served: false, broken: None, printed: BTreeSet::new() };
-        let (mut looked, mut changed) = (Instant::now(), Instant::now());
+        let mut looked = Instant::now();
+        let mut changed = Instant::now();
 
         while !self.is_over() {
             thread::sleep(POLL_INTERVAL);
@@ -293,7 +300,7 @@ impl<'c> Controller<'c> {
         let broken = wait.broken.clone().filter(|_| !status.running.is_empty());
         let events = if is_late { events(&self.job.kubectl, &self.job.name) } else { Events::default() };
         // A cluster that had room for a pod will have room again, and the warnings of pods that ran are old.
-        let unscheduled = status.unscheduled.clone().filter(|_| !events.is_scaling);
+        let unscheduled = if !events.is_scaling { status.unscheduled.clone() } else { None };
         let at_start = events.warning.or(unscheduled).filter(|_| !wait.has_served);
         let notice = match status.obstacle.or(broken).or(at_start) {
             Some(obstacle) if is_late => return Err(obstacle),
@@ -323,7 +330,8 @@ impl<'c> Controller<'c> {
         let start = || {
             let arguments =
                 ["exec", "--stdin", pod, "--container", CONTAINER, "--", "tribunal", pod::CONNECT];
-            let (mut command, errors) = (self.job.kubectl.command(&arguments), tempfile::tempfile()?);
+            let mut command = self.job.kubectl.command(&arguments);
+            let errors = tempfile::tempfile()?;
             // Nothing else would end it if this process is killed.
             linux::process::signal_on_parent_exit(&mut command, Signal::SIGKILL as i32);
             let mut process =

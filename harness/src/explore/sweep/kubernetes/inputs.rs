@@ -36,7 +36,8 @@ pub enum Rights {
     Namespaces,
 }
 
-/// What the tests of a sweep need in a pod. Files have the same paths there as here, so that the commands of runs hold here, too.
+/// What the tests of a sweep need in a pod. Files have the same paths there as here, so that the commands of
+/// runs hold here, too.
 #[derive(Debug, Default)]
 pub struct Inputs {
     /// The files, links and empty directories to send.
@@ -127,7 +128,7 @@ impl Inputs {
         }
 
         // A link to a file leads to where its directory is sent.
-        let system = systems::names_file(&spec.system).then(|| PathBuf::from(&spec.system));
+        let system = if systems::names_file(&spec.system) { Some(PathBuf::from(&spec.system)) } else { None };
         for file in spec.files().into_iter().map(|(file, _)| file.clone()).chain(system) {
             let real = file
                 .canonicalize()

@@ -24,8 +24,8 @@ const DEADLINE_SECONDS: u32 = 7 * 24 * 3600;
 /// How long Kubernetes keeps a Job that has ended.
 const KEPT_SECONDS: u32 = 3600;
 
-/// The exit codes of a container that would be the same at each attempt: those of a program that cannot be started, and that for
-/// wrong arguments, which older versions of Tribunal also have.
+/// The exit codes of a container that would be the same at each attempt: those of a program that cannot be
+/// started, and that for wrong arguments, which older versions of Tribunal also have.
 const FINAL_EXIT_CODES: [u8; 4] = [126, 127, 128, child::REFUSED];
 
 /// What network namespaces and clock faults need.
@@ -65,9 +65,11 @@ fn pod_spec(job: &Job, inputs: &Inputs) -> Value {
         .chain(inputs.directories.iter().map(AsRef::as_ref));
     let directories: Vec<(String, &Path)> =
         directories.enumerate().map(|(at, path)| (format!("files-{at}"), path)).collect();
-    // The runtime creates the working directory for root. In a volume, Tribunal must write into it, and so creates it itself.
+    // The runtime creates the working directory for root. In a volume, Tribunal must write into it, and so
+    // creates it itself.
     let is_in_volume = directories.iter().any(|(_, path)| inputs.working_directory.starts_with(path));
-    let secret = (!inputs.passwords.is_empty()).then(|| json!({"secretRef": {"name": job.name}}));
+    let secret =
+        if !inputs.passwords.is_empty() { Some(json!({"secretRef": {"name": job.name}})) } else { None };
     json!({
         "restartPolicy": "Never",
         "automountServiceAccountToken": false,
@@ -141,11 +143,16 @@ pub fn patched(mut job: Value, patch: &str) -> Result<Value, HarnessError> {
     Ok(job)
 }
 
-/// Returns the Secret with these environment variables, unless there are none. Kubernetes removes it with the Job that has this `uid`.
+/// Returns the Secret with these environment variables, unless there are none. Kubernetes removes it with the
+/// Job that has this `uid`.
 pub fn secret(job: &Job, variables: &BTreeMap<String, String>, uid: &str) -> Option<Value> {
     let mut metadata = metadata(job);
     metadata["ownerReferences"] =
         json!([{"apiVersion": "batch/v1", "kind": "Job", "name": job.name, "uid": uid}]);
-    (!variables.is_empty())
-        .then(|| json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "immutable": true, "stringData": variables}))
+    if variables.is_empty() {
+        return None;
+    }
+    Some(
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "immutable": true, "stringData": variables}),
+    )
 }

@@ -1,7 +1,8 @@
-//! What the controller and a pod send each other: lines of JSON, each followed by an archive that may be empty.
+//! What the controller and a pod send each other: lines of JSON, each followed by an archive that may be
+//! empty.
 //!
-//! The pod sends `Ready`, the controller an `Assignment`, the pod a `Result` for each test and then `End`. The controller confirms with
-//! an empty line that it has recorded everything.
+//! The pod sends `Ready`, the controller an `Assignment`, the pod a `Result` for each test and then `End`.
+//! The controller confirms with an empty line that it has recorded everything.
 
 use crate::explore::search::Record;
 use crate::explore::sweep::Limits;
@@ -53,7 +54,8 @@ pub fn send(output: &mut impl Write, message: &impl Serialize, archive: Option<&
     line.push(b'\n');
     output.write_all(&line)?;
     // Several threads send the same file, so none may move its position.
-    let (mut buffer, mut sent) = (vec![0; size.min(1 << 16) as usize], 0);
+    let mut buffer = vec![0; size.min(1 << 16) as usize];
+    let mut sent = 0;
     while let Some(file) = archive.filter(|_| sent < size) {
         let part = &mut buffer[..(size - sent).min(1 << 16) as usize];
         file.read_exact_at(part, sent).and_then(|()| output.write_all(part))?;
@@ -84,7 +86,8 @@ pub fn receive<T: DeserializeOwned>(input: &mut impl BufRead) -> io::Result<(T, 
     Ok((message, Some(archive)))
 }
 
-/// Packs these paths below `root` into an archive: files, links as they are, and directories with what is below them.
+/// Packs these paths below `root` into an archive: files, links as they are, and directories with what is
+/// below them.
 ///
 /// # Errors
 /// If one cannot be read.
@@ -95,10 +98,12 @@ pub fn pack(root: &Path, paths: impl IntoIterator<Item = PathBuf>) -> io::Result
     let mut left: Vec<PathBuf> = paths.into_iter().collect();
     while let Some(path) = left.pop() {
         let mut add = || {
-            let (kind, name) =
-                (path.symlink_metadata()?.file_type(), path.strip_prefix(root).map_err(io::Error::other)?);
+            let kind = path.symlink_metadata()?.file_type();
+            let name = path.strip_prefix(root).map_err(io::Error::other)?;
             if kind.is_dir() {
-                fs::read_dir(&path)?.try_for_each(|entry| entry.map(|entry| left.push(entry.path())))?;
+                for entry in fs::read_dir(&path)? {
+                    entry.map(|entry| left.push(entry.path()))?;
+                }
             }
             // Nodes leave sockets behind.
             let has_contents = kind.is_dir() || kind.is_file() || kind.is_symlink();
@@ -166,7 +171,8 @@ mod tests {
 
     #[test]
     fn a_message_that_is_cut_off_is_an_error_and_a_damaged_one_no_panic() {
-        let (bytes, mut rng) = (sent(), Rng::new(1));
+        let bytes = sent();
+        let mut rng = Rng::new(1);
         for length in 0..bytes.len() {
             assert!(receive::<Report>(&mut &bytes[..length]).is_err(), "{length}");
         }

@@ -1,9 +1,10 @@
 //! Runs the tests of a sweep in the pods of one indexed Job.
 //!
-//! Kubernetes schedules and replaces the pods. The controller, which is the user's command, connects to each running pod with
-//! `kubectl exec`. It sends the tests of the pod's part that have no result yet, and receives results and runs. So no volume is
-//! shared, and the only record of a sweep is its usual directory. A pod goes on without the controller, and exits only when its
-//! results are in that directory. Logs could not carry them: they are rotated, and vanish with the pod.
+//! Kubernetes schedules and replaces the pods. The controller, which is the user's command, connects to each
+//! running pod with `kubectl exec`. It sends the tests of the pod's part that have no result yet, and
+//! receives results and runs. So no volume is shared, and the only record of a sweep is its usual directory.
+//! A pod goes on without the controller, and exits only when its results are in that directory. Logs could
+//! not carry them: they are rotated, and vanish with the pod.
 
 mod controller;
 mod inputs;
@@ -100,7 +101,8 @@ impl Submission {
         plan: &SweepPlan,
         syntax: &dyn Syntax,
     ) -> Result<Option<Submission>, HarnessError> {
-        let (stored, threads) = (options.resume.as_deref().map_or(Ok(None), Job::read), options.threads);
+        let stored = options.resume.as_deref().map_or(Ok(None), Job::read);
+        let threads = options.threads;
         let (job, replaced) = match &options.image {
             None => match stored? {
                 Some(job) if threads.is_some_and(|threads| threads != job.threads) => {
@@ -111,7 +113,8 @@ impl Submission {
                 None => return Ok(None),
             },
             Some(image) => {
-                let (new, stored) = (Job::new(image, options)?, stored.unwrap_or_default());
+                let new = Job::new(image, options)?;
+                let stored = stored.unwrap_or_default();
                 // The same options attach to the same Job.
                 match stored {
                     Some(job) if job == Job { name: job.name.clone(), ..new.clone() } => (job, None),
@@ -158,7 +161,9 @@ impl Submission {
             "get pods",
             "create pods --subresource=exec",
         ];
-        rights.extend((!self.inputs.passwords.is_empty()).then_some("create secrets"));
+        if !self.inputs.passwords.is_empty() {
+            rights.push("create secrets");
+        }
 
         let kubectl = &self.job.kubectl;
         kubectl.log_in();
@@ -204,7 +209,8 @@ impl Job {
         })
     }
 
-    /// Returns the part of the test with this number. The parts take turns in a rotating order, so that each gets every combination.
+    /// Returns the part of the test with this number. The parts take turns in a rotating order, so that each
+    /// gets every combination.
     fn part_of(&self, number: usize) -> usize {
         let parts = usize::from(self.parts);
         (number + number / parts) % parts
@@ -237,7 +243,8 @@ impl Job {
     }
 
     fn write(&self, sweep: &Path) -> Result<(), HarnessError> {
-        let (path, file) = (sweep.join(FILE), JobFile { job: self.clone(), seal: self.seal(sweep) });
+        let path = sweep.join(FILE);
+        let file = JobFile { job: self.clone(), seal: self.seal(sweep) };
         messages::write_at_once(&path, &file)
             .map_err(|error| HarnessError::new(format!("write {}", path.display()), error))
     }
@@ -249,14 +256,16 @@ mod tests {
     use std::collections::BTreeSet;
 
     pub fn job(parts: u16) -> Job {
-        let (name, image) = ("tribunal-1".to_owned(), "example/tribunal:1".to_owned());
+        let name = "tribunal-1".to_owned();
+        let image = "example/tribunal:1".to_owned();
         Job { name, image, parts, threads: 1, patch: None, kubectl: Kubectl::default() }
     }
 
     #[test]
     fn each_part_gets_as_many_tests_and_each_of_as_many_combinations() {
         for parts in 1..=8 {
-            let (job, parts) = (job(parts), usize::from(parts));
+            let job = job(parts);
+            let parts = usize::from(parts);
             let pairs = (0..parts * parts).map(|number| (job.part_of(number), number % parts));
             assert_eq!(pairs.collect::<BTreeSet<_>>().len(), parts * parts);
         }

@@ -1,5 +1,5 @@
-//! The two processes of Tribunal in a pod: the one that runs the tests of a part, and the one that `kubectl exec` starts for the
-//! controller. They share files, so the tests do not depend on the connection.
+//! The two processes of Tribunal in a pod: the one that runs the tests of a part, and the one that
+//! `kubectl exec` starts for the controller. They share files, so the tests do not depend on the connection.
 
 use super::messages::{self, Assignment, Report};
 use crate::explore::Listener;
@@ -25,8 +25,8 @@ pub const CONNECT: &str = "sweep-connect";
 /// The directory of the part in its pod.
 pub const DIRECTORY: &str = "/tribunal-sweep";
 
-/// The files in [`DIRECTORY`]: the [`Assignment`]; the [`Report::End`]; one that shows that the controller has recorded everything; and one
-/// that is written regularly while it is connected.
+/// The files in [`DIRECTORY`]: the [`Assignment`]; the [`Report::End`]; one that shows that the controller
+/// has recorded everything; and one that is written regularly while it is connected.
 const ASSIGNMENT: &str = "assignment.json";
 const END: &str = "end.json";
 const RELEASED: &str = "released";
@@ -45,8 +45,8 @@ pub struct Part {
 }
 
 impl Part {
-    /// Waits for the assignment of a controller with this version, and enters its working directory. Returns `None` if `stop` becomes
-    /// true before.
+    /// Waits for the assignment of a controller with this version, and enters its working directory. Returns
+    /// `None` if `stop` becomes true before.
     ///
     /// # Errors
     /// If the versions differ, the controller does not connect, or a directory cannot be used.
@@ -90,7 +90,8 @@ impl Part {
         Ok(Some(Part { sweep, limits }))
     }
 
-    /// Runs the tests, and waits until the controller has their results or `stop` is true. Returns whether it has them.
+    /// Runs the tests, and waits until the controller has their results or `stop` is true. Returns whether it
+    /// has them.
     ///
     /// # Errors
     /// If the end cannot be recorded, or the controller does not connect.
@@ -152,7 +153,9 @@ pub fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Wri
     let mut wanted: BTreeMap<Vec<String>, usize> =
         assignment.tests.into_iter().map(|(number, test)| (test, number)).collect();
     let file = OpenOptions::new().read(true).append(true).create(true).open(directory.join(results::FILE))?;
-    let (mut results, mut line, mut alive) = (BufReader::new(file), Vec::new(), None::<Instant>);
+    let mut results = BufReader::new(file);
+    let mut line = Vec::new();
+    let mut alive = None::<Instant>;
     loop {
         // The results before it are complete once this exists.
         let end = read::<Report>(&directory.join(END));

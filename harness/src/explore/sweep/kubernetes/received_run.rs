@@ -10,8 +10,8 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 use systems::internal::SystemSpec;
 
-/// Unpacks the store of a test, and returns the directory of its run, which the pod has called `run`. `spec` is the test that the pod
-/// was to run, with its store here.
+/// Unpacks the store of a test, and returns the directory of its run, which the pod has called `run`. `spec`
+/// is the test that the pod was to run, with its store here.
 ///
 /// # Errors
 /// If the archive is invalid, lacks the run, or cannot be written.
@@ -38,7 +38,8 @@ pub fn keep(archive: File, run: &Path, spec: &TestSpec) -> io::Result<PathBuf> {
     Ok(directory.path)
 }
 
-/// Returns whether a run starts only the programs that the user has requested, so that it can be repeated here without a question.
+/// Returns whether a run starts only the programs that the user has requested, so that it can be repeated
+/// here without a question.
 fn starts_the_same(test: &TestFile, definition: &str, requested: &TestSpec) -> bool {
     let (Some(recorded), Ok(system)) = (test.spec(), setup::system(requested)) else { return false };
     let drawn = swarm::draw(requested.clone(), &system, requested.seed.unwrap_or_default());

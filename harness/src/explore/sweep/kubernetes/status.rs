@@ -31,7 +31,8 @@ pub struct Status {
 impl Status {
     /// Reads a list with the Job and its pods.
     pub fn of(objects: &Value) -> Status {
-        let (mut status, mut last_exit) = (Status::default(), None);
+        let mut status = Status::default();
+        let mut last_exit = None;
         let is_kept = |object: &&Value| object["metadata"]["deletionTimestamp"].is_null();
         let of_kind =
             |kind: &'static str| list(&objects["items"]).filter(move |object| object["kind"] == kind);
@@ -53,7 +54,8 @@ impl Status {
 
     /// Adds a pod. Returns the state of its container if that has failed.
     fn add_pod<'p>(&mut self, pod: &'p Value) -> Option<&'p Value> {
-        let (name, state) = (text(&pod["metadata"]["name"]), &pod["status"]);
+        let name = text(&pod["metadata"]["name"]);
+        let state = &pod["status"];
         let part: usize = text(&pod["metadata"]["annotations"][INDEX]).parse().ok()?;
         if let Some(condition) =
             list(&state["conditions"]).find(|it| it["type"] == "PodScheduled" && it["status"] == "False")

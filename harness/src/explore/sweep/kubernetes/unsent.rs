@@ -1,4 +1,5 @@
-//! Names the files beside a definition that its tests have here and lack in a pod. A test without them may fail, or test something else.
+//! Names the files beside a definition that its tests have here and lack in a pod. A test without them may
+//! fail, or test something else.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,20 +10,25 @@ const NEEDLESS: [&str; 2] = [".git", "__pycache__"];
 /// The number of names in a remark.
 const SHOWN: usize = 8;
 
-/// Returns a sentence for what is not `sent` of the directory `home`, and one for the links that lead to nothing that is sent.
+/// Returns a sentence for what is not `sent` of the directory `home`, and one for the links that lead to
+/// nothing that is sent.
 pub fn remarks(home: &Path, sent: &BTreeSet<PathBuf>, store: &Path) -> Vec<String> {
     let store = store.canonicalize().unwrap_or_default();
     // Paths are ordered by their components, so what is below one follows it directly.
     let has_part = |path: &Path| sent.range(path.to_owned()..).next().is_some_and(|it| it.starts_with(path));
     let name = |path: &Path| path.strip_prefix(home).unwrap_or(path).display().to_string();
 
-    let (mut missing, mut links, mut left) = (BTreeSet::new(), BTreeSet::new(), vec![home.to_owned()]);
+    let mut missing = BTreeSet::new();
+    let mut links = BTreeSet::new();
+    let mut left = vec![home.to_owned()];
     while let Some(directory) = left.pop() {
         for path in fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
             if !has_part(&path) {
                 let is_needless =
                     store.starts_with(&path) || NEEDLESS.iter().any(|name| path.ends_with(name));
-                missing.extend((!is_needless).then(|| name(&path) + if path.is_dir() { "/" } else { "" }));
+                if !is_needless {
+                    missing.insert(name(&path) + if path.is_dir() { "/" } else { "" });
+                }
             } else if path.is_symlink() {
                 let target = path.canonicalize().ok().filter(|target| !has_part(target));
                 links.extend(target.map(|target| format!("{} to {}", name(&path), target.display())));
@@ -43,8 +49,11 @@ pub fn remarks(home: &Path, sent: &BTreeSet<PathBuf>, store: &Path) -> Vec<Strin
 }
 
 fn listed(names: BTreeSet<String>) -> Option<String> {
-    let more = (names.len() > SHOWN).then(|| format!("and {} more", names.len() - SHOWN));
-    (!names.is_empty()).then(|| Vec::from_iter(names.into_iter().take(SHOWN).chain(more)).join(", "))
+    let more = if names.len() > SHOWN { Some(format!("and {} more", names.len() - SHOWN)) } else { None };
+    if names.is_empty() {
+        return None;
+    }
+    Some(names.into_iter().take(SHOWN).chain(more).collect::<Vec<_>>().join(", "))
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! dbcop's JSON: sessions of transactions, alone or as the `data` of an object with the generator's parameters.
+//! dbcop's JSON: sessions of transactions, alone or as the `data` of an object with the generator's
+//! parameters.
 //!
-//! An event is `{"Read":{"variable":0,"version":1}}`, `["r",0,1]`, or in files converted from the format of 2019
-//! `{"write":false,"variable":0,"value":1,"success":true}`.
+//! An event is `{"Read":{"variable":0,"version":1}}`, `["r",0,1]`, or in files converted from the format of
+//! 2019 `{"write":false,"variable":0,"value":1,"success":true}`.
 
 use crate::formats::ReadError;
 use crate::formats::sessions::{RegisterMop, Sessions};

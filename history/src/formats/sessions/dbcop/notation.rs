@@ -18,7 +18,9 @@ pub(super) fn is_notation(text: &[u8]) -> bool {
 
 /// Reads a history and adds each of its transactions to `sessions`. Returns the names of the variables.
 pub(super) fn scan(mut source: impl BufRead, sessions: &mut Sessions<'_>) -> Result<Names, ReadError> {
-    let (mut bytes, mut line, mut session) = (Vec::new(), 0, 0);
+    let mut bytes = Vec::new();
+    let mut line = 0;
+    let mut session = 0;
     let mut names = Names::default();
     while read_line(&mut source, line, &mut bytes)? > 0 {
         line += 1;

@@ -9,7 +9,8 @@ pub(super) type Cell<'r> = Cow<'r, str>;
 
 /// Splits a row into its cells; `None` if it ends inside quotes.
 pub(super) fn split(row: &str, separator: char) -> Option<Vec<Cell<'_>>> {
-    let (mut cells, mut rest) = (Vec::with_capacity(16), row.trim_end_matches(['\r', '\n']));
+    let mut cells = Vec::with_capacity(16);
+    let mut rest = row.trim_end_matches(['\r', '\n']);
     if matches!(separator, '|' | '│') {
         let inside = rest.trim().strip_prefix(separator);
         rest = inside.map_or(rest, |inside| inside.strip_suffix(separator).unwrap_or(inside));
@@ -28,13 +29,16 @@ pub(super) fn split(row: &str, separator: char) -> Option<Vec<Cell<'_>>> {
 
 /// Returns the first cell of a text, and what follows its separator; `None` if it ends inside quotes.
 fn any_cell(text: &str, separator: char) -> Option<(Cell<'_>, Option<&str>)> {
-    let (mut cell, mut rest) = (String::new(), text.trim_start_matches(' '));
+    let mut cell = String::new();
+    let mut rest = text.trim_start_matches(' ');
     // `="007"` keeps a spreadsheet from taking a text for a number.
     rest = rest.strip_prefix('=').filter(|text| text.starts_with('"')).unwrap_or(rest);
     while let Some(inside) = rest.strip_prefix('"') {
         let (text, after) = inside.split_once('"')?;
         cell.push_str(text);
-        cell.extend(after.starts_with('"').then_some('"'));
+        if after.starts_with('"') {
+            cell.push('"');
+        }
         rest = after;
     }
 
@@ -42,7 +46,8 @@ fn any_cell(text: &str, separator: char) -> Option<(Cell<'_>, Option<&str>)> {
     Some(((cell + text.trim_end()).into(), after))
 }
 
-/// Returns the same as [`any_cell`] without copying; `None` if the cell has padding, or quotes other than around it.
+/// Returns the same as [`any_cell`] without copying; `None` if the cell has padding, or quotes other than
+/// around it.
 fn simple_cell(text: &str, separator: char) -> Option<(Cell<'_>, Option<&str>)> {
     let (bytes, '\0'..='\x7f') = (text.as_bytes(), separator) else { return None };
     let (start, stop) = match bytes {
@@ -51,7 +56,8 @@ fn simple_cell(text: &str, separator: char) -> Option<(Cell<'_>, Option<&str>)> 
         _ => (0, separator as u8),
     };
 
-    let (mut end, length) = (start, bytes.len());
+    let mut end = start;
+    let length = bytes.len();
     while end < length && bytes[end] != stop {
         end += 1;
     }
@@ -96,7 +102,8 @@ impl Names {
 
 /// Returns the values of a row other than nil, each with its position; `None` if the row needs a [`record`].
 pub(super) fn atoms(names: &Names, cells: &[Cell<'_>]) -> Option<Vec<(usize, Box<str>)>> {
-    let (mut atoms, columns) = (Vec::with_capacity(cells.len()), names.fields.len());
+    let mut atoms = Vec::with_capacity(cells.len());
+    let columns = names.fields.len();
     for (at, cell) in cells.iter().enumerate() {
         let cell: &str = cell;
         match cell.as_bytes() {
@@ -118,7 +125,8 @@ pub(super) fn atoms(names: &Names, cells: &[Cell<'_>]) -> Option<Vec<(usize, Box
 /// Returns the text of the record for a row.
 pub(super) fn record(names: &Names, cells: &[Cell<'_>], tape: &mut Tape) -> Result<Vec<u8>, String> {
     if cells.iter().skip(names.fields.len()).any(|cell| !cell.is_empty()) {
-        let (cells, columns) = (cells.len(), names.fields.len());
+        let cells = cells.len();
+        let columns = names.fields.len();
         return Err(format!(
             "the row has {cells} cells, but the header {columns}: quote cells that contain the separator"
         ));
@@ -148,7 +156,7 @@ fn collection(cell: &str, tape: &mut Tape) -> Option<Vec<u8>> {
     }
     let mut text = Vec::new();
     let word = |word: &[u8], is_string: bool| {
-        (!is_string).then(|| atom_or_nil(String::from_utf8_lossy(word).trim_matches('\'')))
+        if !is_string { Some(atom_or_nil(String::from_utf8_lossy(word).trim_matches('\''))) } else { None }
     };
     tape.write(tape.root(), &mut text, &word);
     Some(text)
@@ -175,7 +183,8 @@ fn atom(cell: &str) -> Option<Box<str>> {
 
 /// Whether a cell is an integer of 64 bits without leading zeros, perhaps with a fraction.
 fn is_number(cell: &str) -> bool {
-    let (bytes, mut whole) = (cell.as_bytes(), 0);
+    let bytes = cell.as_bytes();
+    let mut whole = 0;
     let mut rest = bytes;
     while let [b'0'..=b'9' | b'-', after @ ..] = rest {
         (rest, whole) = (after, whole + 1);
@@ -218,7 +227,8 @@ mod tests {
         let parts = [
             "a", "7", "0", "-", ".", ",", ",", "\"", " ", "=", ":", "é", "\u{a0}", "\\", "\t", "nil", "TRUE",
         ];
-        let (mut rng, mut tape) = (Rng::new(1), Tape::default());
+        let mut rng = Rng::new(1);
+        let mut tape = Tape::default();
         let names = Names::of(&["", "b", "c"].map(str::to_owned));
         for _ in 0..5_000 {
             let row: String =
@@ -234,7 +244,7 @@ mod tests {
                 let mut text = Vec::new();
                 tape.write(value, &mut text, &|_, _| None);
                 let at = names.fields.iter().position(|field| Some(field.as_bytes()) == tape.word(name))?;
-                (text != b"nil").then(|| (at, String::from_utf8(text).unwrap().into()))
+                if text != b"nil" { Some((at, String::from_utf8(text).unwrap().into())) } else { None }
             };
             assert_eq!(atoms, Vec::from_iter(tape.pairs(0).filter_map(field)), "{row:?}");
         }

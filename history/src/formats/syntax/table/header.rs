@@ -1,4 +1,5 @@
-//! Finds the header among the first rows of a table: below titles, and perhaps spread over two rows with merged cells.
+//! Finds the header among the first rows of a table: below titles, and perhaps spread over two rows with
+//! merged cells.
 
 use super::cells::{self, Cell};
 use super::{is_decoration, separator};
@@ -65,7 +66,8 @@ pub(super) fn find(lines: &[&str], named: &[String]) -> Option<Header> {
 
 /// Splits lines into rows, without rules, comments and empty rows.
 fn rows(lines: &[&str]) -> Vec<Row> {
-    let (mut rows, mut at) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut at = 0;
     while at < lines.len() {
         let joined = |count: usize| {
             let text = lines.get(at..at + count)?.iter().map(|line| line.trim_end()).collect::<Vec<_>>();
@@ -104,7 +106,8 @@ fn roles(names: &[String], named: &[String]) -> usize {
     if count >= MIN_COLUMNS { count } else { 0 }
 }
 
-/// Returns the names of a header of two rows. A merged cell has its text in its first column and its first row.
+/// Returns the names of a header of two rows. A merged cell has its text in its first column and its first
+/// row.
 fn merged(groups: &[String], names: &[String]) -> Vec<String> {
     let mut group = "";
     let name = |at: usize| {
@@ -124,7 +127,7 @@ fn merged(groups: &[String], names: &[String]) -> Vec<String> {
 /// Returns the unit of time in a cell such as `[ms]`.
 fn unit(cell: &str) -> Option<String> {
     let unit = vocabulary::plain(cell);
-    vocabulary::split_unit(&unit).is_some_and(|(rest, _)| rest.is_empty()).then_some(unit)
+    if vocabulary::split_unit(&unit).is_some_and(|(rest, _)| rest.is_empty()) { Some(unit) } else { None }
 }
 
 fn is_units(cells: &[String]) -> bool {

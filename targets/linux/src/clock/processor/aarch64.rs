@@ -6,18 +6,19 @@ use super::super::memory;
 use super::{BEGIN, CLOCK_GETTIME, GETTIMEOFDAY};
 use libc::user_regs_struct;
 
-/// The length in bytes of the jump that overwrites the beginning of a vDSO function. It leads to the stub, the code that shows
-/// the process changed clocks.
+/// The length in bytes of the jump that overwrites the beginning of a vDSO function. It leads to the stub,
+/// the code that shows the process changed clocks.
 pub const JUMP: usize = 20;
 
-/// The functions by which a process reads clocks (of its vDSO), and which are replaced to change the clocks. The first one
-/// is checked to recognise an earlier replacement.
+/// The functions by which a process reads clocks (of its vDSO), and which are replaced to change the clocks.
+/// The first one is checked to recognise an earlier replacement.
 pub const FUNCTIONS: [&str; 2] = ["__kernel_clock_gettime", "__kernel_gettimeofday"];
 
 /// The instruction that makes a system call (`svc #0`).
 pub const SYSTEM_CALL: [u8; 4] = 0xd400_0001_u32.to_le_bytes();
 
-/// The numbers of system calls that may wait for a duration, which would begin again: see [`is_in_system_call`].
+/// The numbers of system calls that may wait for a duration, which would begin again: see
+/// [`is_in_system_call`].
 const WAITS: [libc::c_long; 3] = [libc::SYS_nanosleep, libc::SYS_clock_nanosleep, libc::SYS_futex];
 
 std::arch::global_asm!(
@@ -130,15 +131,15 @@ tribunal_skew_end:
     LINE = const LINE,
 );
 
-/// Returns where the stub, the code that changes the clocks of a process, has its replacement for each of [`FUNCTIONS`]: an
-/// offset in bytes.
+/// Returns where the stub, the code that changes the clocks of a process, has its replacement for each of
+/// [`FUNCTIONS`]: an offset in bytes.
 pub fn offsets() -> [u64; FUNCTIONS.len()] {
     let begin = (&raw const BEGIN).addr();
     [&raw const CLOCK_GETTIME, &raw const GETTIMEOFDAY].map(|at| (at.addr() - begin) as u64)
 }
 
-/// Returns machine code that jumps to the address `to`: `bti c; ldr x16, =to; br x16`. Its first instruction marks
-/// targets of indirect calls, which some processors require, and has no other effect.
+/// Returns machine code that jumps to the address `to`: `bti c; ldr x16, =to; br x16`. Its first instruction
+/// marks targets of indirect calls, which some processors require, and has no other effect.
 pub fn jump(to: u64) -> [u8; JUMP] {
     let mut code = [0; JUMP];
     for (place, instruction) in code.chunks_exact_mut(4).zip([0xd503_245f_u32, 0x5800_0050, 0xd61f_0200]) {
@@ -151,11 +152,11 @@ pub fn jump(to: u64) -> [u8; JUMP] {
 /// Returns the address to which this machine code jumps; `None` if it was not made by [`jump`].
 pub fn destination(code: &[u8; JUMP]) -> Option<u64> {
     let to = u64::from_ne_bytes(*code[12..].first_chunk()?);
-    (jump(to) == *code).then_some(to)
+    if jump(to) == *code { Some(to) } else { None }
 }
 
-/// Returns the target of the function at this offset if its code is nothing but a relative jump. No kernel for ARM64 is
-/// known to have such functions, so this finds none.
+/// Returns the target of the function at this offset if its code is nothing but a relative jump. No kernel
+/// for ARM64 is known to have such functions, so this finds none.
 pub fn continuation(_offset: usize, _code: &[u8]) -> Option<usize> {
     None
 }
@@ -167,9 +168,9 @@ pub fn address(registers: &user_regs_struct) -> u64 {
 
 /// Returns whether a stopped thread was interrupted in a system call, and can make another one without harm.
 ///
-/// The kernel has prepared such a thread to repeat its call, or to return from it. A call that waits for a duration is repeated
-/// with the time that remains, but only if the thread does nothing else before: after another call it would wait for the whole
-/// duration again.
+/// The kernel has prepared such a thread to repeat its call, or to return from it. A call that waits for a
+/// duration is repeated with the time that remains, but only if the thread does nothing else before: after
+/// another call it would wait for the whole duration again.
 pub fn is_in_system_call(pid: i32, registers: &user_regs_struct) -> bool {
     let is_call = |at: u64| {
         let mut code = [0; SYSTEM_CALL.len()];
@@ -179,8 +180,8 @@ pub fn is_in_system_call(pid: i32, registers: &user_regs_struct) -> bool {
     is_call(registers.pc.wrapping_sub(4)) || !waits && is_call(registers.pc)
 }
 
-/// Changes the registers of a stopped thread so that it makes the system call with this number. `at` is the address of a
-/// [`SYSTEM_CALL`] instruction.
+/// Changes the registers of a stopped thread so that it makes the system call with this number. `at` is the
+/// address of a [`SYSTEM_CALL`] instruction.
 pub fn prepare_system_call(registers: &mut user_regs_struct, at: u64, number: i64, arguments: [u64; 6]) {
     registers.pc = at;
     registers.regs[8] = number.cast_unsigned();

@@ -1,5 +1,5 @@
-//! What differs between processors when the clocks of a process are changed: the code that is copied into it, and its
-//! registers. Each processor has a file with the same items.
+//! What differs between processors when the clocks of a process are changed: the code that is copied into it,
+//! and its registers. Each processor has a file with the same items.
 #![expect(unsafe_code, reason = "places in the machine code that is copied into another process")]
 
 #[cfg(target_arch = "aarch64")]
@@ -24,10 +24,12 @@ unsafe extern "C" {
     static END: ();
 }
 
-/// Returns the code and data of the stub, which are copied into a process, without addresses and replaced code.
+/// Returns the code and data of the stub, which are copied into a process, without addresses and replaced
+/// code.
 pub fn stub() -> &'static [u8] {
-    let (begin, end) = (&raw const BEGIN, &raw const END);
-    // SAFETY: both are symbols of one section of this program, in this order; what is between them is constant
-    // data that was assembled for this processor and is never written.
+    let begin = &raw const BEGIN;
+    let end = &raw const END;
+    // SAFETY: both are symbols of one section of this program, in this order; what is between them is
+    // constant data that was assembled for this processor and is never written.
     unsafe { std::slice::from_raw_parts(begin.cast::<u8>(), end.addr() - begin.addr()) }
 }

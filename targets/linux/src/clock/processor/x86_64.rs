@@ -5,12 +5,12 @@ use super::super::control_page::{LINE, MONOTONIC, SHOWN, TABLE, TABLES, WALL};
 use super::{BEGIN, CLOCK_GETTIME, GETTIMEOFDAY};
 use libc::user_regs_struct;
 
-/// The length in bytes of the jump that overwrites the beginning of a vDSO function. It leads to the stub, the code that shows
-/// the process changed clocks.
+/// The length in bytes of the jump that overwrites the beginning of a vDSO function. It leads to the stub,
+/// the code that shows the process changed clocks.
 pub const JUMP: usize = 12;
 
-/// The functions by which a process reads clocks (of its vDSO), and which are replaced to change the clocks. The first one
-/// is checked to recognise an earlier replacement.
+/// The functions by which a process reads clocks (of its vDSO), and which are replaced to change the clocks.
+/// The first one is checked to recognise an earlier replacement.
 pub const FUNCTIONS: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
 
 /// The instruction that makes a system call (`syscall`).
@@ -157,8 +157,8 @@ unsafe extern "C" {
     static TIME: ();
 }
 
-/// Returns where the stub, the code that changes the clocks of a process, has its replacement for each of [`FUNCTIONS`]: an
-/// offset in bytes.
+/// Returns where the stub, the code that changes the clocks of a process, has its replacement for each of
+/// [`FUNCTIONS`]: an offset in bytes.
 pub fn offsets() -> [u64; FUNCTIONS.len()] {
     let begin = (&raw const BEGIN).addr();
     [&raw const CLOCK_GETTIME, &raw const GETTIMEOFDAY, &raw const TIME].map(|at| (at.addr() - begin) as u64)
@@ -174,7 +174,7 @@ pub fn jump(to: u64) -> [u8; JUMP] {
 /// Returns the address to which this machine code jumps; `None` if it was not made by [`jump`].
 pub fn destination(code: &[u8; JUMP]) -> Option<u64> {
     let to = u64::from_ne_bytes(*code[2..].first_chunk()?);
-    (jump(to) == *code).then_some(to)
+    if jump(to) == *code { Some(to) } else { None }
 }
 
 /// Returns the target of the function at this offset if its code is nothing but a relative jump.
@@ -201,8 +201,8 @@ pub fn is_in_system_call(_pid: i32, registers: &user_regs_struct) -> bool {
     registers.orig_rax.cast_signed() >= 0
 }
 
-/// Changes the registers of a stopped thread so that it makes the system call with this number. `at` is the address of a
-/// [`SYSTEM_CALL`] instruction.
+/// Changes the registers of a stopped thread so that it makes the system call with this number. `at` is the
+/// address of a [`SYSTEM_CALL`] instruction.
 pub fn prepare_system_call(registers: &mut user_regs_struct, at: u64, number: i64, arguments: [u64; 6]) {
     registers.rip = at;
     registers.rax = number.cast_unsigned();

@@ -10,7 +10,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, lchown, symlink};
 use std::path::Path;
 
-/// The unit in which the kernel writes back what was changed through a mapping, and how much is compared or copied at once.
+/// The unit in which the kernel writes back what was changed through a mapping, and how much is compared or
+/// copied at once.
 pub const PAGE: usize = 4096;
 pub const CHUNK: usize = 64 * PAGE;
 
@@ -37,14 +38,16 @@ impl SavedAttributes {
 
     /// Gives them to the file at `path`.
     pub fn give_to(&self, path: &Path) -> io::Result<()> {
-        let (handle, saved) = (Handle::of(path)?, &self.metadata);
+        let handle = Handle::of(path)?;
+        let saved = &self.metadata;
         let found = handle.metadata()?;
         if (found.uid(), found.gid()) != (saved.uid(), saved.gid()) {
             lchown(path, Some(saved.uid()), Some(saved.gid()))?;
         }
 
         for (name, value) in &self.extended {
-            // Labels of security modules can be read but not set, and the kernel gives them to new files itself.
+            // Labels of security modules can be read but not set, and the kernel gives them to new files
+            // itself.
             let _refused = kernel::set_attribute(path, name, value, 0);
         }
         if !saved.is_symlink() {
@@ -70,7 +73,9 @@ pub fn make_like(model: &Path, metadata: &Metadata, path: &Path) -> io::Result<(
 
 /// Returns the offsets of the chunks of a file that are not holes.
 pub fn data_chunks(file: &File) -> io::Result<Vec<u64>> {
-    let (length, mut chunks, mut offset) = (file.metadata()?.len(), Vec::new(), 0);
+    let length = file.metadata()?.len();
+    let mut chunks = Vec::new();
+    let mut offset = 0;
     while let Some(data) = kernel::next_data(file, offset).filter(|data| *data < length) {
         chunks.push(data / CHUNK as u64 * CHUNK as u64);
         offset = (data + 1).next_multiple_of(CHUNK as u64);
@@ -84,7 +89,8 @@ pub fn copy_contents(from: &File, to: &File) -> io::Result<()> {
         to.set_len(0)?;
     }
     to.set_len(from.metadata()?.len())?;
-    data_chunks(from)?
-        .into_iter()
-        .try_for_each(|offset| to.write_all_at(&read_plain(from, offset, CHUNK)?, offset))
+    for offset in data_chunks(from)? {
+        to.write_all_at(&read_plain(from, offset, CHUNK)?, offset)?;
+    }
+    Ok(())
 }

@@ -1,7 +1,8 @@
 //! The files in the layers of a container, whose contents share the fate of its disk.
 //!
-//! overlayfs changes names and copies files without any traced call. So names there are durable at once, and a file gets a twin only
-//! when it is written. One that loses its twin keeps all that it has, as if the kernel had just written it back.
+//! overlayfs changes names and copies files without any traced call. So names there are durable at once, and
+//! a file gets a twin only when it is written. One that loses its twin keeps all that it has, as if the
+//! kernel had just written it back.
 
 use super::copies::copy_contents;
 use super::{Change, FileId, Mirror, NewFileAttributes, ROOT, SyncScope, Twin, id_of};
@@ -42,7 +43,10 @@ impl Layers {
     /// Gives the files whose twins have these numbers their durable contents, and forgets all.
     pub fn restore(&mut self, changed: &BTreeSet<u64>) -> io::Result<()> {
         let all = std::mem::take(&mut self.files).into_values();
-        all.filter(|it| changed.contains(&it.number)).try_for_each(|it| copy_contents(&it.durable, &it.file))
+        for it in all.filter(|it| changed.contains(&it.number)) {
+            copy_contents(&it.durable, &it.file)?;
+        }
+        Ok(())
     }
 }
 
@@ -56,11 +60,14 @@ impl Mirror {
         }
         if self.layers.files.len() >= MAX_FILES {
             let oldest = self.layers.files.iter().min_by_key(|it| it.1.order).map(|it| *it.0);
-            oldest.into_iter().try_for_each(|file| self.release(file))?;
+            for file in oldest {
+                self.release(file)?;
+            }
         }
 
         self.layers.count += 1;
-        let (order, path) = (self.layers.count, link.read_link()?);
+        let order = self.layers.count;
+        let path = link.read_link()?;
         let name = OsString::from(format!(
             "{PREFIX}{:.50} {order}",
             path.file_name().unwrap_or_default().to_string_lossy()
@@ -68,10 +75,8 @@ impl Mirror {
         let attributes = NewFileAttributes { uid: found.uid(), gid: found.gid(), mode: found.mode() };
         let number = self.volume.make(ROOT, &name, attributes, |twin| File::create(twin).map(drop))?.number;
 
-        let (file, durable) = (
-            File::options().read(true).write(true).open(link)?,
-            self.volume.state().inodes.open(number)?.try_clone()?,
-        );
+        let file = File::options().read(true).write(true).open(link)?;
+        let durable = self.volume.state().inodes.open(number)?.try_clone()?;
         copy_contents(&file, &durable)?;
         self.twins.insert(id_of(&found), Twin { number, is_directory: false });
         self.layers.files.insert(id_of(&found), Adopted { number, name, order, file, durable });
@@ -92,7 +97,10 @@ impl Mirror {
             Change::Rename { from, to, .. } => [from.before.as_ref(), to.before.as_ref()],
             _ => return Ok(()),
         };
-        files.into_iter().flatten().try_for_each(|file| self.release(id_of(file)))
+        for file in files.into_iter().flatten() {
+            self.release(id_of(file))?;
+        }
+        Ok(())
     }
 
     /// Takes the twin from a file of a layer for good, because a program maps it.
@@ -104,8 +112,11 @@ impl Mirror {
     /// Takes the twins from all, because the layers are mounted anew, and their files get other ids.
     pub fn release_layers(&mut self) -> io::Result<()> {
         self.layers.mapped.clear();
-        let in_order = BTreeMap::from_iter(self.layers.files.iter().map(|(file, it)| (it.order, *file)));
-        in_order.into_values().try_for_each(|file| self.release(file))
+        let in_order: BTreeMap<_, _> = self.layers.files.iter().map(|(file, it)| (it.order, *file)).collect();
+        for file in in_order.into_values() {
+            self.release(file)?;
+        }
+        Ok(())
     }
 
     fn release(&mut self, file: FileId) -> io::Result<()> {

@@ -1,7 +1,8 @@
 //! A lossy disk without a mount, for programs whose system calls are traced.
 //!
-//! The programs work on ordinary files. Each change is repeated on a [`Volume`] over a second directory, which therefore has what
-//! is durable, by the rules of the mounted disk. After a power cut, the ordinary files are made equal to those.
+//! The programs work on ordinary files. Each change is repeated on a [`Volume`] over a second directory,
+//! which therefore has what is durable, by the rules of the mounted disk. After a power cut, the ordinary
+//! files are made equal to those.
 
 mod change;
 mod copies;
@@ -70,8 +71,8 @@ pub struct Mirror {
 }
 
 impl Mirror {
-    /// Returns the disk for a directory, whose contents count as durable. Its durable state is kept beside that, until this is
-    /// dropped.
+    /// Returns the disk for a directory, whose contents count as durable. Its durable state is kept beside
+    /// that, until this is dropped.
     pub fn new(ordinary: &Path) -> io::Result<Mirror> {
         let durable = ordinary.with_extension("durable");
         fs::create_dir(&durable)?;
@@ -109,7 +110,9 @@ impl Mirror {
         let mut entries = fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()?;
         entries.sort_by_cached_key(fs::DirEntry::file_name);
         for entry in entries {
-            let (name, path, metadata) = (entry.file_name(), entry.path(), entry.metadata()?);
+            let name = entry.file_name();
+            let path = entry.path();
+            let metadata = entry.metadata()?;
             if let Some(number) = self.number(id_of(&metadata)) {
                 self.volume.link(number, directory, &name)?;
                 continue;
@@ -127,7 +130,9 @@ impl Mirror {
 
     /// Makes everything durable, and follows this model from now on.
     pub fn set_model(&mut self, model: DiskModel) -> io::Result<()> {
-        self.mapped.keys().try_for_each(|number| self.collect(*number))?;
+        for number in self.mapped.keys() {
+            self.collect(*number)?;
+        }
         self.volume.set_model(model)
     }
 
@@ -170,8 +175,8 @@ impl Mirror {
         DiskCounters { unsynced_files, unsynced_bytes, unsynced_names, ..self.counters }
     }
 
-    /// Returns the error number with which the faults refuse a change, if they do. It must be called before the kernel makes
-    /// the change, which may take the attributes of a file with it.
+    /// Returns the error number with which the faults refuse a change, if they do. It must be called before
+    /// the kernel makes the change, which may take the attributes of a file with it.
     pub fn refusal(&mut self, change: &Change) -> Option<i32> {
         let grows = match change {
             Change::Write { file, range, .. } | Change::Allocate { file, range, .. } => {
@@ -226,7 +231,9 @@ impl Mirror {
             Change::Remove(_) | Change::Rename { .. } => {}
         }
 
-        change.deleted().into_iter().for_each(|file| self.forget(file));
+        for file in change.deleted() {
+            self.forget(file);
+        }
         Ok(())
     }
 
@@ -267,7 +274,9 @@ impl Mirror {
 
     /// Records that a descriptor of a file is closed.
     pub fn close(&mut self, file: FileId) {
-        self.number(file).into_iter().for_each(|number| self.volume.release(number, false));
+        for number in self.number(file) {
+            self.volume.release(number, false);
+        }
     }
 
     /// Records that a program can change the file at `path` through memory from now on.
@@ -283,7 +292,8 @@ impl Mirror {
         let event = Event::Written(self.now - self.collected_at);
 
         for offset in data_chunks(file)? {
-            let (new, old) = (read_plain(file, offset, CHUNK)?, self.volume.read(number, offset, CHUNK)?);
+            let new = read_plain(file, offset, CHUNK)?;
+            let old = self.volume.read(number, offset, CHUNK)?;
             let pages = new.chunks(PAGE).zip(old.chunks(PAGE)).zip((offset..).step_by(PAGE));
             for ((page, _), offset) in pages.filter(|((new, old), _)| new != old) {
                 self.volume.write(number, offset, page.to_vec(), event)?;
@@ -293,7 +303,9 @@ impl Mirror {
     }
 
     fn collect_all(&mut self) -> io::Result<()> {
-        self.mapped.keys().try_for_each(|number| self.collect(*number))?;
+        for number in self.mapped.keys() {
+            self.collect(*number)?;
+        }
         self.collected_at = self.now;
         Ok(())
     }
@@ -328,7 +340,8 @@ impl Mirror {
         sync.0.map_or(Ok(()), |sync| self.volume.state().guarded(|state| state.finish_sync(sync)))
     }
 
-    /// Loses the unsynced changes or, with a seed, a random part of them. The programs of the node must be gone.
+    /// Loses the unsynced changes or, with a seed, a random part of them. The programs of the node must be
+    /// gone.
     pub fn cut_power(&mut self, tear: Option<u64>) -> io::Result<PowerCut> {
         self.collect_all()?;
         self.mapped.clear();

@@ -1,5 +1,5 @@
-//! Makes the ordinary files equal to the durable ones after a power cut. Attributes are durable at once, so each file keeps
-//! those that it had last.
+//! Makes the ordinary files equal to the durable ones after a power cut. Attributes are durable at once, so
+//! each file keeps those that it had last.
 
 use super::copies::{SavedAttributes, copy_contents, make_like};
 use super::{FileId, Mirror, Twin, id_of};
@@ -11,7 +11,8 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// The progress of a restoration. Files are named by the numbers of their twins, and paths are relative to the disk.
+/// The progress of a restoration. Files are named by the numbers of their twins, and paths are relative to
+/// the disk.
 pub struct Restoration<'m> {
     mirror: &'m Mirror,
     /// The durable files, in which each directory comes before its entries.
@@ -25,7 +26,8 @@ pub struct Restoration<'m> {
 }
 
 impl Restoration<'_> {
-    /// Restores the files, and returns their twins. `changed` had unsynced data, and `attributes` are those of deleted files.
+    /// Restores the files, and returns their twins. `changed` had unsynced data, and `attributes` are those
+    /// of deleted files.
     pub fn run(
         mirror: &Mirror,
         changed: BTreeSet<u64>,
@@ -51,7 +53,8 @@ impl Restoration<'_> {
             if directory == ROOT && self.mirror.layers.is_twin(&name) {
                 continue;
             }
-            let (twin, path) = (self.mirror.volume.look_up(directory, &name)?, path.join(name));
+            let twin = self.mirror.volume.look_up(directory, &name)?;
+            let path = path.join(name);
             if twin.durable.is_dir() {
                 self.list_durable(twin.number, &path)?;
             }
@@ -60,7 +63,8 @@ impl Restoration<'_> {
         Ok(())
     }
 
-    /// Removes the ordinary names at and below `path` that are not durable, or that belong to another file there.
+    /// Removes the ordinary names at and below `path` that are not durable, or that belong to another file
+    /// there.
     fn prune(&mut self, path: &Path, parent_stays: bool) -> io::Result<()> {
         let ordinary = self.mirror.ordinary.join(path);
         let metadata = fs::symlink_metadata(&ordinary)?;
@@ -91,11 +95,13 @@ impl Restoration<'_> {
         Ok(())
     }
 
-    /// Adds the durable names that are missing, and gives files their durable contents. Returns the twins of all files.
+    /// Adds the durable names that are missing, and gives files their durable contents. Returns the twins of
+    /// all files.
     fn complete(&mut self) -> io::Result<BTreeMap<FileId, Twin>> {
         let mut twins = BTreeMap::new();
         for (path, (number, metadata)) in &self.durable {
-            let (ordinary, durable) = (self.mirror.ordinary.join(path), self.mirror.durable.join(path));
+            let ordinary = self.mirror.ordinary.join(path);
+            let durable = self.mirror.durable.join(path);
             match self.paths.get(number) {
                 Some(other) if other == path || fs::symlink_metadata(&ordinary).is_ok() => {}
                 Some(other) => fs::hard_link(self.mirror.ordinary.join(other), &ordinary)?,

@@ -9,26 +9,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// The packets in transit over impaired links, those that delay, lose or change packets. A [`DeliveryThread`] calls these
-/// methods to receive packets, and to send them when they are due.
+/// The packets in transit over impaired links, those that delay, lose or change packets. A [`DeliveryThread`]
+/// calls these methods to receive packets, and to send them when they are due.
 pub trait Traffic: Send + 'static {
     /// The type of the sockets by which packets are received and sent.
     type Socket: AsFd + Debug + Send + Sync + 'static;
 
-    /// Receives the packets that wait at `sockets[which]`, but not so many that the other sockets have to wait. `now` is when
-    /// they were sent.
+    /// Receives the packets that wait at `sockets[which]`, but not so many that the other sockets have to
+    /// wait. `now` is when they were sent.
     fn admit(&mut self, sockets: &[Self::Socket], which: usize, now: Instant);
 
     /// Sends the packets that are due at `now`. What cannot be sent is lost, as it would be on a wire.
     fn deliver(&mut self, sockets: &[Self::Socket], now: Instant);
 
-    /// Returns when the next packet will be due, if none arrives before; `None` if no packet is in transit, or all are held
-    /// until the faults change.
+    /// Returns when the next packet will be due, if none arrives before; `None` if no packet is in transit,
+    /// or all are held until the faults change.
     fn next_due(&self) -> Option<Instant>;
 }
 
-/// The thread that delivers the traffic of impaired links, those that delay, lose or change packets. It slows down even
-/// links without faults, so it should run only while something is impaired. It ends when this is dropped.
+/// The thread that delivers the traffic of impaired links, those that delay, lose or change packets. It slows
+/// down even links without faults, so it should run only while something is impaired. It ends when this is
+/// dropped.
 #[derive(Debug)]
 pub struct DeliveryThread<T: Traffic> {
     shared: Arc<Shared<T>>,
@@ -43,8 +44,8 @@ struct Shared<T: Traffic> {
 }
 
 impl<T: Traffic> DeliveryThread<T> {
-    /// Starts the thread. It lets `traffic` receive packets whenever some arrive at one of `sockets`, and send them when they
-    /// are due.
+    /// Starts the thread. It lets `traffic` receive packets whenever some arrive at one of `sockets`, and
+    /// send them when they are due.
     ///
     /// # Errors
     /// If no thread can be started.
@@ -58,8 +59,8 @@ impl<T: Traffic> DeliveryThread<T> {
         Ok(DeliveryThread { shared, wake, thread: Some(thread) })
     }
 
-    /// Calls `change` with the traffic and its sockets, for example to change faults, and returns the result. The thread waits
-    /// meanwhile.
+    /// Calls `change` with the traffic and its sockets, for example to change faults, and returns the result.
+    /// The thread waits meanwhile.
     pub fn change<R>(&self, change: impl FnOnce(&mut T, &[T::Socket]) -> R) -> R {
         let result = change(&mut self.shared.traffic(), &self.shared.sockets);
         // If the thread has ended, there is nothing to wake.
@@ -78,7 +79,8 @@ impl<T: Traffic> Drop for DeliveryThread<T> {
 
 impl<T: Traffic> Shared<T> {
     fn traffic(&self) -> MutexGuard<'_, T> {
-        // Every change of links and counts is complete before the lock is released, so a poisoned lock does no harm.
+        // Every change of links and counts is complete before the lock is released, so a poisoned lock does
+        // no harm.
         self.traffic.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -1,5 +1,5 @@
-//! Delivers the frames of a bridge's impaired links, those that delay, lose or change frames, with a packet socket on
-//! every port of the bridge.
+//! Delivers the frames of a bridge's impaired links, those that delay, lose or change frames, with a packet
+//! socket on every port of the bridge.
 
 use super::delivery::{DeliveryThread, Traffic};
 use super::packet::PacketSocket;
@@ -12,8 +12,8 @@ use std::time::Instant;
 /// The thread that delivers the frames of a bridge's impaired links, those that delay, lose or change frames.
 pub type FrameImpairer = DeliveryThread<BridgeTraffic>;
 
-/// The frames in transit over the impaired links of a bridge, those that delay, lose or change frames. A [`FrameImpairer`]
-/// receives and sends them.
+/// The frames in transit over the impaired links of a bridge, those that delay, lose or change frames. A
+/// [`FrameImpairer`] receives and sends them.
 #[derive(Debug)]
 pub struct BridgeTraffic {
     /// Holds the frames in transit, and decides when and at which port of the bridge each one leaves.
@@ -26,9 +26,9 @@ const READ_BATCH: usize = 64;
 /// The size of the longest frame; with offloads off, frames are far shorter.
 const LONGEST: usize = 64 << 10;
 
-/// Starts the thread that delivers the frames of a bridge's impaired links, with a packet socket on each of these ports. A port
-/// is given by its interface index and by the MAC address of the machine behind it. The bridge must be in the calling thread's
-/// network namespace.
+/// Starts the thread that delivers the frames of a bridge's impaired links, with a packet socket on each of
+/// these ports. A port is given by its interface index and by the MAC address of the machine behind it. The
+/// bridge must be in the calling thread's network namespace.
 ///
 /// # Errors
 /// If the kernel refuses.
@@ -42,8 +42,8 @@ pub fn start_impairer(ports: &[(u32, Mac)]) -> Result<FrameImpairer, NetError> {
     started.map_err(|error| NetError::new("open packet sockets on the bridge's ports", error))
 }
 
-/// Sends each of these frames out of its port of the bridge; `sockets` are the packet sockets of all ports. What cannot be sent
-/// is lost.
+/// Sends each of these frames out of its port of the bridge; `sockets` are the packet sockets of all ports.
+/// What cannot be sent is lost.
 pub fn send(sockets: &[PacketSocket], leaving: Vec<OutgoingFrame>) {
     for (port, frame) in leaving {
         let _lost = sockets[port].write(&frame);

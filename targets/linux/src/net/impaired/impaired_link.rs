@@ -1,5 +1,5 @@
-//! The frames in transit over one impaired link, which delays, loses or changes them. Nothing here waits or reads a
-//! clock: time is an argument.
+//! The frames in transit over one impaired link, which delays, loses or changes them. Nothing here waits or
+//! reads a clock: time is an argument.
 
 use super::impairment::{FrameCounts, Impairment};
 use history::Rng;
@@ -17,8 +17,8 @@ pub trait Frame: Sized {
     /// Returns its length in bytes.
     fn length(&self) -> usize;
 
-    /// Returns the length of the header that is never corrupted, because without it the frame would not arrive
-    /// anywhere.
+    /// Returns the length of the header that is never corrupted, because without it the frame would not
+    /// arrive anywhere.
     fn header_length(&self) -> usize;
 
     /// Corrupts it: flips the bits that are set in `bits`, in the byte with the index `byte`.
@@ -47,8 +47,8 @@ impl Frame for Vec<u8> {
     }
 }
 
-/// The frames in transit over one impaired link, one that delays, loses or changes frames, in the order in which they will
-/// arrive.
+/// The frames in transit over one impaired link, one that delays, loses or changes frames, in the order in
+/// which they will arrive.
 #[derive(Debug)]
 pub struct ImpairedLink<F> {
     impairment: Impairment,
@@ -64,10 +64,11 @@ pub struct ImpairedLink<F> {
 }
 
 impl<F: Frame> ImpairedLink<F> {
-    /// Returns a link with these faults, and without frames. `cut` is true if it is cut at the moment, and `seed` is its
-    /// random seed.
+    /// Returns a link with these faults, and without frames. `cut` is true if it is cut at the moment, and
+    /// `seed` is its random seed.
     pub fn new(impairment: Impairment, cut: bool, seed: u64) -> ImpairedLink<F> {
-        let (queue, rng) = (VecDeque::new(), Rng::new(seed));
+        let queue = VecDeque::new();
+        let rng = Rng::new(seed);
         ImpairedLink {
             impairment,
             cut,
@@ -79,8 +80,8 @@ impl<F: Frame> ImpairedLink<F> {
         }
     }
 
-    /// Replaces the faults of the link. Frames in transit keep their arrival times. Frames that the old faults held back
-    /// ([`Impairment::hold`]) arrive as soon as that time has come.
+    /// Replaces the faults of the link. Frames in transit keep their arrival times. Frames that the old
+    /// faults held back ([`Impairment::hold`]) arrive as soon as that time has come.
     pub fn change(&mut self, impairment: Impairment) {
         self.impairment = impairment;
     }
@@ -94,8 +95,8 @@ impl<F: Frame> ImpairedLink<F> {
         }
     }
 
-    /// Adds a frame that was sent at `now`, unless the link loses it. On a cut link this does nothing: the kernel
-    /// counts the frames that a cut drops.
+    /// Adds a frame that was sent at `now`, unless the link loses it. On a cut link this does nothing: the
+    /// kernel counts the frames that a cut drops.
     pub fn admit(&mut self, now: Instant, mut frame: F) {
         if self.cut {
             return;
@@ -105,7 +106,8 @@ impl<F: Frame> ImpairedLink<F> {
             self.counts.lost += 1;
             return;
         }
-        let (due, header_length) = (self.due(now, frame.length()), frame.header_length());
+        let due = self.due(now, frame.length());
+        let header_length = frame.header_length();
         if self.rng.coin(self.impairment.corrupt) && frame.length() > header_length {
             self.counts.corrupted += 1;
             let bit = self.rng.below((frame.length() - header_length) as u64 * 8) as usize;
@@ -153,8 +155,8 @@ impl<F: Frame> ImpairedLink<F> {
         self.queue.len() + usize::from(self.overtaken.is_some())
     }
 
-    /// Returns when the next frame will arrive, if no other is sent before; `None` if no frame is in transit, or all are held
-    /// until the faults change.
+    /// Returns when the next frame will arrive, if no other is sent before; `None` if no frame is in transit,
+    /// or all are held until the faults change.
     pub fn next_due(&self) -> Option<Instant> {
         let waiting = self.queue.front().into_iter().chain(&self.overtaken);
         waiting.map(|(due, _)| *due).min().filter(|_| !self.impairment.hold)
@@ -213,7 +215,8 @@ mod tests {
 
     #[test]
     fn delay_and_jitter_keep_the_order() {
-        let (delay, jitter) = (Duration::from_millis(100), Duration::from_millis(50));
+        let delay = Duration::from_millis(100);
+        let jitter = Duration::from_millis(50);
         let mut bench = Bench::new(Impairment { delay, jitter, ..Impairment::default() });
         bench.admit(0, 0..50);
         assert!(bench.arrived(99).is_empty());

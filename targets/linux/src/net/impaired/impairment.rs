@@ -43,18 +43,20 @@ impl From<LinkFault> for Impairment {
     }
 }
 
-/// Counts of what happened to the frames or packets on a link, by which the effect of a fault can be observed.
+/// Counts of what happened to the frames or packets on a link, by which the effect of a fault can be
+/// observed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FrameCounts {
     /// Frames that were delivered. A frame that was delivered twice counts twice.
     pub passed: u64,
-    /// The size of the delivered frames in bytes, as far as the kernel delivered them itself: frames on a link with delays or
-    /// losses are missing.
+    /// The size of the delivered frames in bytes, as far as the kernel delivered them itself: frames on a
+    /// link with delays or losses are missing.
     #[serde(default)]
     pub bytes: u64,
     /// Frames that were dropped because the link was cut.
     pub dropped: u64,
-    /// Frames that were sent while the link was impaired, which means that it delayed, lost or changed frames.
+    /// Frames that were sent while the link was impaired, which means that it delayed, lost or changed
+    /// frames.
     pub met: u64,
     /// Frames that were lost at random, or because too many were in transit.
     pub lost: u64,

@@ -6,8 +6,8 @@ use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::ptr::{from_ref, null};
 use std::time::Duration;
 
-/// A packet socket (packet(7)): receives every frame that comes in on one network interface, before a bridge does, and can
-/// send frames.
+/// A packet socket (packet(7)): receives every frame that comes in on one network interface, before a bridge
+/// does, and can send frames.
 #[derive(Debug)]
 pub struct PacketSocket(OwnedFd);
 
@@ -15,7 +15,8 @@ pub struct PacketSocket(OwnedFd);
 const ROOM: i32 = 16 << 20;
 
 impl PacketSocket {
-    /// Opens a packet socket on the network interface with the index `link`, in the calling thread's network namespace.
+    /// Opens a packet socket on the network interface with the index `link`, in the calling thread's network
+    /// namespace.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -95,8 +96,8 @@ impl std::os::fd::AsFd for PacketSocket {
     }
 }
 
-/// Delivers packets to this machine as if they had come from another one: through the loopback device, so that neither
-/// routes nor links affect them.
+/// Delivers packets to this machine as if they had come from another one: through the loopback device, so
+/// that neither routes nor links affect them.
 #[derive(Debug)]
 pub struct Injector {
     four: OwnedFd,
@@ -113,7 +114,8 @@ impl Injector {
         Ok(Injector { four: raw(libc::AF_INET)?, six: raw(libc::AF_INET6).ok() })
     }
 
-    /// Delivers an IP packet, with its headers, to this machine. Its destination must be an address of this machine.
+    /// Delivers an IP packet, with its headers, to this machine. Its destination must be an address of this
+    /// machine.
     ///
     /// # Errors
     /// If it is not an IP packet, or cannot be delivered.
@@ -155,14 +157,15 @@ fn raw(family: i32) -> io::Result<OwnedFd> {
 
 fn send_to<A>(socket: &OwnedFd, bytes: &[u8], address: &A) -> io::Result<()> {
     let length = libc::socklen_t::try_from(size_of::<A>()).expect("an address is small");
-    let (begin, to) = (bytes.as_ptr().cast(), from_ref(address).cast());
+    let begin = bytes.as_ptr().cast();
+    let to = from_ref(address).cast();
     // SAFETY: the pointers and the lengths are those of `bytes` and `address`.
     let sent = unsafe { libc::sendto(socket.as_raw_fd(), begin, bytes.len(), 0, to, length) };
     if sent < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-/// Waits until at least one of these descriptors can be read, or the time `limit` is over, and returns for each whether it
-/// can be read. Without a limit it waits for as long as necessary.
+/// Waits until at least one of these descriptors can be read, or the time `limit` is over, and returns for
+/// each whether it can be read. Without a limit it waits for as long as necessary.
 ///
 /// # Errors
 /// If the kernel has no memory for it.
@@ -175,7 +178,8 @@ pub fn wait(all: &[BorrowedFd<'_>], limit: Option<Duration>) -> io::Result<Vec<b
         tv_nsec: i64::from(limit.subsec_nanos()),
     });
     let limit = limit.as_ref().map_or(null(), from_ref);
-    // SAFETY: the pointer and the count are those of `polled`; `limit` is null or points to a time that lives.
+    // SAFETY: the pointer and the count are those of `polled`; `limit` is null or points to a time that
+    // lives.
     if unsafe { libc::ppoll(polled.as_mut_ptr(), count, limit, null()) } < 0 {
         let error = io::Error::last_os_error();
         if error.kind() != io::ErrorKind::Interrupted {

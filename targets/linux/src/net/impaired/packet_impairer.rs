@@ -11,8 +11,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Delays, loses, duplicates, reorders, corrupts, throttles or holds (impairs) the packets that come in from some
-/// addresses.
+/// Delays, loses, duplicates, reorders, corrupts, throttles or holds (impairs) the packets that come in from
+/// some addresses.
 #[derive(Debug)]
 pub struct PacketImpairer {
     thread: DeliveryThread<ImpairedLinks>,
@@ -31,22 +31,23 @@ struct ImpairedLinks {
 const READ_BATCH: usize = 64;
 
 impl PacketImpairer {
-    /// Opens a packet queue in this network namespace, and starts the thread that reads it. No packets are sent to it yet.
+    /// Opens a packet queue in this network namespace, and starts the thread that reads it. No packets are
+    /// sent to it yet.
     ///
     /// # Errors
     /// If the kernel refuses.
     pub fn open(network: &Namespace) -> Result<PacketImpairer, NetError> {
         let queue = Queue::open(network)?;
-        let (number, traffic) =
-            (queue.number, ImpairedLinks { links: BTreeMap::new(), buffer: vec![0; queue::LONGEST] });
+        let number = queue.number;
+        let traffic = ImpairedLinks { links: BTreeMap::new(), buffer: vec![0; queue::LONGEST] };
         let thread = DeliveryThread::start(traffic, vec![Arc::new(queue)]);
         let thread =
             thread.map_err(|error| NetError::new("start the thread that reads a packet queue", error))?;
         Ok(PacketImpairer { thread, queue: number })
     }
 
-    /// Applies these faults to the packets that come from an address, in place of any earlier ones. `cut` says whether packets
-    /// from there are dropped at the moment, and `seed` is the random seed.
+    /// Applies these faults to the packets that come from an address, in place of any earlier ones. `cut`
+    /// says whether packets from there are dropped at the moment, and `seed` is the random seed.
     pub fn impair(&self, from: IpAddr, impairment: Impairment, cut: bool, seed: u64) {
         self.thread.change(|traffic, _| {
             let link = traffic.links.entry(from).or_insert_with(|| ImpairedLink::new(impairment, cut, seed));
@@ -54,8 +55,8 @@ impl PacketImpairer {
         });
     }
 
-    /// Removes the faults of the packets that come from an address: packets on their way arrive at once. Returns what happened
-    /// to packets from there while they had faults.
+    /// Removes the faults of the packets that come from an address: packets on their way arrive at once.
+    /// Returns what happened to packets from there while they had faults.
     pub fn stop_impairing(&self, from: IpAddr) -> FrameCounts {
         self.thread.change(|traffic, _| {
             let Some(mut link) = traffic.links.remove(&from) else { return FrameCounts::default() };
@@ -64,8 +65,8 @@ impl PacketImpairer {
         })
     }
 
-    /// Drops the packets from an address, also those on their way, or, if `cut` is false, stops that. Has no effect on an
-    /// address that is not impaired.
+    /// Drops the packets from an address, also those on their way, or, if `cut` is false, stops that. Has no
+    /// effect on an address that is not impaired.
     pub fn set_cut(&self, from: IpAddr, cut: bool) {
         self.thread.change(|traffic, _| {
             if let Some(link) = traffic.links.get_mut(&from) {
@@ -74,7 +75,8 @@ impl PacketImpairer {
         });
     }
 
-    /// Returns, for each address whose packets are impaired now, what happened to these packets since that began.
+    /// Returns, for each address whose packets are impaired now, what happened to these packets since that
+    /// began.
     pub fn counts(&self) -> BTreeMap<IpAddr, FrameCounts> {
         self.thread
             .change(|traffic, _| traffic.links.iter().map(|(from, link)| (*from, link.counts)).collect())

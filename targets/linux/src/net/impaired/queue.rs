@@ -10,8 +10,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 
-/// A packet queue (nfnetlink_queue), in which packets wait until this process delivers or drops them. When it is closed, or
-/// this process ends, the kernel drops the packets in it.
+/// A packet queue (nfnetlink_queue), in which packets wait until this process delivers or drops them. When it
+/// is closed, or this process ends, the kernel drops the packets in it.
 #[derive(Debug)]
 pub struct Queue {
     socket: Socket,
@@ -20,7 +20,8 @@ pub struct Queue {
     pub number: u16,
 }
 
-/// A packet that waits in the kernel, or a duplicate of it. A packet that is dropped without being delivered is lost.
+/// A packet that waits in the kernel, or a duplicate of it. A packet that is dropped without being delivered
+/// is lost.
 #[derive(Debug)]
 pub struct Packet {
     queue: Arc<Queue>,
@@ -57,7 +58,8 @@ const ROOM: u32 = 100_000;
 const BUFFER: i32 = 16 << 20;
 
 impl Queue {
-    /// Opens a packet queue in this network namespace. It gets no packets until an nftables rule sends some to its number.
+    /// Opens a packet queue in this network namespace. It gets no packets until an nftables rule sends some
+    /// to its number.
     ///
     /// # Errors
     /// If the kernel refuses: it has no nfnetlink_queue, or this process has no CAP_NET_ADMIN there.
@@ -83,8 +85,8 @@ impl Queue {
         Err(why)
     }
 
-    /// Returns the next packet in the queue; `None` if none waits. `buffer` must have room for [`LONGEST`] bytes; its content
-    /// does not matter.
+    /// Returns the next packet in the queue; `None` if none waits. `buffer` must have room for [`LONGEST`]
+    /// bytes; its content does not matter.
     ///
     /// # Errors
     /// If some packets were lost because this process read too slowly.
@@ -169,7 +171,7 @@ impl Packet {
     pub fn deliver(mut self) -> io::Result<()> {
         match self.waits.take() {
             Some(waits) => {
-                let changed = self.is_changed.then_some(&self.bytes[..]);
+                let changed = if self.is_changed { Some(&self.bytes[..]) } else { None };
                 self.queue.decide(waits, ACCEPT, changed)
             }
             None => self.queue.injector.inject(&self.bytes),
@@ -207,7 +209,8 @@ impl Frame for Packet {
     }
 
     fn copy(&self) -> Packet {
-        let (queue, bytes) = (Arc::clone(&self.queue), self.bytes.clone());
+        let queue = Arc::clone(&self.queue);
+        let bytes = self.bytes.clone();
         Packet { queue, waits: None, bytes, is_changed: self.is_changed }
     }
 }

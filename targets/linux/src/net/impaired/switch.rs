@@ -1,4 +1,5 @@
-//! Assigns frames to impaired links, those that delay, lose or change frames. Nothing here waits or reads a clock.
+//! Assigns frames to impaired links, those that delay, lose or change frames. Nothing here waits or reads a
+//! clock.
 
 use super::impaired_link::ImpairedLink;
 use super::impairment::{FrameCounts, Impairment};
@@ -10,8 +11,8 @@ use std::time::Instant;
 /// A link, which is one direction between two machines: the indexes of the sender and of the receiver.
 pub type MachinePair = (usize, usize);
 
-/// The frames in transit over all impaired links of a bridge, those that delay, lose or change frames. The kernel's bridge
-/// delivers the frames of the other links.
+/// The frames in transit over all impaired links of a bridge, those that delay, lose or change frames. The
+/// kernel's bridge delivers the frames of the other links.
 #[derive(Debug)]
 pub struct Switch {
     macs: Vec<Mac>,
@@ -22,27 +23,28 @@ pub struct Switch {
 pub type OutgoingFrame = (usize, Vec<u8>);
 
 impl Switch {
-    /// Returns a switch without impaired links. `macs` contains the MAC address of the machine behind each port of the bridge,
-    /// in the order of the ports.
+    /// Returns a switch without impaired links. `macs` contains the MAC address of the machine behind each
+    /// port of the bridge, in the order of the ports.
     pub fn new(macs: Vec<Mac>) -> Switch {
         Switch { macs, links: BTreeMap::new() }
     }
 
-    /// Applies these faults to a link, in place of any earlier ones. `cut` says whether the link is cut at the moment, and
-    /// `seed` is its random seed.
+    /// Applies these faults to a link, in place of any earlier ones. `cut` says whether the link is cut at
+    /// the moment, and `seed` is its random seed.
     pub fn impair(&mut self, pair: MachinePair, impairment: Impairment, cut: bool, seed: u64) {
         self.links.entry(pair).or_insert_with(|| ImpairedLink::new(impairment, cut, seed)).change(impairment);
     }
 
-    /// Removes the faults of a link. Returns what happened to its frames since it had faults, and the frames that are still in
-    /// transit, which the caller must send.
+    /// Removes the faults of a link. Returns what happened to its frames since it had faults, and the frames
+    /// that are still in transit, which the caller must send.
     pub fn stop_impairing(&mut self, pair: MachinePair) -> (FrameCounts, Vec<OutgoingFrame>) {
         let Some(mut link) = self.links.remove(&pair) else { return (FrameCounts::default(), Vec::new()) };
         let frames = link.flush().into_iter().map(|frame| (pair.1, frame)).collect();
         (link.counts, frames)
     }
 
-    /// Cuts a link or, if `cut` is false, repairs it. Has no effect on a link that is not impaired: the kernel cuts it.
+    /// Cuts a link or, if `cut` is false, repairs it. Has no effect on a link that is not impaired: the
+    /// kernel cuts it.
     pub fn set_cut(&mut self, pair: MachinePair, cut: bool) {
         if let Some(link) = self.links.get_mut(&pair) {
             link.set_cut(cut);
@@ -54,8 +56,8 @@ impl Switch {
         self.links.get(&pair).map_or_else(FrameCounts::default, |link| link.counts)
     }
 
-    /// Adds a frame that came in at `now`, through the port with the index `from`, to each impaired link on which it travels:
-    /// a broadcast travels on several.
+    /// Adds a frame that came in at `now`, through the port with the index `from`, to each impaired link on
+    /// which it travels: a broadcast travels on several.
     pub fn admit(&mut self, now: Instant, from: usize, frame: &[u8]) {
         let Some(to) = frame.first_chunk::<6>().filter(|to| **to != GROUP_REPORTS) else { return };
         let broadcast = to[0] & 1 == 1;
@@ -75,8 +77,8 @@ impl Switch {
         leaving
     }
 
-    /// Returns when the next frame will be due, if no other comes in before; `None` if no frame is in transit, or all are held
-    /// until the faults change.
+    /// Returns when the next frame will be due, if no other comes in before; `None` if no frame is in
+    /// transit, or all are held until the faults change.
     pub fn next_due(&self) -> Option<Instant> {
         self.links.values().filter_map(ImpairedLink::next_due).min()
     }
@@ -90,7 +92,9 @@ mod tests {
 
     fn switch(pairs: &[MachinePair]) -> Switch {
         let mut switch = Switch::new(MACS.to_vec());
-        pairs.iter().for_each(|pair| switch.impair(*pair, Impairment::default(), false, 1));
+        for pair in pairs.iter() {
+            switch.impair(*pair, Impairment::default(), false, 1);
+        }
         switch
     }
 

@@ -27,10 +27,11 @@ impl<'m> Query<'m> {
     pub fn parse(message: &'m [u8]) -> Option<Query<'m>> {
         message.get(4..6).filter(|count| *count != [0, 0])?;
 
-        let (mut labels, mut at) = (Vec::new(), HEADER);
+        let mut labels = Vec::new();
+        let mut at = HEADER;
         while let length @ 1..=LONGEST_LABEL = usize::from(*message.get(at)?) {
             let readable = |byte: &u8| if byte.is_ascii_graphic() { char::from(*byte) } else { '?' };
-            labels.push(String::from_iter(message.get(at + 1..=at + length)?.iter().map(readable)));
+            labels.push(message.get(at + 1..=at + length)?.iter().map(readable).collect::<String>());
             at += 1 + length;
         }
 
@@ -73,7 +74,8 @@ mod tests {
 
     #[test]
     fn a_response_repeats_the_question_and_has_the_code_of_its_fault() {
-        let (query, known) = (Query::parse(QUERY).unwrap(), [Ipv4Addr::new(10, 0, 0, 7)]);
+        let query = Query::parse(QUERY).unwrap();
+        let known = [Ipv4Addr::new(10, 0, 0, 7)];
         assert_eq!(query.name, "db.lan");
         assert_eq!(
             query.response(NameFault::Fail, &known),

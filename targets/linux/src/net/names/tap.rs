@@ -1,4 +1,5 @@
-//! Changes or delays the responses of name servers, in the network namespace of the programs that wait for them.
+//! Changes or delays the responses of name servers, in the network namespace of the programs that wait for
+//! them.
 //!
 //! ```text
 //! table inet tribunal-tap-QUEUE { chain responses { type filter hook input; udp sport 53 queue } }
@@ -58,7 +59,8 @@ impl NameTap {
     }
 }
 
-/// Returns the name that an IPv4 packet with a response is about, and the packet with the response of a fault instead.
+/// Returns the name that an IPv4 packet with a response is about, and the packet with the response of a fault
+/// instead.
 fn under_fault(packet: &[u8], fault: NameFault) -> Option<(String, Vec<u8>)> {
     let ip_header = 4 * usize::from(packet.first().filter(|first| **first >> 4 == 4)? & 0xf);
     let (headers, message) = packet.split_at_checked(ip_header + UDP_HEADER)?;

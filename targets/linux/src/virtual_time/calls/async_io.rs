@@ -1,6 +1,7 @@
 //! The asynchronous I/O of the kernel (io_submit(2)), which would complete in real time.
 //!
-//! A request is executed when it is submitted. Its result is reported, and its sync takes effect, when the disk has had its time.
+//! A request is executed when it is submitted. Its result is reported, and its sync takes effect, when the
+//! disk has had its time.
 
 use super::files::changes::FileWrite;
 use super::files::syncs;
@@ -56,7 +57,8 @@ impl Machine {
 
     /// Completes the requests that are due. Returns whether there was one.
     pub fn complete_io(&mut self, scheduler: &mut Scheduler) -> bool {
-        let (AsyncIo { complete, running }, now) = (&mut self.async_io, scheduler.clocks.monotonic);
+        let AsyncIo { complete, running } = &mut self.async_io;
+        let now = scheduler.clocks.monotonic;
         let before = running.len();
         for Request { context, mut event, sync, notified, .. } in
             running.extract_if(.., |request| request.due <= now)
@@ -70,7 +72,9 @@ impl Machine {
                 Some(Ok(true)) | None => {}
             }
 
-            complete.get_mut(&context).into_iter().for_each(|events| events.push_back(event));
+            for events in complete.get_mut(&context) {
+                events.push_back(event);
+            }
             let _overflow = notified.map(|counter| (&counter.file).write(&1u64.to_ne_bytes()));
             scheduler.release(&[Resource::Completion]);
         }
@@ -84,7 +88,8 @@ impl Call<'_> {
     }
 }
 
-/// Libraries take the id for the address of a ring with events. They find zeros there, and so make the system call.
+/// Libraries take the id for the address of a ring with events. They find zeros there, and so make the system
+/// call.
 pub fn io_setup(call: &mut Call<'_>, capacity: u32, result: u64) -> Outcome {
     require(call.words(result)? == [0] && capacity > 0, libc::EINVAL)?;
     let context = ZEROS.step_by(4).find(|context| call.events_of(*context).is_err()).ok_or(libc::EAGAIN)?;
@@ -94,7 +99,8 @@ pub fn io_setup(call: &mut Call<'_>, capacity: u32, result: u64) -> Outcome {
 }
 
 pub fn io_destroy(call: &mut Call<'_>, context: u64) -> Outcome {
-    let (async_io, context) = (&mut call.machine.async_io, (call.thread.leader, context));
+    let async_io = &mut call.machine.async_io;
+    let context = (call.thread.leader, context);
     if async_io.running.iter().any(|request| request.context == context) {
         return Ok(Step::Wait(Waiting::Resource(Resource::Completion)));
     }
@@ -123,7 +129,9 @@ pub fn io_submit(call: &mut Call<'_>, context: u64, count: i64, list: u64) -> Ou
 
 fn submit(call: &mut Call<'_>, context: u64, address: u64) -> Result<(), i32> {
     let [data, options, operation, buffer, length, offset, _, flags] = call.words(address)?;
-    let (options, number, operation) = ((options >> 32) as i32, (operation >> 32) as i32, operation as u16);
+    let options = (options >> 32) as i32;
+    let number = (operation >> 32) as i32;
+    let operation = operation as u16;
     let notified = (flags & NOTIFIES != 0).then(|| call.descriptor((flags >> 32) as i32)).transpose()?;
     let file = &*call.descriptor(number)?;
     if operation == POLL || file.kind != Kind::File && ![SYNC, SYNC_DATA].contains(&operation) {
@@ -210,6 +218,7 @@ pub fn io_pgetevents(
     }
 
     let count = present.min(most as usize);
-    let bytes = Vec::from_iter(call.events_of(context)?.drain(..count).flatten().flat_map(u64::to_ne_bytes));
+    let bytes: Vec<_> =
+        call.events_of(context)?.drain(..count).flatten().flat_map(u64::to_ne_bytes).collect();
     call.write(events, &bytes).map(|()| Step::Return(count as i64))
 }

@@ -129,8 +129,8 @@ fn change_locks(call: &mut Call<'_>) -> Outcome {
     Ok(Step::Execute)
 }
 
-/// Waits until the call succeeds with these arguments, with which it does not block. `record` is the address of the `flock` of a
-/// lock that belongs to the process.
+/// Waits until the call succeeds with these arguments, with which it does not block. `record` is the address
+/// of the `flock` of a lock that belongs to the process.
 fn lock(call: &mut Call<'_>, arguments: [u64; 2], record: Option<u64>) -> Outcome {
     if call.execute_with(&arguments) != Err(libc::EAGAIN) {
         return change_locks(call);
@@ -150,7 +150,8 @@ fn holder_of(call: &mut Call<'_>, number: u64, record: u64) -> Result<i32, i32> 
     call.system_call.precede_with(libc::SYS_fcntl, &[number, libc::F_GETLK as u64, SCRATCH]);
     let [.., holder] = call.words::<4>(SCRATCH)?.map(|word| word as i32);
 
-    let (own, scheduler) = (call.scheduler.process(call.thread.leader).id, &*call.scheduler);
+    let own = call.scheduler.process(call.thread.leader).id;
+    let scheduler = &*call.scheduler;
     let awaited_by = |id: &i32| {
         let leader = scheduler.processes.iter().find(|process| process.id == *id)?.leader;
         let mut threads =

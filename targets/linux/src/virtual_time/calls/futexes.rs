@@ -34,7 +34,8 @@ pub fn futex(
         return Ok(Step::Return(count as i64));
     }
     let is_shared = operation & libc::FUTEX_PRIVATE_FLAG == 0;
-    let (futex, other) = (Futex { address, is_shared }, Futex { address: other, is_shared });
+    let futex = Futex { address, is_shared };
+    let other = Futex { address: other, is_shared };
     let clock = if operation & libc::FUTEX_CLOCK_REALTIME == 0 { Clock::Monotonic } else { Clock::TimeOfDay };
     require(address.is_multiple_of(4), libc::EINVAL)?;
 
@@ -63,7 +64,8 @@ pub fn futex(
         _ => return Err(libc::ENOSYS),
     };
 
-    // Linux prefers a thread that has slept. Otherwise a busy one could take a lock back each time, as it does that of Python.
+    // Linux prefers a thread that has slept. Otherwise a busy one could take a lock back each time, as it
+    // does that of Python.
     if woken > 0 && call.thread.throttled_turns >= LONGEST_RUN {
         (call.thread.deadline, call.thread.is_throttled) = (call.scheduler.after(1), true);
         return Ok(Step::Wait(Waiting::Woken(woken)));
@@ -101,9 +103,12 @@ impl Futex {
 
     /// Returns the threads that wait on it, those that have waited longest first.
     fn waiters<'c>(self, call: &'c mut Call<'_>, bits: u32) -> impl Iterator<Item = &'c mut Thread> {
-        let (tracee, leader, own) = (call.tracee, call.thread.leader, OnceCell::new());
+        let tracee = call.tracee;
+        let leader = call.thread.leader;
+        let own = OnceCell::new();
         call.scheduler.threads.iter_mut().filter_map(move |thread| {
-            let (other, is_sibling) = (thread.tracee, thread.leader == leader);
+            let other = thread.tracee;
+            let is_sibling = thread.leader == leader;
             let wait = thread.futex().filter(|wait| wait.bits & bits != 0)?;
 
             // Reading the mappings is slow, so all else is compared first.
@@ -112,8 +117,11 @@ impl Futex {
                 own.is_some() && own == wait.place.get_or_init(|| place_of(other, wait.address))
             };
             let may_share = self.is_shared && wait.is_shared && wait.address % PAGE == self.address % PAGE;
-            (is_sibling && wait.address == self.address || may_share && is_same_word())
-                .then_some(&mut **thread)
+            if is_sibling && wait.address == self.address || may_share && is_same_word() {
+                Some(&mut **thread)
+            } else {
+                None
+            }
         })
     }
 
@@ -130,7 +138,8 @@ impl Futex {
             Some(Waiting::Futex(FutexWait { is_woken: true, .. })) => return Ok(Step::Return(0)),
             Some(waiting) => waiting,
             None => {
-                let (timeout, scheduler) = (call.timeout(timeout)?, &call.scheduler);
+                let timeout = call.timeout(timeout)?;
+                let scheduler = &call.scheduler;
                 require(self.read(call)? == expected, libc::EAGAIN)?;
                 let end =
                     |time| clock.map_or_else(|| scheduler.after(time), |clock| scheduler.until(time, clock));
@@ -148,15 +157,17 @@ impl Futex {
 
     fn requeue(self, call: &mut Call<'_>, to_wake: u32, other: Futex, to_move: u32) -> usize {
         let woken = if to_wake == 0 { 0 } else { self.wake(call, to_wake, ALL_BITS) };
-        let place = other.is_shared.then(|| place_of(call.tracee, other.address)).flatten();
+        let place = if other.is_shared { place_of(call.tracee, other.address) } else { None };
         let moved = self.waiters(call, ALL_BITS).take(to_move as usize).filter_map(Thread::futex);
         woken + moved.map(|wait| (wait.address, wait.place) = (other.address, place.into())).count()
     }
 
     /// Changes the word as `FUTEX_WAKE_OP` does. Returns whether its former value meets the condition.
     fn operate(self, call: &Call<'_>, encoded: u32) -> Result<bool, i32> {
-        let (old, code) = (self.read(call)? as i32, encoded as i32);
-        let (operand, bound) = (code << 8 >> 20, code << 20 >> 20);
+        let old = self.read(call)? as i32;
+        let code = encoded as i32;
+        let operand = code << 8 >> 20;
+        let bound = code << 20 >> 20;
         let operand = if code < 0 { 1 << (operand & 31) } else { operand };
 
         let values = [operand, old.wrapping_add(operand), old | operand, old & !operand, old ^ operand];
@@ -165,9 +176,11 @@ impl Futex {
         conditions.get((encoded >> 24 & 15) as usize).copied().ok_or(libc::ENOSYS)
     }
 
-    /// Takes a lock with priority inheritance, which has the id of its owner. It waits only if it has a `limit`, which may be null.
+    /// Takes a lock with priority inheritance, which has the id of its owner. It waits only if it has a
+    /// `limit`, which may be null.
     fn lock(self, call: &mut Call<'_>, limit: Option<(u64, Clock)>) -> Outcome {
-        let (word, own) = (self.read(call)?, call.thread.id as u32);
+        let word = self.read(call)?;
+        let own = call.thread.id as u32;
         let owner = word & FUTEX_TID_MASK;
         if owner == own {
             return if call.waited.is_some() { Ok(Step::Return(0)) } else { Err(libc::EDEADLK) };

@@ -1,4 +1,5 @@
-//! Semaphores and message queues. A call that would block is made with `IPC_NOWAIT`, and again after each change.
+//! Semaphores and message queues. A call that would block is made with `IPC_NOWAIT`, and again after each
+//! change.
 
 use super::{Call, Outcome, Step, require};
 use crate::virtual_time::NEVER;
@@ -87,7 +88,8 @@ pub fn mq_timedreceive(
 
 /// The queues of POSIX are descriptors, which can be polled.
 fn await_queue(call: &mut Call<'_>, number: i32, events: i16, until: u64) -> Outcome {
-    let (until, queue) = (call.timeout(until)?, call.descriptor(number)?);
+    let until = call.timeout(until)?;
+    let queue = call.descriptor(number)?;
     if !queue.is_blocking() || call.execute_without_blocking(&[&queue]).is_some() {
         return Ok(Step::Execute);
     }

@@ -42,7 +42,8 @@ pub struct Machine {
     /// Whether each device that a container has written to is one of its layers.
     pub(super) layers: BTreeMap<u64, bool>,
     pub(super) async_io: AsyncIo,
-    /// The files of disks that are mapped and could be made writable, by the beginnings of their mappings, with the ends.
+    /// The files of disks that are mapped and could be made writable, by the beginnings of their mappings,
+    /// with the ends.
     pub(super) protected: BTreeMap<(u64, FileId), u64>,
 }
 

@@ -1,6 +1,7 @@
 //! The handlers of system calls, by subject.
 //!
-//! A handler gets the [`Call`] and its arguments by name. It returns a [`Step`], or the error number with which the call fails.
+//! A handler gets the [`Call`] and its arguments by name. It returns a [`Step`], or the error number with
+//! which the call fails.
 
 pub mod async_io;
 pub mod descriptors;
@@ -109,7 +110,8 @@ impl<'c> Call<'c> {
         thread: &'c mut Thread,
         system_call: &'c SystemCall,
     ) -> Call<'c> {
-        let (waited, streak) = (thread.waiting.take(), thread.streak);
+        let waited = thread.waiting.take();
+        let streak = thread.streak;
         if waited.is_none() {
             (thread.deadline, thread.streak) = (NEVER, Streak::default());
         }
@@ -124,7 +126,8 @@ impl<'c> Call<'c> {
         }
     }
 
-    /// Gives the program a new channel, and returns it with its number. `flags` are `SOCK_NONBLOCK` and `SOCK_CLOEXEC`.
+    /// Gives the program a new channel, and returns it with its number. `flags` are `SOCK_NONBLOCK` and
+    /// `SOCK_CLOEXEC`.
     fn open_channel(&mut self, flags: i32) -> Result<(Channel, i32), i32> {
         require(flags & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) == 0, libc::EINVAL)?;
         let process = &self.scheduler.process(self.thread.leader).handle;
@@ -155,7 +158,8 @@ impl<'c> Call<'c> {
         result_of(self.system_call.substitute(self.system_call.number(), arguments))
     }
 
-    /// Sets its time limit. A thread that polls again and again without waiting gets one that is longer each time.
+    /// Sets its time limit. A thread that polls again and again without waiting gets one that is longer each
+    /// time.
     fn limit(&mut self, mut timeout: Option<u64>) {
         if timeout == Some(0) {
             let pause = self.thread.idle_pause();
@@ -175,7 +179,8 @@ impl<'c> Call<'c> {
         self.thread.deadline.saturating_sub(self.scheduler.shown + RESOLUTION)
     }
 
-    /// Ends it for a signal. As in Linux, `SA_RESTART` makes it begin again only if it has no time limit (signal(7)).
+    /// Ends it for a signal. As in Linux, `SA_RESTART` makes it begin again only if it has no time limit
+    /// (signal(7)).
     fn interrupt(&self) -> Outcome {
         require(self.thread.deadline == NEVER, libc::EINTR)?;
         self.system_call.interrupt();
@@ -188,7 +193,8 @@ impl<'c> Call<'c> {
         if self.thread.is_interrupted(0) { self.interrupt() } else { Ok(Step::Wait(waiting)) }
     }
 
-    /// Ends the run because of an error of the supervisor, for which the program must not be blamed. It never sees the number.
+    /// Ends the run because of an error of the supervisor, for which the program must not be blamed. It never
+    /// sees the number.
     fn give_up(&mut self, doing: &str, error: &io::Error) -> i32 {
         self.scheduler.obstacle.get_or_insert_with(|| format!("cannot {doing}: {error}"));
         libc::EIO

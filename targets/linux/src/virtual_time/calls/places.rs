@@ -10,8 +10,9 @@ use crate::virtual_time::storage::Files;
 use history::internal::Access;
 
 impl Call<'_> {
-    /// Counts it for crash points and places. `subject` returns its file or receiver, or `None` if it does not count. Returns whether
-    /// a fault strikes there. Then its thread or its machine is held, and the call must wait.
+    /// Counts it for crash points and places. `subject` returns its file or receiver, or `None` if it does
+    /// not count. Returns whether a fault strikes there. Then its thread or its machine is held, and the call
+    /// must wait.
     pub(super) fn reaches(&mut self, access: Access, subject: impl Fn(&Files) -> Option<String>) -> bool {
         let super::Shared { crash_points, files, places, first_start, network, .. } = self.shared;
         if first_start.calls_left > 0
@@ -41,7 +42,8 @@ impl Call<'_> {
     /// The same for a write that may be a line of a log, or an assertion.
     pub(super) fn reaches_text(&mut self, transfer: &Transfer) -> bool {
         let Some(program) = &self.scheduler.process(self.thread.leader).program else { return false };
-        let (file, is_log) = (&transfer.descriptor, matches!(self.system_call.arguments()[0], 1 | 2));
+        let file = &transfer.descriptor;
+        let is_log = matches!(self.system_call.arguments()[0], 1 | 2);
         let is_text = file.kind == Kind::File && self.shared.files.disk_of(file.id).is_none()
             || file.kind == Kind::Pipe && is_log;
         if self.waited.is_some()
@@ -51,7 +53,8 @@ impl Call<'_> {
             return false;
         }
 
-        let (program, bytes) = (program.clone(), transfer.gather(self, 0).unwrap_or_default());
+        let program = program.clone();
+        let bytes = transfer.gather(self, 0).unwrap_or_default();
         let place = templates::of_write(&bytes[..bytes.len().min(LONGEST_TEXT)], is_log);
         let held = place
             .and_then(|place| self.shared.places.reach(&program, (place, Origin::Own), |_| String::new()));
@@ -63,7 +66,8 @@ impl Call<'_> {
     }
 }
 
-/// Takes a report of an interpreter's hook, and returns how many nanoseconds that must sleep. It leaves no other trace.
+/// Takes a report of an interpreter's hook, and returns how many nanoseconds that must sleep. It leaves no
+/// other trace.
 pub fn report(call: &mut Call<'_>, text: u64, length: u32, flags: u64, number: u32) -> Outcome {
     call.thread.streak = call.streak;
     let program = call.scheduler.process(call.thread.leader).program.as_mut().ok_or(libc::ENOSYS)?;

@@ -1,4 +1,5 @@
-//! The calls that wait for several descriptors. The supervisor polls copies of them, and lets a call go on when one is ready.
+//! The calls that wait for several descriptors. The supervisor polls copies of them, and lets a call go on
+//! when one is ready.
 
 use super::time::{MICROS, NANOS};
 use super::{Call, Outcome, Step, require, signal_files};
@@ -50,7 +51,8 @@ impl Call<'_> {
         (!self.has_expired()).then_some(Ok(Step::Wait(Waiting::Descriptors(watched))))
     }
 
-    /// Writes what is left of the time limit, unless the call goes on waiting. Linux ignores memory that is not writable.
+    /// Writes what is left of the time limit, unless the call goes on waiting. Linux ignores memory that is
+    /// not writable.
     fn report_remainder(&self, outcome: Outcome, address: u64, unit: u64) -> Outcome {
         if matches!(outcome, Ok(Step::Return(_) | Step::Execute)) {
             let _constant = self.write_duration(address, self.remaining(), unit);
@@ -130,7 +132,7 @@ fn await_list(call: &mut Call<'_>, address: u64, count: u32, timeout: Option<u64
         (u64::from(it.number as u32) | u64::from(it.events as u16) << 32 | u64::from(*events as u16) << 48)
             .to_le_bytes()
     };
-    let list = Vec::from_iter(watched.iter().zip(&events).map(entry));
+    let list: Vec<_> = watched.iter().zip(&events).map(entry).collect();
     let ready = events.iter().filter(|events| **events != 0).count();
     call.unless_ready(ready, mask, watched)
         .unwrap_or_else(|| call.write(address, list.as_flattened()).map(|()| Step::Return(ready as i64)))
@@ -190,12 +192,13 @@ fn await_sets(
             .collect()
     };
 
-    let (mut sets, mut ready, events) = (empty(), 0, events(&watched));
+    let mut sets = empty();
+    let mut ready = 0;
+    let events = events(&watched);
     require(!events.contains(&POLLNVAL), libc::EBADF)?;
     for (watched, events) in watched.iter().zip(&events) {
-        let (number, is_ready) = (watched.number as usize, |(own, also): (i16, i16)| {
-            watched.events & own != 0 && events & (own | also) != 0
-        });
+        let number = watched.number as usize;
+        let is_ready = |(own, also): (i16, i16)| watched.events & own != 0 && events & (own | also) != 0;
         for (set, _) in sets.iter_mut().zip(SELECTED).filter(|(_, kind)| is_ready(*kind)) {
             set[number / 8] |= 1 << (number % 8);
             ready += 1;
@@ -206,10 +209,9 @@ fn await_sets(
     let mut events = events.into_iter();
     watched.retain(|_| events.next() == Some(0));
     call.unless_ready(ready, mask, watched).unwrap_or_else(|| {
-        sets.iter()
-            .zip(addresses)
-            .filter(|(_, address)| *address != 0)
-            .try_for_each(|(set, address)| call.write(address, set))?;
+        for (set, address) in sets.iter().zip(addresses).filter(|(_, address)| *address != 0) {
+            call.write(address, set)?;
+        }
         Ok(Step::Return(ready as i64))
     })
 }

@@ -111,7 +111,8 @@ pub(super) fn count_read(call: &mut Call<'_>, file: &Descriptor) -> Result<(), i
 
 /// Lets the kernel execute a read once that does not block.
 pub(super) fn read_stream(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
-    let (descriptor, flags) = (&*transfer.descriptor, transfer.descriptor.flags());
+    let descriptor = &*transfer.descriptor;
+    let flags = transfer.descriptor.flags();
     let is_immediate = flags & libc::O_NONBLOCK != 0
         || transfer.has(libc::MSG_DONTWAIT | libc::MSG_OOB | libc::MSG_ERRQUEUE);
     if is_immediate && call.waited.is_none() || flags & libc::O_ACCMODE == libc::O_WRONLY {

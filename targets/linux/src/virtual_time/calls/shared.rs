@@ -38,12 +38,13 @@ pub struct KillAtFirstStart {
 }
 
 impl Shared {
-    /// Creates a network without machines. `control_port` is the port at which no fault affects the controller.
+    /// Creates a network without machines. `control_port` is the port at which no fault affects the
+    /// controller.
     pub fn new(control_port: u16, rng: &Rng) -> Result<Rc<RefCell<Shared>>, String> {
         let network =
             Network::new(control_port, rng.split("network")).map_err(|error| format!("epoll: {error}"))?;
-        let (files, crash_points) =
-            (Files::new(rng.split("disks")), CrashPoints::new(rng.split("crash points")));
+        let files = Files::new(rng.split("disks"));
+        let crash_points = CrashPoints::new(rng.split("crash points"));
         Ok(Rc::new(RefCell::new(Shared {
             network,
             files,
@@ -65,7 +66,9 @@ impl Shared {
         let network = &mut self.network;
         Ok(match request {
             Request::SetFaults(links) => {
-                links.into_iter().for_each(|(ends, faults)| network.set_faults(ends, faults));
+                for (ends, faults) in links {
+                    network.set_faults(ends, faults);
+                }
                 Answer::Done
             }
             Request::Traffic(links) => {

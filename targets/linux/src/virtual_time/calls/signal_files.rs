@@ -45,7 +45,8 @@ pub(super) fn refresh(call: &mut Call<'_>, descriptor: &Descriptor) -> Option<us
     let place = files
         .iter()
         .position(|file| descriptor.kind == Kind::Socket && file.channel.inode == descriptor.id.1)?;
-    let (file, pending) = (&mut files[place], pending(call.tracee));
+    let file = &mut files[place];
+    let pending = pending(call.tracee);
 
     file.users.extend(Some(call.thread.leader).filter(|leader| !file.users.contains(leader)));
     if pending & file.signals == 0 && std::mem::take(&mut file.has_token) {
@@ -61,7 +62,9 @@ pub(super) fn read(call: &mut Call<'_>, place: usize, transfer: &Transfer) -> Ou
     let mut done = 0;
     while call.scheduler.signal_files[place].has_token && done + INFO <= transfer.length() {
         // The set, a time limit of zero, and the room for the result.
-        let (set, limit, result) = (SCRATCH, SCRATCH + 8, SCRATCH + 24);
+        let set = SCRATCH;
+        let limit = SCRATCH + 8;
+        let result = SCRATCH + 24;
         call.write_words(set, [call.scheduler.signal_files[place].signals, 0, 0])?;
         if done > 0 {
             call.system_call.enter_again();
@@ -85,7 +88,10 @@ pub(super) fn read(call: &mut Call<'_>, place: usize, transfer: &Transfer) -> Ou
 fn converted(taken: &[u8]) -> [u8; INFO] {
     let [signal, code] = [0, 2].map(|place| i32::from_ne_bytes(taken.as_chunks().0[place]));
     // Each field has its two offsets and its length. A value is reported both as a number and as an address.
-    let (head, sender, number, address) = ((0, 0, 12), (16, 12, 8), (24, 44, 4), (24, 48, 8));
+    let head = (0, 0, 12);
+    let sender = (16, 12, 8);
+    let number = (24, 44, 4);
+    let address = (24, 48, 8);
     let fields: &[(usize, usize, usize)] = match code {
         libc::SI_TIMER => &[head, (16, 24, 4), (20, 32, 4), number, address],
         ..=-1 => &[head, sender, number, address],
@@ -95,8 +101,8 @@ fn converted(taken: &[u8]) -> [u8; INFO] {
     };
 
     let mut info = [0; INFO];
-    fields
-        .iter()
-        .for_each(|(from, to, length)| info[*to..][..*length].copy_from_slice(&taken[*from..][..*length]));
+    for (from, to, length) in fields.iter() {
+        info[*to..][..*length].copy_from_slice(&taken[*from..][..*length]);
+    }
     info
 }

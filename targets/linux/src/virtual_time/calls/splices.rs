@@ -9,7 +9,8 @@ use libc::{POLLIN, POLLOUT, SPLICE_F_NONBLOCK};
 
 /// A blocking call sends all that was requested.
 pub fn sendfile(call: &mut Call<'_>, to: i32, from: i32, offset: u64, length: u64) -> Outcome {
-    let (source, sink) = (Transfer::new(call, from, Vec::new())?, Transfer::new(call, to, Vec::new())?);
+    let source = Transfer::new(call, from, Vec::new())?;
+    let sink = Transfer::new(call, to, Vec::new())?;
     if sink.descriptor.kind != Kind::Socket || source.descriptor.kind != Kind::File || !sink.may_wait() {
         return move_once(call, &source, &sink, 0, length);
     }
@@ -90,7 +91,8 @@ fn move_once(call: &mut Call<'_>, source: &Transfer, sink: &Transfer, offset: u6
     if let Some(step) = prepare(call, source, sink)? {
         return Ok(step);
     }
-    let (from, to) = (&*source.descriptor, &*sink.descriptor);
+    let from = &*source.descriptor;
+    let to = &*sink.descriptor;
 
     if to.kind == Kind::File && from.is_ready(POLLIN) {
         call.waited.take_if(|waited| matches!(waited, Waiting::Transfer { .. }));

@@ -15,9 +15,10 @@ const LONGEST_REQUEST: u64 = 16 << 20;
 
 impl Call<'_> {
     pub(super) fn random_bytes(&mut self, length: usize) -> Vec<u8> {
-        let (rng, length) = (&mut self.scheduler.process(self.thread.leader).rng, length.min(MAX_RANDOM));
+        let rng = &mut self.scheduler.process(self.thread.leader).rng;
+        let length = length.min(MAX_RANDOM);
         let mut bytes =
-            Vec::from_iter((0..length.div_ceil(8)).map(|_| rng.bits().to_le_bytes())).into_flattened();
+            (0..length.div_ceil(8)).map(|_| rng.bits().to_le_bytes()).collect::<Vec<_>>().into_flattened();
         bytes.truncate(length);
         bytes
     }
@@ -72,7 +73,8 @@ pub fn sched_getaffinity(call: &mut Call<'_>, thread: i32, length: u32, set: u64
 pub fn sched_setaffinity(call: &mut Call<'_>, thread: i32, length: u32, set: u64) -> Outcome {
     let mut bytes = [0; 8];
     require(call.tracee.read(set, &mut bytes[..length.min(8) as usize]), libc::EFAULT)?;
-    let (chosen, thread) = (u64::from_ne_bytes(bytes) & call.processors(), call.thread_with(thread)?);
+    let chosen = u64::from_ne_bytes(bytes) & call.processors();
+    let thread = call.thread_with(thread)?;
     require(chosen != 0, libc::EINVAL)?;
     thread.affinity = chosen;
     Ok(Step::Return(0))
@@ -85,8 +87,8 @@ pub fn getcpu(call: &mut Call<'_>, processor: u64, node: u64) -> Outcome {
     Ok(Step::Return(0))
 }
 
-/// Restartable sequences would show the real processor and real preemptions. The C library offers them for each thread, and does
-/// without them, so this is not worth a warning.
+/// Restartable sequences would show the real processor and real preemptions. The C library offers them for
+/// each thread, and does without them, so this is not worth a warning.
 pub fn rseq(_: &mut Call<'_>) -> Outcome {
     Err(libc::ENOSYS)
 }

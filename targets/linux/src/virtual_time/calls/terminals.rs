@@ -9,7 +9,8 @@ use std::io::IsTerminal;
 pub fn write(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
     let outcome = writes::write_rest(call, transfer, call.done());
 
-    // A poll of a terminal without input waits for that thread. Nothing says which descriptor is the other end.
+    // A poll of a terminal without input waits for that thread. Nothing says which descriptor is the other
+    // end.
     for process in &call.scheduler.processes {
         let entries =
             std::fs::read_dir(format!("/proc/{}/fd", process.leader.0)).into_iter().flatten().flatten();

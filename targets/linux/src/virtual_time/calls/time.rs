@@ -13,8 +13,8 @@ pub const MICROS: u64 = 1_000;
 pub const TICK: u64 = 10_000_000;
 /// After so many waits for the clock in a row, the next ones take twice as long, if loops are hurried.
 const CLOCK_WAITS_PER_DOUBLING: u32 = 32;
-/// The shortest sleep: the default of `PR_SET_TIMERSLACK`. It grows while a thread does nothing but sleep, as the monitor of Go
-/// does every 20 µs.
+/// The shortest sleep: the default of `PR_SET_TIMERSLACK`. It grows while a thread does nothing but sleep, as
+/// the monitor of Go does every 20 µs.
 const TIMER_SLACK: u64 = 5 * RESOLUTION;
 
 impl Call<'_> {
@@ -83,7 +83,8 @@ impl Call<'_> {
         Ok(Step::Return(report(self, time)? as i64))
     }
 
-    /// Returns the processor time of the thread or its process. It grows with each call, so that a loop which waits for that ends.
+    /// Returns the processor time of the thread or its process. It grows with each call, so that a loop which
+    /// waits for that ends.
     fn used(&mut self, is_thread: bool) -> u64 {
         let process = self.scheduler.process(self.thread.leader);
         (process.used, self.thread.used) = (process.used + STEP, self.thread.used + STEP);
@@ -107,7 +108,8 @@ pub fn time(call: &mut Call<'_>, result: u64) -> Outcome {
     })
 }
 
-/// The resolution of the coarse clocks depends on how the kernel was built, and libuv chooses its clock by it.
+/// The resolution of the coarse clocks depends on how the kernel was built, and libuv chooses its clock by
+/// it.
 pub fn clock_getres(call: &mut Call<'_>, clock: i32, result: u64) -> Outcome {
     call.clock(clock)?;
     let is_coarse = [libc::CLOCK_REALTIME_COARSE, libc::CLOCK_MONOTONIC_COARSE].contains(&clock);
@@ -120,7 +122,8 @@ pub fn adjtimex(call: &mut Call<'_>, state: u64) -> Outcome {
     let modes = call.tracee.integer(state).ok_or(libc::EFAULT)?;
     require(modes == 0 || modes == libc::ADJ_OFFSET_SS_READ, libc::EPERM)?;
     call.read_clock(libc::CLOCK_REALTIME, |call, time| {
-        // The fields after the modes: offset, frequency, two errors, status, constant, precision, tolerance, time and tick.
+        // The fields after the modes: offset, frequency, two errors, status, constant, precision, tolerance,
+        // time and tick.
         let fields = [0, 0, 500, 0, 0, 2, 1, 500 << 16, time / SECOND, time % SECOND / MICROS, TICK / MICROS];
         call.write_words(state + 8, [0; 20])?;
         call.write_words(state + 8, fields).map(|()| libc::TIME_OK as u64)
@@ -183,7 +186,8 @@ pub fn nanosleep(call: &mut Call<'_>, time: u64, remainder: u64) -> Outcome {
 pub fn clock_nanosleep(call: &mut Call<'_>, clock: i32, flags: i32, time: u64, remainder: u64) -> Outcome {
     let is_absolute = flags & libc::TIMER_ABSTIME != 0;
     if call.waited.is_none() {
-        let (clock, time) = (call.clock(clock)?, call.duration(time, NANOS)?);
+        let clock = call.clock(clock)?;
+        let time = call.duration(time, NANOS)?;
         begin_sleep(call, clock, time, is_absolute)?;
     }
     sleep(call, if is_absolute { 0 } else { remainder })

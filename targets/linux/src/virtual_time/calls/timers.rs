@@ -16,7 +16,8 @@ impl Call<'_> {
             libc::ITIMER_PROF => (libc::SIGPROF, libc::CLOCK_PROCESS_CPUTIME_ID),
             _ => return Err(libc::EINVAL),
         };
-        let (id, clock) = (TimerId::Interval(self.thread.leader, which), self.clock(clock)?);
+        let id = TimerId::Interval(self.thread.leader, which);
+        let clock = self.clock(clock)?;
         Ok(self.scheduler.find_timer(id).unwrap_or_else(|| {
             self.scheduler.timers.push(Timer::new(
                 id,

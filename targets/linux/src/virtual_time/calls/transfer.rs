@@ -76,7 +76,8 @@ impl Transfer {
             as usize
     }
 
-    /// Returns the addresses and lengths of the pieces of memory that have the bytes from `skipped` on, at most `limit` of them.
+    /// Returns the addresses and lengths of the pieces of memory that have the bytes from `skipped` on, at
+    /// most `limit` of them.
     fn pieces(&self, mut skipped: usize, mut limit: usize) -> impl Iterator<Item = (u64, usize)> {
         self.buffers.iter().filter_map(move |[address, length]| {
             let begin = skipped.min(*length as usize);
@@ -89,7 +90,8 @@ impl Transfer {
     /// Returns the next piece of the program's bytes.
     pub fn gather(&self, call: &Call<'_>, skipped: usize) -> Result<Vec<u8>, i32> {
         let mut bytes = vec![0; (self.length() - skipped).min(PIECE)];
-        let (length, mut rest) = (bytes.len(), &mut bytes[..]);
+        let length = bytes.len();
+        let mut rest = &mut bytes[..];
         for (address, length) in self.pieces(skipped, length) {
             require(
                 call.tracee.read(address, rest.split_off_mut(..length).unwrap_or_default()),
@@ -100,22 +102,25 @@ impl Transfer {
     }
 
     pub fn scatter(&self, call: &Call<'_>, skipped: usize, mut bytes: &[u8]) -> Result<(), i32> {
-        self.pieces(skipped, bytes.len()).try_for_each(|(address, length)| {
-            call.write(address, bytes.split_off(..length).unwrap_or_default())
-        })
+        for (address, length) in self.pieces(skipped, bytes.len()) {
+            call.write(address, bytes.split_off(..length).unwrap_or_default())?;
+        }
+        Ok(())
     }
 
     pub fn may_wait(&self) -> bool {
         !self.has(libc::MSG_DONTWAIT) && self.descriptor.is_blocking()
     }
 
-    /// Lets a call that has moved `done` bytes wait for these events, if it may. It ends with the time limit of its socket.
+    /// Lets a call that has moved `done` bytes wait for these events, if it may. It ends with the time limit
+    /// of its socket.
     pub fn wait(&self, call: &mut Call<'_>, events: i16, done: usize) -> Outcome {
         let watched = Watched { number: self.number, descriptor: Some(Rc::clone(&self.descriptor)), events };
         self.wait_as(call, events, done, Waiting::Transfer { watched, done })
     }
 
-    /// Lets a call wait that the kernel would have blocked. If its descriptor is ready, the queue of another socket is full.
+    /// Lets a call wait that the kernel would have blocked. If its descriptor is ready, the queue of another
+    /// socket is full.
     pub fn wait_for_room(&self, call: &mut Call<'_>) -> Outcome {
         match self.descriptor.is_ready(libc::POLLOUT) {
             true => self.wait_as(call, libc::POLLOUT, 0, Waiting::Resource(Resource::Queue)),
@@ -150,15 +155,15 @@ impl Call<'_> {
         if let Some(Waiting::Transfer { done, .. }) = self.waited { done } else { 0 }
     }
 
-    /// Executes it while these descriptors do not block. Returns its result, or `None` if it would have waited. Then it stands at
-    /// its beginning again.
+    /// Executes it while these descriptors do not block. Returns its result, or `None` if it would have
+    /// waited. Then it stands at its beginning again.
     pub(super) fn execute_without_blocking(&self, descriptors: &[&Descriptor]) -> Option<i64> {
         let result = without_blocking(descriptors, || self.system_call.finish());
         let would_wait = result == -i64::from(libc::EAGAIN);
         if would_wait {
             self.system_call.enter_again();
         }
-        (!would_wait).then_some(result)
+        if !would_wait { Some(result) } else { None }
     }
 }
 

@@ -16,7 +16,10 @@ const MAX_GROUPS: u32 = 65_536;
 impl Call<'_> {
     /// Returns the user and the group that all files seem to have, if this is a container.
     pub(super) fn owner_of_files(&self) -> Option<[u64; 2]> {
-        self.machine.profile.has_users.then(|| self.thread.credentials.ids.map(|it| it[EFFECTIVE].into()))
+        if !self.machine.profile.has_users {
+            return None;
+        }
+        Some(self.thread.credentials.ids.map(|it| it[EFFECTIVE].into()))
     }
 
     fn may_become_anyone(&self) -> bool {
@@ -47,10 +50,13 @@ pub fn set_two<const OF: usize>(call: &mut Call<'_>, real: u32, effective: u32) 
 }
 
 pub fn set_all<const OF: usize>(call: &mut Call<'_>, real: u32, effective: u32, saved: u32) -> Outcome {
-    let (wanted, is_privileged) = ([real, effective, saved], call.may_become_anyone());
+    let wanted = [real, effective, saved];
+    let is_privileged = call.may_become_anyone();
     let ids = &mut call.thread.credentials.ids[OF];
     require(is_privileged || wanted.iter().all(|id| *id == UNCHANGED || ids.contains(id)), libc::EPERM)?;
-    ids.iter_mut().zip(wanted).filter(|(_, new)| *new != UNCHANGED).for_each(|(id, new)| *id = new);
+    for (id, new) in ids.iter_mut().zip(wanted).filter(|(_, new)| *new != UNCHANGED) {
+        *id = new;
+    }
     Ok(Step::Return(0))
 }
 
@@ -58,7 +64,7 @@ pub fn getgroups(call: &mut Call<'_>, room: i32, list: u64) -> Outcome {
     let groups = &call.thread.credentials.groups;
     require(room == 0 || room >= groups.len() as i32, libc::EINVAL)?;
     if room > 0 && !groups.is_empty() {
-        call.write(list, &Vec::from_iter(groups.iter().flat_map(|id| id.to_ne_bytes())))?;
+        call.write(list, &groups.iter().flat_map(|id| id.to_ne_bytes()).collect::<Vec<_>>())?;
     }
     Ok(Step::Return(groups.len() as i64))
 }

@@ -73,7 +73,8 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
             if call.shared.files.assertions.has(file.id) {
                 let mut done = 0;
                 while done < transfer.length() {
-                    let (piece, now) = (transfer.gather(call, done)?, call.shared.network.now);
+                    let piece = transfer.gather(call, done)?;
+                    let now = call.shared.network.now;
                     call.shared.files.assertions.note_write(file.id, call.thread.leader.0, &piece, now);
                     done += piece.len();
                 }
@@ -102,9 +103,11 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
     }
 }
 
-/// Writes to a pipe, a socket or the like. The kernel takes what fits, with the control messages, and the supervisor adds the rest.
+/// Writes to a pipe, a socket or the like. The kernel takes what fits, with the control messages, and the
+/// supervisor adds the rest.
 pub(super) fn write_stream(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
-    let (descriptor, mut done) = (&*transfer.descriptor, call.done());
+    let descriptor = &*transfer.descriptor;
+    let mut done = call.done();
     if done == 0 {
         let fits = descriptor.kind == Kind::Pipe
             && transfer.length() <= libc::PIPE_BUF

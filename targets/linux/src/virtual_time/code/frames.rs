@@ -1,4 +1,5 @@
-//! `.eh_frame`, which even stripped files have: where functions begin, and where each keeps the address of its caller.
+//! `.eh_frame`, which even stripped files have: where functions begin, and where each keeps the address of
+//! its caller.
 
 use super::{Elf, section};
 use gimli::{
@@ -26,7 +27,8 @@ pub struct Frames {
     rules: RefCell<BTreeMap<u64, Option<Rule>>>,
 }
 
-/// The stack of the caller is at `offset` from one of two registers. Its base pointer may be saved at an offset from there.
+/// The stack of the caller is at `offset` from one of two registers. Its base pointer may be saved at an
+/// offset from there.
 #[derive(Debug, Clone, Copy)]
 struct Rule {
     is_from_base: bool,
@@ -43,7 +45,8 @@ impl Frames {
         let table = EhFrame::new(&elf.data()[place.clone()], LittleEndian);
         let bases = BaseAddresses::default().set_eh_frame(address);
 
-        let (mut all, mut entries) = (table.entries(&bases), Vec::new());
+        let mut all = table.entries(&bases);
+        let mut entries = Vec::new();
         while let Ok(Some(entry)) = all.next() {
             // The entry for the return from a signal begins a byte before its first instruction.
             if let CieOrFde::Fde(entry) = entry
@@ -83,8 +86,8 @@ impl Frames {
             return Some(FRAME_POINTERS);
         };
 
-        let (table, mut context) =
-            (EhFrame::new(&file[self.place.clone()], LittleEndian), UnwindContext::new());
+        let table = EhFrame::new(&file[self.place.clone()], LittleEndian);
+        let mut context = UnwindContext::new();
         let entry = table.fde_from_offset(&self.bases, (*offset).into(), EhFrame::cie_from_offset).ok()?;
         let row = entry.unwind_info_for_address(&table, &self.bases, &mut context, address).ok()?;
         let saved = |register| {

@@ -56,11 +56,13 @@ impl Table {
         file.get(begin + 4..)?.starts_with(&[0, 0, 1, 8]).then_some(())?;
         let word = |place: usize| number(file, begin + 8 + 8 * place, 8);
         let small = |place| word(place).filter(|it| *it < file.len());
-        let (count, part) = (small(0)?, |place| Some(begin + small(place)?));
+        let count = small(0)?;
+        let part = |place| Some(begin + small(place)?);
 
         let (first, width, base) = match number(file, begin, 4)? {
             SINCE_2 => {
-                let (list, units) = (begin + 16, begin + number(file, begin + 24 + 16 * count, 4)?);
+                let list = begin + 16;
+                let units = begin + number(file, begin + 24 + 16 * count, 4)?;
                 let [functions, names, files, values] = [begin; 4];
                 return Some(Table {
                     count,
@@ -79,18 +81,22 @@ impl Table {
             SINCE_18 | SINCE_20 => (3, 4, word(2)? as u64),
             _ => return None,
         };
-        let (names, units, files) = (part(first)?, part(first + 1)?, part(first + 2)?);
-        let (values, list) = (part(first + 3)?, part(first + 4)?);
+        let names = part(first)?;
+        let units = part(first + 1)?;
+        let files = part(first + 2)?;
+        let values = part(first + 3)?;
+        let list = part(first + 4)?;
         let table =
             Table { count, width, base, list, functions: list, names, units, has_units: true, files, values };
         if width == 4 && base == 0 { table.with_base(elf, code) } else { Some(table) }
     }
 
-    /// Finds the base if the header lacks it. Some code in C may come first. At the right base, padding precedes most functions.
+    /// Finds the base if the header lacks it. Some code in C may come first. At the right base, padding
+    /// precedes most functions.
     fn with_base(self, elf: &Elf<'_>, code: u64) -> Option<Table> {
         const SAMPLES: usize = 200;
         let bytes = &elf.data()[section(elf, ".text")?.1];
-        let entries = Vec::from_iter((1..=SAMPLES).filter_map(|it| self.entry(elf.data(), it)));
+        let entries: Vec<_> = (1..=SAMPLES).filter_map(|it| self.entry(elf.data(), it)).collect();
         let fits = |shift: &usize| {
             let at = |address: u64| bytes.get((shift + address as usize).checked_sub(1)?..);
             entries
@@ -129,7 +135,8 @@ impl Table {
 
 /// Reads a list of changes of a value, each with the length of the code for which the new value holds.
 fn value_at(changes: &[u8], mut distance: u64) -> Option<u32> {
-    let (mut changes, mut value) = (EndianSlice::new(changes, LittleEndian), u32::MAX);
+    let mut changes = EndianSlice::new(changes, LittleEndian);
+    let mut value = u32::MAX;
     loop {
         let change = changes.read_uleb128().ok()? as u32;
         value = value.wrapping_add((change >> 1) ^ (change & 1).wrapping_neg());

@@ -58,8 +58,9 @@ pub enum Origin {
 /// Returns the address of a section, and its place in the file.
 fn section(elf: &Elf<'_>, name: &str) -> Option<(u64, Range<usize>)> {
     let section = elf.section_by_name(name)?;
-    let (offset, length) = (section.file_range()?.0 as usize, section.data().ok()?.len());
-    (length > 0).then(|| (section.address(), offset..offset + length))
+    let offset = section.file_range()?.0 as usize;
+    let length = section.data().ok()?.len();
+    if length > 0 { Some((section.address(), offset..offset + length)) } else { None }
 }
 
 /// Returns the name and the location of each function of a program, for the fuzzer.
@@ -74,7 +75,8 @@ pub fn list_functions(file: &File) -> Vec<(String, String)> {
 }
 
 impl Image {
-    /// Reads the file with this path, which the program with the path `program` has mapped. `None` if it lists no code.
+    /// Reads the file with this path, which the program with the path `program` has mapped. `None` if it
+    /// lists no code.
     #[expect(unsafe_code, reason = "mmap(2): programs can have gigabytes of debugging information")]
     pub fn read(file: &File, path: &str, program: &str) -> Option<Image> {
         // SAFETY: a running process has mapped the same file, and could not bear a change either.
@@ -82,7 +84,8 @@ impl Image {
         let elf = Elf::parse(&data).ok()?;
         let (begin, text) = section(&elf, ".text")?;
         let code = begin..begin.checked_add(text.len() as u64)?;
-        let (go, frames) = (go::Table::find(&elf, begin), Frames::read(&elf));
+        let go = go::Table::find(&elf, begin);
+        let frames = Frames::read(&elf);
 
         // Of several entries for one address, the first has the best name.
         let mut all = go.as_ref().map_or(Vec::new(), |table| table.functions(&data));
@@ -103,15 +106,18 @@ impl Image {
             symbol: symbol.into(),
             name: OnceCell::new(),
         };
-        let (functions, shift) =
-            (all.into_iter().map(function).collect(), begin.wrapping_sub(text.start as u64));
+        let functions = all.into_iter().map(function).collect();
+        let shift = begin.wrapping_sub(text.start as u64);
         Some(Image { name: names::of_file(path), functions, data, shift, go, frames })
     }
 
     /// Returns the number of the function that contains an address.
     pub fn function_at(&self, address: u64) -> Option<usize> {
         let number = self.functions.partition_point(|it| it.addresses.start <= address).checked_sub(1)?;
-        self.functions[number].addresses.contains(&address).then_some(number)
+        if !self.functions[number].addresses.contains(&address) {
+            return None;
+        }
+        Some(number)
     }
 
     pub fn code(&self, function: usize) -> &[u8] {
@@ -119,7 +125,8 @@ impl Image {
         &self.data[start.wrapping_sub(self.shift) as usize..][..(end - start) as usize]
     }
 
-    /// Returns the name of a function. One without a symbol is named by its length and its code, so that its name outlasts a build.
+    /// Returns the name of a function. One without a symbol is named by its length and its code, so that its
+    /// name outlasts a build.
     pub fn name_of(&self, function: usize) -> &str {
         let Function { symbol, name, .. } = &self.functions[function];
         name.get_or_init(|| match &**symbol {
@@ -171,7 +178,8 @@ impl Image {
         (digest >> 32) as u32
     }
 
-    /// Returns the file and the line of an address, or else the address as `addr2line` takes it for a build with symbols.
+    /// Returns the file and the line of an address, or else the address as `addr2line` takes it for a build
+    /// with symbols.
     pub fn location(&self, address: u64) -> String {
         let of_go = self.go.as_ref().and_then(|table| table.line(&self.data, address));
         match of_go.or_else(|| self.line_in_dwarf(address)) {
@@ -195,7 +203,8 @@ impl Image {
         Some((location.file?.to_owned(), location.line?))
     }
 
-    /// Returns the frame of the caller. `address` is that of the frame's instruction in this file, and `word` reads the stack.
+    /// Returns the frame of the caller. `address` is that of the frame's instruction in this file, and `word`
+    /// reads the stack.
     pub fn caller(&self, address: u64, frame: Frame, word: impl FnMut(u64) -> Option<u64>) -> Option<Frame> {
         self.frames.caller(&self.data, address, frame, word)
     }

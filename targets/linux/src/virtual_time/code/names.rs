@@ -1,4 +1,5 @@
-//! Turns symbols into names that people can type: without arguments, types and hashes, and without what the notation of faults uses.
+//! Turns symbols into names that people can type: without arguments, types and hashes, and without what the
+//! notation of faults uses.
 
 use cpp_demangle::{DemangleOptions, Symbol};
 
@@ -48,7 +49,7 @@ pub fn of_symbol(symbol: &str) -> String {
     let name = name.replace("->", "").replace("&mut ", "");
     let name = name.strip_prefix('<').map_or(name.clone(), |rest| rest.replacen(" as ", "<", 1));
     let name = plain(&without_brackets(&name, "<([", ">)]"));
-    Vec::from_iter(name.split("::").filter(|part| !part.is_empty())).join("::")
+    name.split("::").filter(|part| !part.is_empty()).collect::<Vec<_>>().join("::")
 }
 
 fn without_brackets(name: &str, opening: &str, closing: &str) -> String {

@@ -96,8 +96,8 @@ impl Owners {
             Owners::Whole(origin) => *origin,
             Owners::Go(own) => {
                 let package = names::package(symbol);
-                let (owner, is_generated) =
-                    (owner(package), package.ends_with("pb") || package.contains("/vendor/"));
+                let owner = owner(package);
+                let is_generated = package.ends_with("pb") || package.contains("/vendor/");
                 if package == symbol || RUNTIME_OF_GO.contains(&owner.split(':').next().unwrap_or_default()) {
                     return Origin::Runtime;
                 }
@@ -107,7 +107,7 @@ impl Owners {
                 )
             }
             Owners::Native(crates) if rustc_demangle::try_demangle(symbol).is_ok() => {
-                match Vec::from_iter(names::of_symbol(symbol).split("::"))[..] {
+                match names::of_symbol(symbol).split("::").collect::<Vec<_>>()[..] {
                     [first, ..] if STANDARD_CRATES.contains(&first) => Origin::Runtime,
                     // A method of a primitive type or of a parameter has no crate in its name.
                     [first, _, ..] => own_if(!crates.contains(first) && !is_of_any_crate(first)),

@@ -66,7 +66,8 @@ fn symbols_become_names_that_can_be_typed() {
 
 /// Reads a file again and again, each time with other damage to these ranges.
 fn read_damaged(whole: &[u8], ranges: &[Range<usize>], rounds: usize) {
-    let (mut rng, mut readable) = (Rng::new(1), 0);
+    let mut rng = Rng::new(1);
+    let mut readable = 0;
     for _ in 0..rounds {
         let mut bytes = whole.to_vec();
         for range in ranges {
@@ -89,8 +90,8 @@ fn read_damaged(whole: &[u8], ranges: &[Range<usize>], rounds: usize) {
 #[test]
 fn a_damaged_program_is_read_without_a_panic() {
     let whole = compiled("", &["-g", "-DSTEP=1"]);
-    let (frames, end) =
-        (section(&Elf::parse(&whole).unwrap(), ".eh_frame").unwrap().1, whole.len() - 4_000..whole.len());
+    let frames = section(&Elf::parse(&whole).unwrap(), ".eh_frame").unwrap().1;
+    let end = whole.len() - 4_000..whole.len();
     read_damaged(&whole, &[frames, end.clone(), end.clone(), end], tiers::scaled(300, 30_000));
 }
 

@@ -1,13 +1,15 @@
 //! Slows down a caller that repeats one request without a pause, as tests do while they wait for a job.
 //!
-//! Computing takes no virtual time, so such a loop would make thousands of requests for each second that it waits.
+//! Computing takes no virtual time, so such a loop would make thousands of requests for each second that it
+//! waits.
 
 use crate::virtual_time::requests::Host;
 use std::collections::BTreeMap;
 
 /// After so many equal requests, each further one is delayed by a millisecond more.
 const REPETITIONS: u32 = 100;
-/// The longest delay, which TCP does not yet take for a loss, and the longest time between two requests that is no pause, in nanoseconds.
+/// The longest delay, which TCP does not yet take for a loss, and the longest time between two requests that
+/// is no pause, in nanoseconds.
 const DELAY: u64 = 150_000_000;
 const PAUSE: u64 = 4_000_000;
 /// Larger segments may be parts of an upload.
@@ -48,7 +50,8 @@ mod tests {
     #[test]
     fn only_equal_requests_without_a_pause_are_delayed() {
         let delayed = |kinds: u32, pause: u64| {
-            let (mut polls, mut now) = (BusyPolls::default(), 0);
+            let mut polls = BusyPolls::default();
+            let mut now = 0;
             let is_delayed = |number: &u32| {
                 let sent = now + pause;
                 now = polls.departure((1, 2), &(number % kinds).to_be_bytes(), sent);

@@ -1,4 +1,5 @@
-//! What a Compose file changes in the network: published ports, fixed addresses, and containers that are clients.
+//! What a Compose file changes in the network: published ports, fixed addresses, and containers that are
+//! clients.
 
 use super::Network;
 use crate::virtual_time::containers::Containers;

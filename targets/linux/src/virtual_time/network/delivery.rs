@@ -22,7 +22,9 @@ impl Network {
         while let Some(first) = self.events.first_entry().filter(|first| first.key().0 <= self.now) {
             match first.remove_entry() {
                 (_, Event::Arrival(packet)) if self.online.contains(&packet.hosts.1) => {
-                    self.tamper(packet, true).into_iter().for_each(|packet| self.arrive(packet));
+                    for packet in self.tamper(packet, true) {
+                        self.arrive(packet);
+                    }
                 }
                 (_, Event::Arrival(_)) => {}
                 ((time, _), Event::Timer(id)) => self.expire(id, time),
@@ -37,7 +39,10 @@ impl Network {
         else {
             return;
         };
-        let (host, from, to, caller) = (*host, *from, *to, stream.caller);
+        let host = *host;
+        let from = *from;
+        let to = *to;
+        let caller = stream.caller;
         for segment in std::mem::take(&mut stream.connection.outbox) {
             self.send(host, from, to, Body::Segment { caller, is_for_caller: caller != id, segment });
         }
@@ -128,7 +133,8 @@ impl Network {
         }
     }
 
-    /// Returns the socket of this kind that gets a packet: the newest of those that fit best, or with `SO_REUSEPORT` any of them.
+    /// Returns the socket of this kind that gets a packet: the newest of those that fit best, or with
+    /// `SO_REUSEPORT` any of them.
     fn receiver(&self, packet: &Packet, is_of_kind: impl Fn(&Socket) -> bool) -> Option<SocketId> {
         let fits = |(_, it): &(SocketId, &Socket)| {
             is_of_kind(it)
@@ -159,7 +165,8 @@ impl Network {
         }
     }
 
-    /// Answers the first packet of a connection, unless too many wait to be accepted. Then the caller sends it again.
+    /// Answers the first packet of a connection, unless too many wait to be accepted. Then the caller sends
+    /// it again.
     fn answer(&mut self, listener: SocketId, caller: SocketId, packet: &Packet) {
         let Some(parent @ Socket { role: Role::Listening { backlog, queue }, .. }) = self.get(listener)
         else {
@@ -170,7 +177,9 @@ impl Network {
         }
 
         let stream = Stream::new(Connection::new(true, parent.settings(), self.now), caller, Some(listener));
-        let (host, options, ip) = (parent.host, parent.options.clone(), parent.requested.ip());
+        let host = parent.host;
+        let options = parent.options.clone();
+        let ip = parent.requested.ip();
         let id = self.add(host, parent.is_ipv6, Role::Stream(stream));
         if let Some(socket) = self.sockets.get_mut(&id) {
             (socket.local, socket.peer, socket.options) = (packet.to, Some(packet.from), options);
@@ -208,11 +217,9 @@ impl Network {
         channel.add_token();
         queue.push_back(id);
 
-        self.sockets
-            .get_mut(&id)
-            .and_then(Socket::stream)
-            .into_iter()
-            .for_each(|stream| stream.listener = None);
+        for stream in self.sockets.get_mut(&id).and_then(Socket::stream) {
+            stream.listener = None;
+        }
         self.serve(id);
     }
 }

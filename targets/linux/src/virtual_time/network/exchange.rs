@@ -1,4 +1,5 @@
-//! Moves data between connections and the channels of their programs, and notices which sockets programs have closed.
+//! Moves data between connections and the channels of their programs, and notices which sockets programs have
+//! closed.
 
 use super::socket::Stream;
 use super::tcp::Connection;
@@ -18,18 +19,20 @@ impl Network {
         stream.filter(|it| !it.has_input).map_or(0, |stream| stream.connection.room())
     }
 
-    /// Adds bytes for which a connection has room. Those for another machine leave with the next [`Network::flush`].
+    /// Adds bytes for which a connection has room. Those for another machine leave with the next
+    /// [`Network::flush`].
     pub fn write(&mut self, id: SocketId, bytes: &[u8]) {
-        self.socket(id)
-            .and_then(Socket::stream)
-            .into_iter()
-            .for_each(|stream| stream.connection.write(bytes));
+        for stream in self.socket(id).and_then(Socket::stream) {
+            stream.connection.write(bytes);
+        }
         self.written.insert(id);
     }
 
     /// Records that a program is about to write into the channel of a connection.
     pub fn expect_input(&mut self, id: SocketId) {
-        self.socket(id).and_then(Socket::stream).into_iter().for_each(|stream| stream.has_input = true);
+        for stream in self.socket(id).and_then(Socket::stream) {
+            stream.has_input = true;
+        }
     }
 
     /// Returns a connection after it has taken all that its program has written, also without room for it.
@@ -48,7 +51,8 @@ impl Network {
         let (Role::Stream(stream) | Role::Ended(stream)) = &mut self.sockets.get_mut(&id)?.role else {
             return None;
         };
-        let (unread, mut taken) = (&mut stream.connection.unread, 0);
+        let unread = &mut stream.connection.unread;
+        let mut taken = 0;
         // A read of an empty channel would clear its error.
         while has_unread(of_program)
             && let Ok(length @ 1..) = channel::receive(of_program, &mut self.buffer)
@@ -66,7 +70,8 @@ impl Network {
         }
     }
 
-    /// Delivers what a socket has sent within its machine. Linux does that before the call returns, and programs rely on it.
+    /// Delivers what a socket has sent within its machine. Linux does that before the call returns, and
+    /// programs rely on it.
     pub fn deliver_locally(&mut self, id: SocketId) {
         if self.get(id).is_some_and(Socket::is_local) && self.written.remove(&id) {
             self.serve(id);
@@ -115,7 +120,8 @@ impl Network {
     /// Exchanges data between a connection and its program, sends its segments, and sets its timer.
     pub fn serve(&mut self, id: SocketId) {
         let Some(socket) = self.sockets.get_mut(&id) else { return };
-        let (resets_on_close, host) = (socket.resets_on_close(), socket.host);
+        let resets_on_close = socket.resets_on_close();
+        let host = socket.host;
         let Role::Stream(stream) = &mut socket.role else { return };
 
         if let Some(channel) = &mut socket.channel {
@@ -134,13 +140,16 @@ impl Network {
                 self.woken.insert(host);
             }
             if !stream.connection.unread.is_empty() && !std::mem::replace(&mut channel.awaits_room, true) {
-                channel.end.iter().for_each(|end| self.epoll.await_room(end, id));
+                for end in channel.end.iter() {
+                    self.epoll.await_room(end, id);
+                }
             }
             stream.connection.is_orphan = stream.is_closed || !channel.reports_close();
         }
 
         stream.connection.transmit(self.now);
-        let (due, is_finished) = (stream.connection.due(), stream.connection.is_finished());
+        let due = stream.connection.due();
+        let is_finished = stream.connection.is_finished();
         if due < socket.timer {
             socket.timer = due;
             self.plan(due, Event::Timer(id));
@@ -159,7 +168,8 @@ fn take_input(
     buffer: &mut [u8],
     room: fn(&Connection) -> usize,
 ) -> bool {
-    let (mut had_data, end) = (false, channel.end.as_ref().filter(|_| !channel.has_ended_writes));
+    let mut had_data = false;
+    let end = if !channel.has_ended_writes { channel.end.as_ref() } else { None };
     while let Some(end) = end.filter(|_| stream.has_input && room(&stream.connection) > 0) {
         let room = room(&stream.connection).min(buffer.len());
         match channel::receive(end, &mut buffer[..room]) {
@@ -175,9 +185,11 @@ fn take_input(
     had_data
 }
 
-/// Passes on what has arrived for a program, as far as it fits. Returns whether there is something new for it.
+/// Passes on what has arrived for a program, as far as it fits. Returns whether there is something new for
+/// it.
 fn give_output(stream: &mut Stream, channel: &mut Channel) -> bool {
-    let (connection, mut has_given) = (&mut stream.connection, false);
+    let connection = &mut stream.connection;
+    let mut has_given = false;
     // A Unix socket is readable with its first byte, so bytes stay here until there are enough.
     let enough = stream.awaited.unwrap_or(connection.settings.low_water);
     if channel.has_ended_stream || connection.unread.len() < enough && !connection.has_peer_ended {

@@ -13,7 +13,8 @@ const LONGEST_LATENCY: u64 = 300_000;
 const REORDERING: u64 = 10_000_000;
 /// The size of the headers of a packet.
 const HEADERS: u64 = 66;
-/// The longest queue of a link with a limited rate, and the most packets that a link holds. Further ones are lost.
+/// The longest queue of a link with a limited rate, and the most packets that a link holds. Further ones are
+/// lost.
 const LONGEST_QUEUE: u64 = 10_000_000_000;
 const MAX_HELD: usize = 1_000;
 
@@ -38,7 +39,8 @@ struct Link<P> {
     is_cut: bool,
     impairment: Impairment,
     counts: FrameCounts,
-    /// When the last packet arrives, which later ones must not overtake, and when it has left a link with a limited rate.
+    /// When the last packet arrives, which later ones must not overtake, and when it has left a link with a
+    /// limited rate.
     last_arrival: u64,
     busy_until: u64,
     held: Vec<(P, u64)>,
@@ -64,7 +66,9 @@ impl<P: Clone> Links<P> {
 
     /// Draws all later delays and losses from `rng`.
     pub fn reseed(&mut self, rng: Rng) {
-        self.links.iter_mut().for_each(|(ends, link)| link.rng = rng.split(&format!("{ends:?}")));
+        for (ends, link) in self.links.iter_mut() {
+            link.rng = rng.split(&format!("{ends:?}"));
+        }
         self.rng = rng;
     }
 
@@ -72,8 +76,8 @@ impl<P: Clone> Links<P> {
         self.link(ends).counts
     }
 
-    /// Replaces the faults of a link. As on a real one, a cut loses the packets that faults delay or hold, and a repair lets them
-    /// arrive at once. Under other faults they keep their times.
+    /// Replaces the faults of a link. As on a real one, a cut loses the packets that faults delay or hold,
+    /// and a repair lets them arrive at once. Under other faults they keep their times.
     pub fn set_faults(&mut self, ends: (Host, Host), faults: LinkFaults, now: u64) -> Change<P> {
         let link = self.link(ends);
         let was_impaired = link.impairment != Impairment::default();
@@ -112,7 +116,9 @@ impl<P: Clone> Link<P> {
         self.counts.met += u64::from(is_impaired);
         if self.impairment.hold {
             self.counts.held += 1;
-            self.held.extend((self.held.len() < MAX_HELD).then_some((packet, size)));
+            if self.held.len() < MAX_HELD {
+                self.held.push((packet, size));
+            }
             return Vec::new();
         }
 
@@ -165,7 +171,8 @@ mod tests {
     const SECOND: u64 = 1_000_000_000;
 
     fn impairments() -> [Impairment; 4] {
-        let (none, minute) = (Impairment::default(), Duration::from_secs(60));
+        let none = Impairment::default();
+        let minute = Duration::from_secs(60);
         [
             Impairment { bytes_per_second: 1_000, ..none },
             Impairment { delay: minute, ..none },
@@ -174,12 +181,13 @@ mod tests {
         ]
     }
 
-    /// Sends two datagrams under an impairment, makes these changes a second later, and sends a third. Returns the numbers of those
-    /// that arrive within a millisecond, and how many arrive later.
+    /// Sends two datagrams under an impairment, makes these changes a second later, and sends a third.
+    /// Returns the numbers of those that arrive within a millisecond, and how many arrive later.
     fn after(impairment: Impairment, changes: &[(bool, Impairment)]) -> (Vec<u8>, usize) {
         let mut network = Network::new(1, Rng::new(1)).unwrap();
         let send = |network: &mut Network, number| {
-            let (address, bytes) = ("10.0.0.1:80".parse().unwrap(), vec![number; 4_000]);
+            let address = "10.0.0.1:80".parse().unwrap();
+            let bytes = vec![number; 4_000];
             let datagram = super::super::Datagram {
                 from: address,
                 to: address,
@@ -192,7 +200,9 @@ mod tests {
             network.carry(super::super::Packet { hosts: (1, 2), from: address, to: address, body });
         };
         network.set_faults((1, 2), LinkFaults { is_cut: false, impairment });
-        (1..=2).for_each(|number| send(&mut network, number));
+        for number in 1..=2 {
+            send(&mut network, number);
+        }
 
         network.now = SECOND;
         for (is_cut, impairment) in changes.iter().copied() {

@@ -1,7 +1,8 @@
 //! The network between the machines of a world: their sockets, and the packets on their way.
 //!
-//! It takes the place of the kernel's TCP and UDP, whose timers run in real time. `operations.rs` has what programs do with
-//! sockets, `exchange.rs` how their data gets here, and `delivery.rs` what packets and timers do.
+//! It takes the place of the kernel's TCP and UDP, whose timers run in real time. `operations.rs` has what
+//! programs do with sockets, `exchange.rs` how their data gets here, and `delivery.rs` what packets and
+//! timers do.
 
 mod busy_polls;
 mod containers;
@@ -166,7 +167,9 @@ impl Network {
             return;
         }
         self.online.remove(&host);
-        self.sockets_where(|socket| socket.host == host).into_iter().for_each(|id| self.remove(id));
+        for id in self.sockets_where(|socket| socket.host == host) {
+            self.remove(id);
+        }
     }
 
     pub fn set_faults(&mut self, ends: (Host, Host), faults: LinkFaults) {
@@ -199,8 +202,8 @@ impl Network {
         self.links.counts(ends)
     }
 
-    /// Resets the connections of a machine with these others: all, or those that it has accepted, at any port or at one. Returns their
-    /// number.
+    /// Resets the connections of a machine with these others: all, or those that it has accepted, at any port
+    /// or at one. Returns their number.
     pub fn reset_connections(
         &mut self,
         host: Host,
@@ -220,15 +223,18 @@ impl Network {
         let chosen = self.sockets_where(is_chosen);
 
         // The error is that of a socket which the kernel destroys (sock_diag(7)).
-        chosen.iter().for_each(|id| self.abort(*id, libc::ECONNABORTED));
+        for id in chosen.iter() {
+            self.abort(*id, libc::ECONNABORTED);
+        }
         chosen.len()
     }
 
     /// Returns the other machine with which a socket is connected, unless it serves Tribunal's own requests.
     pub fn other_machine(&self, socket: &Socket) -> Option<Host> {
-        let (local, peer) = (socket.local, socket.peer?);
+        let local = socket.local;
+        let peer = socket.peer?;
         let other = ports::route(socket.host, peer.ip()).ok()?;
-        (other != socket.host && local.port() != self.control_port).then_some(other)
+        if other != socket.host && local.port() != self.control_port { Some(other) } else { None }
     }
 
     /// Returns the socket of which a program has the end with this inode number.
@@ -258,7 +264,9 @@ impl Network {
     /// Gives a socket its descriptor, or a new one in place of one that is spent.
     pub fn attach(&mut self, id: SocketId, channel: Channel) -> io::Result<()> {
         let Some(socket) = self.sockets.get_mut(&id) else { return Ok(()) };
-        channel.end.iter().try_for_each(|end| self.epoll.add(end, id))?;
+        for end in channel.end.iter() {
+            self.epoll.add(end, id)?;
+        }
         self.by_inode.insert(channel.inode, id);
         if let Some(spent) = socket.channel.replace(channel) {
             self.by_inode.remove(&spent.inode);
@@ -272,7 +280,8 @@ impl Network {
         Ok(())
     }
 
-    /// Lets the descriptor of a socket report its end, and its error. That cannot be undone, so the channel is then spent.
+    /// Lets the descriptor of a socket report its end, and its error. That cannot be undone, so the channel
+    /// is then spent.
     fn close_channel(&mut self, id: SocketId) {
         let Some(Socket { channel: Some(channel), error, .. }) = self.sockets.get_mut(&id) else { return };
         channel.close(*error != 0);
@@ -304,7 +313,9 @@ impl Network {
         let old = ..self.ended.len() - ENDED_SOCKETS;
         let is_closed = |id: &mut SocketId| self.sockets.get(id).is_none_or(Socket::is_closed);
         let closed: Vec<SocketId> = self.ended.extract_if(old, is_closed).collect();
-        closed.into_iter().for_each(|id| self.remove(id));
+        for id in closed {
+            self.remove(id);
+        }
     }
 
     fn plan(&mut self, time: u64, event: Event) {
@@ -316,7 +327,9 @@ impl Network {
     fn send(&mut self, host: Host, from: SocketAddr, to: SocketAddr, body: Body) {
         let Ok(receiver) = ports::route(host, to.ip()) else { return };
         let packet = self.tamper(Packet { hosts: (host, receiver), from, to, body }, false);
-        packet.into_iter().for_each(|packet| self.carry(packet));
+        for packet in packet {
+            self.carry(packet);
+        }
     }
 
     /// Puts a packet on its link.

@@ -77,7 +77,8 @@ impl Network {
             Role::Stream(_) | Role::Ended(_) | Role::Listening { .. } => return Err(libc::EISCONN),
         }
 
-        let ((from, to), now) = (self.addresses(id, to)?, self.now);
+        let (from, to) = self.addresses(id, to)?;
+        let now = self.now;
         let is_twin = |(_, it): (SocketId, &Socket)| {
             matches!(it.role, Role::Stream(_)) && (it.local, it.peer) == (from, Some(to)) && !it.is_closed()
         };
@@ -98,7 +99,8 @@ impl Network {
         Err(libc::EINPROGRESS)
     }
 
-    /// Takes its peer or its queue from a socket, and those parts of its address that the program has not chosen.
+    /// Takes its peer or its queue from a socket, and those parts of its address that the program has not
+    /// chosen.
     pub fn disconnect(&mut self, id: SocketId) {
         self.abort(id, libc::ECONNRESET);
         if self.get(id).is_some_and(|socket| matches!(socket.role, Role::Listening { .. })) {
@@ -137,11 +139,14 @@ impl Network {
             self.take_all_input(id).into_iter().for_each(Connection::end);
         }
         let socket = self.existing(id)?;
-        socket.stream().into_iter().for_each(|stream| stream.is_reported = true);
+        for stream in socket.stream() {
+            stream.is_reported = true;
+        }
         socket.channel.iter_mut().filter(|_| writing).for_each(Channel::end_writes);
         socket.channel.iter_mut().filter(|_| reading).for_each(|channel| _ = channel.end_stream());
 
-        // A UDP socket without a peer is shut down despite the error, and programs end a waiting `recv` in this way.
+        // A UDP socket without a peer is shut down despite the error, and programs end a waiting `recv` in
+        // this way.
         let result = socket.peer.map(drop).ok_or(libc::ENOTCONN);
         self.serve(id);
         result
@@ -152,7 +157,9 @@ impl Network {
         socket.options.insert(option, value);
 
         let settings = socket.settings();
-        socket.stream().into_iter().for_each(|stream| stream.connection.settings = settings);
+        for stream in socket.stream() {
+            stream.connection.settings = settings;
+        }
         self.serve(id);
     }
 

@@ -1,4 +1,5 @@
-//! The addresses of sockets: which ones a socket may take, which it gets by itself, and when it gives them up.
+//! The addresses of sockets: which ones a socket may take, which it gets by itself, and when it gives them
+//! up.
 
 use super::{Network, Role, Socket, SocketId};
 use crate::virtual_time::requests::{CONTROLLER, Host, address_of, host_of};
@@ -50,7 +51,8 @@ impl Network {
     }
 
     pub fn bind(&mut self, id: SocketId, address: SocketAddr) -> Result<(), i32> {
-        let (has_port, socket) = (self.has_port(id), self.existing(id)?);
+        let has_port = self.has_port(id);
+        let socket = self.existing(id)?;
         if has_port || address.is_ipv4() && socket.is_only_ipv6() {
             return Err(libc::EINVAL);
         }
@@ -123,7 +125,8 @@ impl Network {
         mut to: SocketAddr,
     ) -> Result<(SocketAddr, SocketAddr), i32> {
         let socket = self.existing(id)?;
-        let (host, own) = (socket.host, Some(socket.local.ip()).filter(|ip| !ip.is_unspecified()));
+        let host = socket.host;
+        let own = Some(socket.local.ip()).filter(|ip| !ip.is_unspecified());
         match (to.ip(), own) {
             (IpAddr::V4(Ipv4Addr::UNSPECIFIED), Some(own @ IpAddr::V4(_))) => to.set_ip(own),
             (ip, _) if ip.is_unspecified() => to.set_ip(loopback(own.unwrap_or(ip))),

@@ -20,7 +20,8 @@ pub struct Socket {
     /// Its addresses. One of IPv4 is never in its mapped form.
     pub local: SocketAddr,
     pub peer: Option<SocketAddr>,
-    /// The argument of its `bind`. What that has left open, the socket gets for a connection and loses with it.
+    /// The argument of its `bind`. What that has left open, the socket gets for a connection and loses with
+    /// it.
     pub requested: SocketAddr,
     /// A number above those of all sockets that had its port before it.
     pub place_at_port: u64,
@@ -74,7 +75,8 @@ pub struct Stream {
     pub is_reported: bool,
     /// How many bytes a waiting read needs, if not the first that arrives.
     pub awaited: Option<usize>,
-    /// Whether the program may have written what was not taken yet, and whether it has closed the socket behind that.
+    /// Whether the program may have written what was not taken yet, and whether it has closed the socket
+    /// behind that.
     pub has_input: bool,
     pub is_closed: bool,
     /// Whether it has closed the socket with data in it.
@@ -168,11 +170,15 @@ impl Socket {
 
     pub fn settings(&self) -> Settings {
         let tcp = |name| self.option(IPPROTO_TCP, name).max(0) as u64;
-        let keepalive = self.has(libc::SO_KEEPALIVE).then(|| Keepalive {
-            idle: tcp(libc::TCP_KEEPIDLE).max(1) * SECOND,
-            interval: tcp(libc::TCP_KEEPINTVL).max(1) * SECOND,
-            count: tcp(libc::TCP_KEEPCNT) as u32,
-        });
+        let keepalive = if self.has(libc::SO_KEEPALIVE) {
+            Some(Keepalive {
+                idle: tcp(libc::TCP_KEEPIDLE).max(1) * SECOND,
+                interval: tcp(libc::TCP_KEEPINTVL).max(1) * SECOND,
+                count: tcp(libc::TCP_KEEPCNT) as u32,
+            })
+        } else {
+            None
+        };
 
         // Smaller buffers would only cost more packets, because the channel has room of its own.
         let buffer = |name| match self.options.contains_key(&(SOL_SOCKET, name)) {

@@ -1,4 +1,5 @@
-//! Lets the faults of requests and connections decide on the segments at a server, as they do on real machines.
+//! Lets the faults of requests and connections decide on the segments at a server, as they do on real
+//! machines.
 
 use super::tcp::Segment;
 use super::{Body, Event, Network, Packet};
@@ -11,7 +12,8 @@ use std::time::Duration;
 const ABSORBED: u64 = 1 << 20;
 
 impl Network {
-    /// Returns what goes on in place of a packet that arrives at a server or leaves it. Other packets stay as they are.
+    /// Returns what goes on in place of a packet that arrives at a server or leaves it. Other packets stay as
+    /// they are.
     pub(super) fn tamper(&mut self, packet: Packet, is_arriving: bool) -> Option<Packet> {
         let Body::Segment { is_for_caller, segment, .. } = &packet.body else { return Some(packet) };
         let (SocketAddr::V4(from), SocketAddr::V4(to)) = (packet.from, packet.to) else {
@@ -33,7 +35,9 @@ impl Network {
         };
         let caller = self.caller_in_faults(caller);
         let seen = requests::Segment { caller, server, is_for_server, kind, position, data };
-        self.witness.iter_mut().for_each(|witness| witness.observe(seen));
+        for witness in self.witness.iter_mut() {
+            witness.observe(seen);
+        }
         let mut verdicts =
             self.tamperers.values_mut().map(|it| it.decide(seen, Duration::from_nanos(self.now)));
 
@@ -45,8 +49,9 @@ impl Network {
 
     fn apply(&mut self, verdict: Verdict, mut packet: Packet) -> Option<Packet> {
         let Body::Segment { caller, is_for_caller, segment } = &mut packet.body else { return Some(packet) };
-        let (id, is_for_server, is_replaced) =
-            (*caller, !*is_for_caller, matches!(verdict, Verdict::Replace(_)));
+        let id = *caller;
+        let is_for_server = !*is_for_caller;
+        let is_replaced = matches!(verdict, Verdict::Replace(_));
 
         let response = match (verdict, &mut *segment) {
             (Verdict::Replace(new), Segment::Data { bytes, is_last, .. }) => {
@@ -110,6 +115,8 @@ impl Network {
     pub fn release(&mut self, of: Option<super::SocketId>) {
         let is_due = |packet: &mut Packet| matches!(packet.body, Body::Segment { caller, .. } if of.is_none_or(|id| id == caller));
         let due: Vec<Packet> = self.held.extract_if(.., is_due).collect();
-        due.into_iter().for_each(|packet| self.carry(packet));
+        for packet in due {
+            self.carry(packet);
+        }
     }
 }

@@ -32,7 +32,8 @@ pub enum Segment {
         /// The offset of the last byte that was sent with `MSG_OOB`.
         urgent: Option<u64>,
     },
-    /// Everything before `next` has arrived, and there is room up to `limit`. `echo` is `sent_at` of the data that it answers.
+    /// Everything before `next` has arrived, and there is room up to `limit`. `echo` is `sent_at` of the data
+    /// that it answers.
     Ack {
         next: u64,
         limit: u64,
@@ -222,7 +223,8 @@ impl Connection {
     fn send_from(&mut self, offset: u64, limit: u64, now: u64) -> u64 {
         let written = self.acked + self.unacked.len() as u64;
         let until = written.min(limit).min(offset + SEGMENT).max(offset);
-        let (from, to) = ((offset - self.acked) as usize, (until - self.acked) as usize);
+        let from = (offset - self.acked) as usize;
+        let to = (until - self.acked) as usize;
 
         let (front, back) = self.unacked.as_slices();
         let split = |place: usize| (place.min(front.len()), place.saturating_sub(front.len()));
@@ -397,7 +399,8 @@ mod tests {
         low_water: 1,
     };
 
-    /// Two ends, and a wire that delays each segment by up to 5 ms, and loses and duplicates this share of them.
+    /// Two ends, and a wire that delays each segment by up to 5 ms, and loses and duplicates this share of
+    /// them.
     struct Pair {
         ends: [Connection; 2],
         wire: BTreeMap<(u64, u64), (usize, Segment)>,
@@ -435,19 +438,24 @@ mod tests {
             }
             assert_ne!(timer, NEVER, "nothing happens any more");
             self.now = timer;
-            self.ends.iter_mut().try_for_each(|end| end.expire(timer))
+            for end in self.ends.iter_mut() {
+                end.expire(timer)?;
+            }
+            Ok(())
         }
     }
 
     #[test]
     fn a_stream_arrives_whole_over_a_wire_that_loses_duplicates_and_reorders() {
         for seed in 0..tiers::scaled(20, 500) {
-            let (mut pair, mut rng) = (Pair::new(seed, USUAL), Rng::new(!seed));
+            let mut pair = Pair::new(seed, USUAL);
+            let mut rng = Rng::new(!seed);
             pair.loss = [0.0, 0.05, 0.2][seed as usize % 3];
             let length = rng.below(3 << 20);
             let stream: Vec<u8> = (0..251).collect::<Vec<u8>>().repeat(length as usize / 251);
 
-            let (mut rest, mut read) = (&stream[..], Vec::new());
+            let mut rest = &stream[..];
+            let mut read = Vec::new();
             while !pair.ends[1].has_peer_ended {
                 let piece = pair.ends[0].room().min(rest.len()).min(1 << rng.below(18));
                 pair.ends[0].write(rest.split_off(..piece).unwrap());

@@ -1,4 +1,5 @@
-//! Observes packets: those between machines for the report, and the answers of nodes for the checks of a suite.
+//! Observes packets: those between machines for the report, and the answers of nodes for the checks of a
+//! suite.
 
 use super::tcp::Segment;
 use super::{Body, Network, Packet};
@@ -19,7 +20,7 @@ impl Network {
     /// Answers [`Request::Requests`](crate::virtual_time::requests::Request::Requests).
     pub fn moments_of_requests(&self, period: Duration) -> Vec<Duration> {
         let begin = self.now.saturating_sub(period.as_nanos() as u64);
-        let times = Vec::from_iter(self.requests.iter().filter_map(|time| time.checked_sub(begin)));
+        let times: Vec<_> = self.requests.iter().filter_map(|time| time.checked_sub(begin)).collect();
         let middles = (0..SHARES).filter_map(|share| times.get((2 * share + 1) * times.len() / (2 * SHARES)));
         middles.copied().map(Duration::from_nanos).collect()
     }
@@ -69,7 +70,8 @@ impl Packet {
         Some((kind, if *is_for_caller { self.from.port() } else { self.to.port() }))
     }
 
-    /// Returns whether it has data from a node for the controller's machine, other than the node's status for Tribunal.
+    /// Returns whether it has data from a node for the controller's machine, other than the node's status for
+    /// Tribunal.
     pub(super) fn is_data_for_clients(&self, network: &Network) -> bool {
         let is_answer = self.hosts.0 != CONTROLLER && network.end(self.hosts.1) == CONTROLLER;
         is_answer

@@ -8,8 +8,8 @@ use history::Rng;
 use history::internal::ANY_PLACE;
 use std::collections::BTreeMap;
 
-/// An ambush for any place begins with one of 2 to the power of so many, and doubles its share at this interval. With all at once, the
-/// first function of a request would always win.
+/// An ambush for any place begins with one of 2 to the power of so many, and doubles its share at this
+/// interval. With all at once, the first function of a request would always win.
 const DOUBLINGS: u64 = 10;
 const DOUBLING_TIME: u64 = 40_000_000;
 
@@ -21,7 +21,8 @@ pub struct Ambushes {
     /// What the controller has requested last. Some may have hit since.
     requested: Vec<Ambush>,
     pub armed: Vec<Armed>,
-    /// The machines for which a fault is on its way, with its time. A second one would end the hold that the first needs.
+    /// The machines for which a fault is on its way, with its time. A second one would end the hold that the
+    /// first needs.
     targeted: BTreeMap<Host, u64>,
     now: u64,
     /// Grows whenever more places must be watched.
@@ -52,12 +53,15 @@ impl Ambushes {
     pub fn replace_requested(&mut self, requested: Vec<Ambush>, now: u64) {
         let before = std::mem::replace(&mut self.requested, requested.clone());
         self.armed.retain(|armed| !before.contains(&armed.ambush) || requested.contains(&armed.ambush));
-        requested.into_iter().filter(|it| !before.contains(it)).for_each(|ambush| self.arm(ambush, now));
+        for ambush in requested.into_iter().filter(|it| !before.contains(it)) {
+            self.arm(ambush, now);
+        }
     }
 
     fn arm(&mut self, ambush: Ambush, since: u64) {
         self.generation += 1;
-        let (doublings, generation) = ((ambush.place == ANY_PLACE).then_some(DOUBLINGS), self.generation);
+        let doublings = if ambush.place == ANY_PLACE { Some(DOUBLINGS) } else { None };
+        let generation = self.generation;
         self.armed.push(Armed {
             ambush,
             since,
@@ -86,7 +90,8 @@ impl Ambushes {
         self.armed.iter().any(|armed| armed.doublings.is_some() || armed.ambush.place.starts_with(kind))
     }
 
-    /// Counts a visit for each ambush that `is_for_it` accepts. Removes and returns the first that has had enough.
+    /// Counts a visit for each ambush that `is_for_it` accepts. Removes and returns the first that has had
+    /// enough.
     pub fn count(&mut self, host: Host, mut is_for_it: impl FnMut(&mut Armed) -> bool) -> Option<Ambush> {
         let is_targeted = self.targeted.get(&host).is_some_and(|until| self.now < *until);
         let hit = self.armed.iter_mut().position(|armed| {

@@ -1,4 +1,5 @@
-//! Breakpoints at the beginnings of functions. None is recorded: a trap at a function that has none in its file is ours.
+//! Breakpoints at the beginnings of functions. None is recorded: a trap at a function that has none in its
+//! file is ours.
 
 use super::{Known, Places, Seen};
 use crate::virtual_time::code::{Image, Origin};
@@ -135,14 +136,13 @@ impl Places {
 
     /// Returns the functions of an image that need a breakpoint in a program, and may have none.
     fn watched(&mut self, program: &Program, number: usize, is_new: bool) -> Vec<usize> {
-        let (Known { image, seen, .. }, mut functions) = (&self.images[number], Vec::new());
+        let Known { image, seen, .. } = &self.images[number];
+        let mut functions = Vec::new();
 
         // What has run during the start may run again under load, and only then can a fault strike it.
         if let Some(depth) = self.depth().filter(|_| is_new || program.main_phase < self.main_phase) {
-            let (last, now) = (
-                if depth == Depth::All { Origin::Library } else { Origin::Own },
-                self.seen_now(program.host),
-            );
+            let last = if depth == Depth::All { Origin::Library } else { Origin::Own };
+            let now = self.seen_now(program.host);
             functions
                 .extend((0..seen.len()).filter(|it| seen[*it] > now && image.functions[*it].origin <= last));
         }
@@ -157,7 +157,8 @@ impl Places {
         functions
     }
 
-    /// Handles a `SIGTRAP`; `None` if it is not from one of these breakpoints. `parent` is a thread of the program's parent.
+    /// Handles a `SIGTRAP`; `None` if it is not from one of these breakpoints. `parent` is a thread of the
+    /// program's parent.
     pub fn pass(
         &mut self,
         program: &Program,
@@ -166,7 +167,8 @@ impl Places {
     ) -> Option<Passage> {
         let address = traps::address(tracee)?;
         let (number, in_file) = program.locate(address)?;
-        let (now, is_server) = (self.seen_now(program.host), self.servers.contains(&program.path));
+        let now = self.seen_now(program.host);
+        let is_server = self.servers.contains(&program.path);
         let Known { image, seen, .. } = &mut self.images[number];
         let function =
             image.function_at(in_file).filter(|it| image.functions[*it].addresses.start == in_file)?;
@@ -189,7 +191,8 @@ impl Places {
                     armed.generation = self.ambushes.generation;
                 }
             }
-            let (place, location) = (place(image, function), image.location(in_file));
+            let place = place(image, function);
+            let location = image.location(in_file);
             return Some(Passage::Held(self.report(ambush, program, &place, location)));
         }
         if waiting > 0 {

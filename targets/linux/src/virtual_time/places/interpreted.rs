@@ -1,4 +1,5 @@
-//! The places of programs in Python. A hook in the interpreter reports them, and sleeps if it is held, so that other threads get its lock.
+//! The places of programs in Python. A hook in the interpreter reports them, and sleeps if it is held, so
+//! that other threads get its lock.
 
 use super::{Places, Program};
 use crate::virtual_time::code::Origin;
@@ -14,7 +15,8 @@ const FLAGS: usize = 1 << 15;
 
 /// Writes the hook, and puts it on the path of modules of the nodes.
 pub fn install_hooks(layout: &mut Layout) -> io::Result<()> {
-    let (directory, mut path) = (layout.run.join(HOOKS), Path::new(RUN).join(HOOKS).into_os_string());
+    let directory = layout.run.join(HOOKS);
+    let mut path = Path::new(RUN).join(HOOKS).into_os_string();
     for (_, given) in layout.environment.extract_if(.., |(name, _)| name == "PYTHONPATH") {
         path.extend([":".into(), given]);
     }
@@ -31,7 +33,8 @@ pub(super) fn ask_again(program: &Program, tracee: Tracee) {
 }
 
 impl Places {
-    /// Like [`Places::reach`], for a report of the hook, with the address of its flags and the number of the place's flag.
+    /// Like [`Places::reach`], for a report of the hook, with the address of its flags and the number of the
+    /// place's flag.
     pub fn reach_reported(
         &mut self,
         program: &mut Program,
@@ -39,7 +42,7 @@ impl Places {
         report: &str,
         (flags, number): (u64, u64),
     ) -> Option<u64> {
-        let (origin, place, location) = match Vec::from_iter(report.split('\n'))[..] {
+        let (origin, place, location) = match report.split('\n').collect::<Vec<_>>()[..] {
             ["own", place, location] => (Origin::Own, place, location),
             ["library", place, location] => (Origin::Library, place, location),
             ["declared", module, name, digest] => {

@@ -1,6 +1,8 @@
-//! Places in the programs of nodes: notes which are reached, and holds a thread at those for which a fault waits.
+//! Places in the programs of nodes: notes which are reached, and holds a thread at those for which a fault
+//! waits.
 //!
-//! Until a thread is held, nothing here takes virtual time or a random number. So a run with a further ambush is the same up to its hit.
+//! Until a thread is held, nothing here takes virtual time or a random number. So a run with a further ambush
+//! is the same up to its hit.
 
 mod ambushes;
 mod breakpoints;
@@ -18,7 +20,8 @@ use ambushes::Ambushes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// A program belongs to the system if one of its processes is so old when it writes or sends. Others are tools and probes.
+/// A program belongs to the system if one of its processes is so old when it writes or sends. Others are
+/// tools and probes.
 const AGE_OF_SERVERS: u64 = 1_000_000_000;
 /// The largest number of places of a run other than functions. Text with random words would make ever more.
 const MAX_OTHERS: usize = 5_000;
@@ -105,7 +108,8 @@ impl Places {
         self.depth().is_some() || self.ambushes.awaits_kind(kind)
     }
 
-    /// Notes that a thread is at a place without a breakpoint. Returns for how long it is held there, if a fault strikes.
+    /// Notes that a thread is at a place without a breakpoint. Returns for how long it is held there, if a
+    /// fault strikes.
     pub fn reach(
         &mut self,
         program: &Program,
@@ -153,12 +157,12 @@ impl Places {
                 .or_insert((origin, seen));
         };
         let of_server = |(program, _): &(Rc<str>, String)| self.servers.contains(program);
-        self.others
-            .iter()
-            .filter(|(key, _)| of_server(key))
-            .for_each(|((_, place), it)| add(place.clone(), *it));
+        for ((_, place), it) in self.others.iter().filter(|(key, _)| of_server(key)) {
+            add(place.clone(), *it);
+        }
 
-        let (mut survey, is_whole) = (Survey::default(), self.depth() == Some(Depth::All));
+        let mut survey = Survey::default();
+        let is_whole = self.depth() == Some(Depth::All);
         for Known { image, seen, .. } in
             self.images.iter().filter(|it| !it.programs.is_disjoint(&self.servers))
         {

@@ -22,8 +22,8 @@ impl Places {
         subject: &str,
     ) -> Option<u64> {
         let callers = self.callers(program, tracee, call);
-        let names =
-            Vec::from_iter(callers.iter().rev().map(|(image, it, _)| self.images[*image].image.name_of(*it)));
+        let names: Vec<_> =
+            callers.iter().rev().map(|(image, it, _)| self.images[*image].image.name_of(*it)).collect();
 
         // Interpreted programs have no such functions.
         let name = if names.is_empty() { templates::of_subject(access, subject) } else { names.join("/") };
@@ -43,11 +43,14 @@ impl Places {
             let image = &self.images[image].image;
             format!(" in {} ({})", image.name_of(function), image.location(address))
         };
-        (&*program.path != PROGRAM)
-            .then(|| self.callers(program, tracee, call).into_iter().map(frame).collect())
+        if &*program.path == PROGRAM {
+            return None;
+        }
+        Some(self.callers(program, tracee, call).into_iter().map(frame).collect())
     }
 
-    /// Returns the innermost own functions on a stack, each with its image before it and the address of its call after it.
+    /// Returns the innermost own functions on a stack, each with its image before it and the address of its
+    /// call after it.
     fn callers(&self, program: &Program, tracee: Tracee, call: &SystemCall) -> Vec<(usize, usize, u64)> {
         let mut read = (0, Vec::new());
         let mut word = |address: u64| {

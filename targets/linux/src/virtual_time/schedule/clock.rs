@@ -11,10 +11,11 @@ use std::sync::atomic::Ordering::Relaxed;
 pub const SECOND: u64 = 1_000_000_000;
 /// The longest pause of a thread that polls or yields again and again.
 pub const LONGEST_IDLE_PAUSE: u64 = 128 * RESOLUTION;
-/// How far readings may take the clock ahead of the true time, in nanoseconds. Then the thread waits, and time passes. A message takes
-/// longer, so it does not seem to arrive before it was sent.
+/// How far readings may take the clock ahead of the true time, in nanoseconds. Then the thread waits, and
+/// time passes. A message takes longer, so it does not seem to arrive before it was sent.
 const LEAD: u64 = 64 * STEP;
-/// After so many readings of the processor's counter without a system call, each takes up to so many nanoseconds.
+/// After so many readings of the processor's counter without a system call, each takes up to so many
+/// nanoseconds.
 const EVEN_READINGS: u32 = 32;
 const JITTER: u64 = 256;
 
@@ -28,7 +29,8 @@ pub enum Clock {
 }
 
 impl Thread {
-    /// Returns how long it pauses after it has found nothing to do: longer each time, so that a loop lets time pass quickly.
+    /// Returns how long it pauses after it has found nothing to do: longer each time, so that a loop lets
+    /// time pass quickly.
     pub fn idle_pause(&mut self) -> u64 {
         self.idle_calls = self.idle_calls.saturating_add(1);
         (RESOLUTION << self.idle_calls.saturating_sub(8).min(16)).min(LONGEST_IDLE_PAUSE)
@@ -76,9 +78,11 @@ impl Scheduler {
         self.shown >= self.clocks.monotonic + LEAD
     }
 
-    /// Executes the instruction that reads the processor's counter, if a thread has stopped at one. Returns whether it has.
+    /// Executes the instruction that reads the processor's counter, if a thread has stopped at one. Returns
+    /// whether it has.
     pub fn read_counter(&mut self, thread: &mut Thread) -> bool {
-        // Libraries such as AWS-LC take random numbers from the jitter of many readings, and abort if there is none.
+        // Libraries such as AWS-LC take random numbers from the jitter of many readings, and abort if there
+        // is none.
         let has_jitter = self.profile.has_counter_jitter && thread.streak.counter_readings >= EVEN_READINGS;
         let time = 1 + if has_jitter { Rng::new(self.shown).below(JITTER) } else { 0 };
 
@@ -92,7 +96,8 @@ impl Scheduler {
 
     /// Writes the clocks into the process of a thread.
     pub fn show_clocks(&mut self, thread: &Thread) {
-        let (shown, clocks) = (self.shown, self.clocks);
+        let shown = self.shown;
+        let clocks = self.clocks;
         let Some(page) = &self.process(thread.leader).clocks else { return };
         let [monotonic, limit, wall_offset] = page.words();
         monotonic.store(shown, Relaxed);
@@ -100,7 +105,8 @@ impl Scheduler {
         wall_offset.store(clocks.wall_offset, Relaxed);
     }
 
-    /// Takes over the time that a thread has read last, so that no other thread or process reads an earlier one.
+    /// Takes over the time that a thread has read last, so that no other thread or process reads an earlier
+    /// one.
     pub fn collect_clock(&mut self, thread: &mut Thread) {
         // A program that writes into the page must not move the clock far.
         let latest = self.shown.max(self.clocks.monotonic + LEAD) + STEP;

@@ -1,6 +1,7 @@
 //! Copies of the descriptors that programs use, so that the supervisor finds out only once what each is.
 //!
-//! A copy keeps its file open. So it is dropped before the program closes its own, executes another program, or ends.
+//! A copy keeps its file open. So it is dropped before the program closes its own, executes another program,
+//! or ends.
 
 use super::thread::Process;
 use crate::disk::internal::{FileId, id_of};
@@ -118,7 +119,8 @@ impl Descriptors {
             has_peer |=
                 self.known.remove(&key).is_some_and(|it| matches!(it.kind, Kind::Pipe | Kind::Socket));
         }
-        // The other end must notice the close at once, although another thread may just have copied all our descriptors.
+        // The other end must notice the close at once, although another thread may just have copied all our
+        // descriptors.
         if has_peer {
             drop(LAUNCHES.write());
         }

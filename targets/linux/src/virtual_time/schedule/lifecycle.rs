@@ -12,13 +12,16 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 
 impl Scheduler {
-    /// Adds a new thread, and its process if it is the first one. `suspends` is whether its parent has called `vfork`.
+    /// Adds a new thread, and its process if it is the first one. `suspends` is whether its parent has called
+    /// `vfork`.
     pub fn add_thread(&mut self, tracee: Tracee, parent: Option<&Thread>, suspends: bool) {
         let status = tracee.file("status");
         let [leader, id] = ["Tgid:", "NSpid:"].map(|name| field(&status, name).parse().unwrap_or(tracee.0));
         let mut thread = Thread::new(tracee, Tracee(leader), id, self.order.new_priority());
         // A chain of processes that start each other must let time pass, too.
-        parent.iter().for_each(|parent| (thread.affinity, thread.stops) = (parent.affinity, parent.stops));
+        for parent in parent.iter() {
+            (thread.affinity, thread.stops) = (parent.affinity, parent.stops);
+        }
         thread.credentials = parent.map(|it| it.credentials.clone()).unwrap_or_default();
         self.threads.push(Box::new(thread));
         if leader != tracee.0 {
@@ -31,8 +34,11 @@ impl Scheduler {
         };
         let clocks = parent.and_then(|parent| self.process(parent.leader).clocks.clone());
         let mut program = parent.and_then(|parent| self.process(parent.leader).program.clone());
-        program.iter_mut().for_each(|program| program.parent = parent.map(|it| it.leader));
-        let (rng, suspends) = (Rng::new(self.seeds.bits()), parent.filter(|_| suspends).map(|it| it.tracee));
+        for program in program.iter_mut() {
+            program.parent = parent.map(|it| it.leader);
+        }
+        let rng = Rng::new(self.seeds.bits());
+        let suspends = parent.filter(|_| suspends).map(|it| it.tracee);
         self.processes.push(Process {
             leader: tracee,
             id,
@@ -47,7 +53,9 @@ impl Scheduler {
 
         for file in &mut self.signal_files {
             let is_inherited = parent.is_some_and(|parent| file.users.contains(&parent.leader));
-            file.users.extend(is_inherited.then_some(tracee));
+            if is_inherited {
+                file.users.push(tracee);
+            }
         }
     }
 
@@ -57,7 +65,9 @@ impl Scheduler {
         self.threads.retain(|other| other.leader != leader);
         self.leave_program(leader);
 
-        thread.credentials.ids.iter_mut().for_each(|[_, effective, saved]| *saved = *effective);
+        for [_, effective, saved] in thread.credentials.ids.iter_mut() {
+            *saved = *effective;
+        }
         thread.credentials.keeps_capabilities = false;
 
         let process = self.process(leader);
@@ -73,20 +83,25 @@ impl Scheduler {
     fn leave_program(&mut self, leader: Tracee) {
         self.descriptors.forget(0..=u32::MAX, Some(leader));
         self.timers.retain(|timer| !matches!(timer.id, TimerId::Posix(owner, _) if owner == leader));
-        self.signal_files.iter_mut().for_each(|file| file.users.retain(|user| *user != leader));
+        for file in self.signal_files.iter_mut() {
+            file.users.retain(|user| *user != leader);
+        }
         self.release(&[Resource::Lock, Resource::Ipc, Resource::Queue]);
         self.notice_futexes(leader);
 
         let process = self.processes.iter_mut().find(|process| process.leader == leader);
         let parent = process.and_then(|process| process.suspends.take());
-        self.threads.iter_mut().for_each(|thread| thread.is_ready |= Some(thread.tracee) == parent);
+        for thread in self.threads.iter_mut() {
+            thread.is_ready |= Some(thread.tracee) == parent;
+        }
     }
 
-    /// Wakes the waiters of the words that the kernel changes at the end of a thread: that of `join`, and those of robust mutexes.
+    /// Wakes the waiters of the words that the kernel changes at the end of a thread: that of `join`, and
+    /// those of robust mutexes.
     fn notice_futexes(&mut self, leader: Tracee) {
         for thread in &mut self.threads {
-            let (tracee, is_any_change) =
-                (thread.tracee, thread.leader == leader && !self.profile.aims_wakeups);
+            let tracee = thread.tracee;
+            let is_any_change = thread.leader == leader && !self.profile.aims_wakeups;
             let Some(wait) = thread.futex().filter(|wait| wait.is_shared || is_any_change) else { continue };
             let word = tracee.integer(wait.address).unwrap_or(0);
             if word != wait.expected && (word == 0 || word & libc::FUTEX_OWNER_DIED != 0 || is_any_change) {
@@ -117,7 +132,9 @@ impl Scheduler {
         let others: Vec<Tracee> = waiting.chain(running).filter(|tracee| *tracee != leader).collect();
 
         // A thread that exits with its process has set the status by then, and the signal does not change it.
-        running.iter().for_each(|tracee| tracee.resume(0));
+        for tracee in running.iter() {
+            tracee.resume(0);
+        }
         if running.is_none() || !others.is_empty() {
             leader.signal(libc::SIGKILL);
         }

@@ -30,7 +30,8 @@ pub struct Scheduler {
     pub timers: Vec<Timer>,
     pub signal_files: Vec<SignalFile>,
     pub clocks: Clocks,
-    /// What the monotonic clock has shown to the program last: a little more than the true value if readings have passed it.
+    /// What the monotonic clock has shown to the program last: a little more than the true value if readings
+    /// have passed it.
     pub shown: u64,
     pub order: Order,
     /// The results of `rdrand`, and the points at which spinning threads are stopped.
@@ -77,7 +78,9 @@ impl Scheduler {
     /// Takes all random bytes from `rng` from now on.
     pub fn reseed_bytes(&mut self, rng: &Rng) {
         (self.seeds, self.entropy) = (rng.split("bytes"), rng.split("entropy"));
-        self.processes.iter_mut().for_each(|process| process.rng = Rng::new(self.seeds.bits()));
+        for process in self.processes.iter_mut() {
+            process.rng = Rng::new(self.seeds.bits());
+        }
     }
 
     pub fn process(&mut self, leader: Tracee) -> &mut Process {

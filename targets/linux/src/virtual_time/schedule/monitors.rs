@@ -1,7 +1,8 @@
 //! Lets the monitor of Go's runtime sleep while it has nothing to do.
 //!
-//! It wakes every 20 µs after any work, to take the processor from a thread that blocks. That would be two of five stops of a
-//! server. So while all other threads are idle, it sleeps as long as it does by itself when it has found nothing for a while.
+//! It wakes every 20 µs after any work, to take the processor from a thread that blocks. That would be two of
+//! five stops of a server. So while all other threads are idle, it sleeps as long as it does by itself when
+//! it has found nothing for a while.
 
 use super::Scheduler;
 use super::thread::{Thread, Waiting};
@@ -11,7 +12,8 @@ const SHORTEST: u64 = 20_000;
 const LONGEST: u64 = 10_000_000;
 
 impl Thread {
-    /// Returns whether it runs at this instant, or waits in one of the two ways in which the runtime waits for work.
+    /// Returns whether it runs at this instant, or waits in one of the two ways in which the runtime waits
+    /// for work.
     fn needs_no_monitor(&self) -> bool {
         const WAIT: i32 = libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG;
         let call = self.call.as_ref().filter(|_| self.waiting.is_some());
@@ -22,7 +24,8 @@ impl Thread {
 }
 
 impl Scheduler {
-    /// Returns how a thread waits that has called `nanosleep` itself, for this time. The C library uses another call.
+    /// Returns how a thread waits that has called `nanosleep` itself, for this time. The C library uses
+    /// another call.
     pub fn doze(&mut self, thread: &mut Thread, time: u64) -> Waiting {
         let has_others = self.threads_of(thread.leader).next().is_some();
         let is_monitor = self.profile.lets_monitors_doze && time == SHORTEST && has_others;

@@ -7,7 +7,8 @@ use history::Rng;
 /// At one of so many calls that other threads can notice, the thread gets another priority.
 const CALLS_PER_CHANGE: u64 = 100;
 
-/// How often threads are delayed, and for how long: all powers of two from the resolution on are equally likely.
+/// How often threads are delayed, and for how long: all powers of two from the resolution on are equally
+/// likely.
 #[derive(Debug, Clone, Copy)]
 pub struct Delays {
     calls_per_delay: u64,
@@ -21,8 +22,9 @@ impl Delays {
     pub const HARSH: Delays = Delays { calls_per_delay: 20, doublings: 13 };
 }
 
-/// With `delays`, the ready thread with the highest priority runs, and priorities change at a few points, as in PCT (Burckhardt
-/// and others, 2010). So a thread can fall far behind the others. Without them, a random thread runs until it waits.
+/// With `delays`, the ready thread with the highest priority runs, and priorities change at a few points, as
+/// in PCT (Burckhardt and others, 2010). So a thread can fall far behind the others. Without them, a random
+/// thread runs until it waits.
 #[derive(Debug)]
 pub struct Order {
     pub rng: Rng,
@@ -42,7 +44,8 @@ pub enum Interruption {
 }
 
 impl Order {
-    /// Pauses the thread that makes one of the next calls. So busy threads are chosen, at any step of their work.
+    /// Pauses the thread that makes one of the next calls. So busy threads are chosen, at any step of their
+    /// work.
     pub fn pause_soon(&mut self) {
         const CANDIDATE_CALLS: u64 = 16;
         self.pause_in = Some(self.rng.below(CANDIDATE_CALLS));
@@ -81,9 +84,9 @@ impl Order {
         if self.rng.below(CALLS_PER_CHANGE) == 0 {
             thread.priority = self.rng.bits();
         }
-        others
-            .iter()
-            .any(|other| other.can_run() && other.priority > thread.priority)
-            .then_some(Interruption::Yield)
+        if !others.iter().any(|other| other.can_run() && other.priority > thread.priority) {
+            return None;
+        }
+        Some(Interruption::Yield)
     }
 }

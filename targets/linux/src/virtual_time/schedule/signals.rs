@@ -1,4 +1,5 @@
-//! Signals are the kernel's. When one may have arrived, each thread that waits in the supervisor looks whether it is due.
+//! Signals are the kernel's. When one may have arrived, each thread that waits in the supervisor looks
+//! whether it is due.
 
 use super::Scheduler;
 use super::thread::Thread;
@@ -9,8 +10,8 @@ use crate::virtual_time::trace::tracee::{SignalInfo, Stop, Tracee, field};
 /// The signals that do nothing unless they have a handler.
 const HARMLESS: u64 = bit(libc::SIGCHLD) | bit(libc::SIGURG) | bit(libc::SIGWINCH) | bit(libc::SIGCONT);
 
-/// A descriptor of signalfd(2), which has a token while one of its signals is pending. The kernel's own is ready only for the
-/// process with the signal, so the supervisor could not watch it.
+/// A descriptor of signalfd(2), which has a token while one of its signals is pending. The kernel's own is
+/// ready only for the process with the signal, so the supervisor could not watch it.
 #[derive(Debug)]
 pub struct SignalFile {
     /// The first threads of the processes that have it.
@@ -39,7 +40,8 @@ pub fn pending(tracee: Tracee) -> u64 {
 }
 
 impl Thread {
-    /// Returns whether a signal ends its wait. `mask` is the address of the signals that its call blocks, or null for its usual ones.
+    /// Returns whether a signal ends its wait. `mask` is the address of the signals that its call blocks, or
+    /// null for its usual ones.
     pub fn is_interrupted(&mut self, mask: u64) -> bool {
         // A call with a mask of its own may unblock a signal that has been pending for long.
         if !std::mem::take(&mut self.may_have_signal) && mask == 0 {
@@ -47,7 +49,7 @@ impl Thread {
         }
         let mut due = pending(self.tracee);
         if due != 0 {
-            let own = (mask != 0).then(|| self.tracee.words(mask)).flatten();
+            let own = if mask != 0 { self.tracee.words(mask) } else { None };
             due &= !own.map_or_else(|| self.tracee.blocked_signals(), |[blocked]| blocked);
         }
         if due == 0 {
@@ -65,14 +67,14 @@ impl Thread {
 impl Scheduler {
     /// Records that a signal was sent to the process of this first thread, or with `None` to any.
     pub fn record_signal(&mut self, recipient: Option<Tracee>) {
-        let recipient = recipient.filter(|_| self.profile.aims_wakeups);
+        let recipient = if self.profile.aims_wakeups { recipient } else { None };
         let leaders = self.processes.iter().map(|process| process.leader);
         self.signalled
             .extend(leaders.filter(|leader| recipient.is_none_or(|recipient| recipient == *leader)));
     }
 
-    /// Corrects the details of a signal that a process takes: the overruns of its timer, and the real times of a child. Returns
-    /// whether there was something to correct.
+    /// Corrects the details of a signal that a process takes: the overruns of its timer, and the real times
+    /// of a child. Returns whether there was something to correct.
     pub fn complete_info(&self, leader: Tracee, info: &mut SignalInfo) -> bool {
         let [signal, _, code, _, sender, ..] = *info;
         match self.find_timer(TimerId::Posix(leader, sender)) {
@@ -99,8 +101,8 @@ impl Scheduler {
         }
     }
 
-    /// Ends, stops and continues the processes that were told to, and lets each thread that waits look for its signals. Returns
-    /// whether there was anything to announce.
+    /// Ends, stops and continues the processes that were told to, and lets each thread that waits look for
+    /// its signals. Returns whether there was anything to announce.
     pub fn announce_signals(&mut self) -> bool {
         let has_any = !self.signalled.is_empty();
         // Each of these changes sends a further signal to a parent.
@@ -127,7 +129,9 @@ impl Scheduler {
 
         for thread in self.threads.iter_mut().filter(|thread| thread.leader == leader) {
             let files = self.signal_files.iter_mut().filter(|file| file.users.contains(&leader));
-            files.for_each(|file| file.show(pending(thread.tracee)));
+            for file in files {
+                file.show(pending(thread.tracee));
+            }
 
             // Linux gives a signal for a process to its first thread if it can, and Python relies on that.
             thread.is_urgent = thread.tracee == leader && self.profile.prefers_first_thread;
@@ -138,7 +142,7 @@ impl Scheduler {
 
     /// Stops the waiting threads of a process for which a stop is pending or has begun.
     pub fn stop_process(&mut self, leader: Tracee) {
-        let suspended = Vec::from_iter(self.processes.iter().filter_map(|process| process.suspends));
+        let suspended: Vec<_> = self.processes.iter().filter_map(|process| process.suspends).collect();
         // The parent is told only when each thread has passed through the kernel's stop.
         for thread in self.threads_of(leader) {
             match thread.call {
@@ -154,7 +158,9 @@ impl Scheduler {
     fn continue_process(&mut self, leader: Tracee) {
         for thread in self.threads_of(leader) {
             // The kernel has planned a further stop for the tracer, which would interrupt the call.
-            thread.call.iter().for_each(|call| call.enter_again());
+            for call in thread.call.iter() {
+                call.enter_again();
+            }
             thread.is_stopped = false;
         }
         self.record_signal(None);

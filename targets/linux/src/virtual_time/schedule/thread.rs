@@ -98,8 +98,8 @@ pub struct Streak {
     pub counter_readings: u32,
 }
 
-/// What a call waits for, apart from its deadline and from signals, with all that it must remember until then. Its handler gets
-/// this back whenever the thread becomes ready.
+/// What a call waits for, apart from its deadline and from signals, with all that it must remember until
+/// then. Its handler gets this back whenever the thread becomes ready.
 #[derive(Debug)]
 pub enum Waiting {
     Sleep,
@@ -156,7 +156,8 @@ pub struct FutexWait {
     pub address: u64,
     pub expected: u32,
     pub bits: u32,
-    /// Whether other processes may wake it, and then the file and the offset of its word once these were needed.
+    /// Whether other processes may wake it, and then the file and the offset of its word once these were
+    /// needed.
     pub is_shared: bool,
     pub place: OnceCell<Option<(u64, u64)>>,
     pub is_woken: bool,
@@ -215,7 +216,9 @@ impl Thread {
     }
 
     pub fn wake_from_futex(&mut self) {
-        self.futex().into_iter().for_each(|wait| wait.is_woken = true);
+        for wait in self.futex() {
+            wait.is_woken = true;
+        }
         self.is_ready = true;
     }
 }

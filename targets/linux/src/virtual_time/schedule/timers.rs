@@ -11,7 +11,8 @@ use crate::virtual_time::{NEVER, RESOLUTION};
 pub struct Timer {
     pub id: TimerId,
     pub effect: Effect,
-    /// The expirations that a timerfd has not reported yet, or those for which a POSIX timer has sent no signal of their own.
+    /// The expirations that a timerfd has not reported yet, or those for which a POSIX timer has sent no
+    /// signal of their own.
     pub count: u64,
     clock: Clock,
     /// When it expires, in processor time or on the monotonic clock, and when it fires, which is rounded.
@@ -61,7 +62,8 @@ impl Timer {
 
     /// Moves it to its next expiration after `now`. Returns how many have passed.
     fn advance(&mut self, now: u64) -> u64 {
-        let (expiry, interval) = (self.expiry.unwrap_or(0), i128::from(self.interval));
+        let expiry = self.expiry.unwrap_or(0);
+        let interval = i128::from(self.interval);
         let rounding = (i128::from(self.fires) - expiry).min((RESOLUTION * 3 / 2).into());
         let count = (i128::from(now) - expiry - rounding).checked_div(interval).unwrap_or(0) + 1;
         self.expiry = (interval > 0).then_some(expiry + count * interval);
@@ -113,7 +115,8 @@ impl Timer {
 impl Scheduler {
     /// Fires the timers that are due. Returns whether there was one.
     pub fn fire_timers(&mut self) -> bool {
-        let (mut timers, mut has_fired) = (std::mem::take(&mut self.timers), false);
+        let mut timers = std::mem::take(&mut self.timers);
+        let mut has_fired = false;
         timers.retain_mut(|timer| {
             let now = if timer.counts_work() {
                 self.time_of(timer.clock, None).unwrap_or(0)
@@ -125,7 +128,9 @@ impl Scheduler {
             }
 
             let count = timer.advance(now);
-            timer.fire(count).into_iter().for_each(|leader| self.record_signal(Some(leader)));
+            for leader in timer.fire(count) {
+                self.record_signal(Some(leader));
+            }
             has_fired = true;
             !matches!(&timer.effect, Effect::Token(channel) if channel.is_abandoned())
         });
@@ -163,7 +168,7 @@ impl Scheduler {
             (true, _) => 0,
             (false, _) => self.now_of(timer, running).into(),
         };
-        let expiry = (value > 0).then_some(origin + i128::from(value));
+        let expiry = if value > 0 { Some(origin + i128::from(value)) } else { None };
         let mut fires = expiry.map_or(NEVER, clamped);
         if !timer.counts_work() {
             fires = self.until(fires, Clock::Monotonic).max(self.clocks.monotonic + 1);

@@ -42,7 +42,8 @@ enum Kind {
     },
 }
 
-/// Returns the path by which this process reaches an absolute path of a machine with this root. It must not pass through links.
+/// Returns the path by which this process reaches an absolute path of a machine with this root. It must not
+/// pass through links.
 pub fn below(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
 }
@@ -87,13 +88,17 @@ impl Archive {
             let mut names =
                 fs::read_dir(outside)?.map(|it| Ok(it?.file_name())).collect::<io::Result<Vec<_>>>()?;
             names.sort();
-            names.iter().try_for_each(|name| self.add(root, &path.join(name)))?;
+            for name in names.iter() {
+                self.add(root, &path.join(name))?;
+            }
         }
         Ok(())
     }
 
     fn read(&mut self, file: &File, length: u64) -> io::Result<Kind> {
-        let (mut buffer, zeros, mut chunks) = (vec![0; CHUNK], vec![0; CHUNK], Vec::new());
+        let mut buffer = vec![0; CHUNK];
+        let zeros = vec![0; CHUNK];
+        let mut chunks = Vec::new();
         for offset in (0..length).step_by(CHUNK) {
             let chunk = &mut buffer[..CHUNK.min((length - offset) as usize)];
             file.read_exact_at(chunk, offset)?;
@@ -108,7 +113,8 @@ impl Archive {
         Ok(Kind::File { length, chunks })
     }
 
-    /// Writes everything to the machine with this root. Files that exist keep their inodes, because some are mounted.
+    /// Writes everything to the machine with this root. Files that exist keep their inodes, because some are
+    /// mounted.
     pub fn unpack(&self, root: &Path) -> io::Result<()> {
         for entry in &self.entries {
             let path = below(root, &entry.path);
@@ -119,9 +125,9 @@ impl Archive {
                 Kind::File { length, chunks } => {
                     let file =
                         if entry.is_still_in(root) { File::create(path) } else { File::create_new(path) }?;
-                    chunks
-                        .iter()
-                        .try_for_each(|(at, data)| file.write_all_at(&self.data[data.clone()], *at))?;
+                    for (at, data) in chunks.iter() {
+                        file.write_all_at(&self.data[data.clone()], *at)?;
+                    }
                     file.set_len(*length)?;
                     file.set_modified(entry.modified)?;
                     file.set_permissions(Permissions::from_mode(entry.mode))?;
@@ -131,7 +137,9 @@ impl Archive {
 
         // A directory may be read-only.
         let mut directories = self.entries.iter().rev().filter(|it| matches!(it.kind, Kind::Directory));
-        directories
-            .try_for_each(|it| fs::set_permissions(below(root, &it.path), Permissions::from_mode(it.mode)))
+        for it in directories {
+            fs::set_permissions(below(root, &it.path), Permissions::from_mode(it.mode))?;
+        }
+        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! The file in which the runs of one sweep or shrink keep the records of setups for each other.
 //!
-//! It only grows. Each record has a head of three numbers, then JSON, then the data of its files. The head is written last, so
-//! readers need no lock, and a writer may be killed.
+//! It only grows. Each record has a head of three numbers, then JSON, then the data of its files. The head is
+//! written last, so readers need no lock, and a writer may be killed.
 #![expect(unsafe_code, reason = "fcntl(2) with F_OFD_SETLK")]
 
 use super::record::Record;
@@ -42,7 +42,7 @@ impl Cache {
             let text = begin + HEAD as u64;
             let head = self.read(begin, text)?;
             let [key, data, end] = [0, 1, 2].map(|place| u64::from_ne_bytes(head.as_chunks().0[place]));
-            (text < data && data <= end).then_some(Place { key, text, data, end })
+            if text < data && data <= end { Some(Place { key, text, data, end }) } else { None }
         };
         std::iter::successors(at(0), move |last| at(last.end))
     }
@@ -59,9 +59,11 @@ impl Cache {
         })
     }
 
-    /// Returns whether another run is making the first record with this key. If not, others wait for this one until it is dropped.
+    /// Returns whether another run is making the first record with this key. If not, others wait for this one
+    /// until it is dropped.
     pub fn must_wait_for(&self, key: u64) -> bool {
-        let (l_type, l_start) = (libc::F_WRLCK as i16, (key >> 2) as i64);
+        let l_type = libc::F_WRLCK as i16;
+        let l_start = (key >> 2) as i64;
         let lock = libc::flock { l_type, l_whence: 0, l_start, l_len: 1, l_pid: 0 };
         // SAFETY: the struct is live.
         let is_refused = || unsafe { libc::fcntl(self.0.as_raw_fd(), libc::F_OFD_SETLK, &lock) } < 0;
@@ -84,8 +86,8 @@ impl Cache {
         }
 
         let begin = self.places().last().map_or(0, |last| last.end);
-        let (middle, variants) =
-            (begin + (HEAD + text.len()) as u64, self.places().filter(|it| it.key == key));
+        let middle = begin + (HEAD + text.len()) as u64;
+        let variants = self.places().filter(|it| it.key == key);
         if begin > LARGEST || variants.count() >= MOST_VARIANTS {
             return Ok(());
         }

@@ -140,7 +140,8 @@ impl Footprint {
 
     /// Follows a path as the kernel does. A link at its end counts as used, and so does its target.
     fn walk(&mut self, root: &Path, path: &Path, usage: Use, links: u32) -> bool {
-        let (mut parts, mut reached) = (path.components(), PathBuf::new());
+        let mut parts = path.components();
+        let mut reached = PathBuf::new();
         while let Some(part) = parts.next() {
             match part {
                 Component::ParentDir => _ = reached.pop(),
@@ -185,7 +186,9 @@ impl Footprint {
             Some(kind) if kind.is_dir() => _ = self.directories.insert(path.to_owned()),
             _ => {}
         }
-        self.changed.extend(changes.then(|| path.to_owned()));
+        if changes {
+            self.changed.insert(path.to_owned());
+        }
 
         if path.starts_with(&self.own) || path.starts_with(HOME) {
             true
@@ -206,7 +209,7 @@ impl Footprint {
 
 /// Returns whether a path below `/proc` may be used. Its links are not followed.
 fn admits_in_proc(path: &Path, usage: Use) -> bool {
-    let parts = Vec::from_iter(path.iter().map(|part| part.to_str().unwrap_or_default()));
+    let parts: Vec<_> = path.iter().map(|part| part.to_str().unwrap_or_default()).collect();
     match parts[..] {
         [.., "fd", number] => usage == Use::Read || ["1", "2"].contains(&number),
         [_, "fd" | "cwd" | "root", _, ..] => false,

@@ -47,7 +47,8 @@ impl Input {
 }
 
 fn state(root: &Path, path: &Path, was_listed: bool) -> Option<u64> {
-    /// A file may be written anew in each run, so its contents count unless it is installed or longer than this.
+    /// A file may be written anew in each run, so its contents count unless it is installed or longer than
+    /// this.
     const LONGEST: u64 = 1 << 20;
 
     let outside = below(root, path);

@@ -1,4 +1,5 @@
-//! What programs see of files in place of what differs between runs: their times, their numbers, and the order of their names.
+//! What programs see of files in place of what differs between runs: their times, their numbers, and the
+//! order of their names.
 
 use crate::clock::read_host;
 use crate::disk::internal::{Change, FileId, id_of};
@@ -14,9 +15,11 @@ const OLD_ACCESS: i64 = 24 * 3600 * SECOND;
 #[derive(Debug)]
 pub struct Appearances {
     files: BTreeMap<FileId, Appearance>,
-    /// The number that each device shows, and the last one that it has given to a file. Both count in the order of first sight.
+    /// The number that each device shows, and the last one that it has given to a file. Both count in the
+    /// order of first sight.
     devices: BTreeMap<u64, FileId>,
-    /// The real time of day at the beginning, in nanoseconds. Files with later times have got them in this run.
+    /// The real time of day at the beginning, in nanoseconds. Files with later times have got them in this
+    /// run.
     begun: i64,
     /// The virtual time of day of directories and the like that no program has changed.
     first_time: Option<i64>,

@@ -1,5 +1,5 @@
-//! Copies assertions as programs write them. Some libraries empty their file at each start, and a program may delete it. The lines
-//! also have no time, and the clock of a node may be wrong.
+//! Copies assertions as programs write them. Some libraries empty their file at each start, and a program may
+//! delete it. The lines also have no time, and the clock of a node may be wrong.
 
 use crate::disk::internal::{FileId, Place, id_of};
 use crate::virtual_time::place_data::{ASSERTIONS_FOLDER, AssertionTimes};
@@ -75,14 +75,13 @@ impl Assertions {
         copy.open.insert(process, (text, now));
     }
 
-    /// Writes each copy beside its file, and returns the times of their lines. Containers have other paths for the folders, so these
-    /// are found by their ids.
+    /// Writes each copy beside its file, and returns the times of their lines. Containers have other paths
+    /// for the folders, so these are found by their ids.
     pub fn save(&mut self, run: &Path) -> std::io::Result<AssertionTimes> {
         let nodes = fs::read_dir(run.join("nodes")).into_iter().flatten().flatten();
         let folders = nodes.map(|node| Path::new("nodes").join(node.file_name()).join(ASSERTIONS_FOLDER));
-        let folders = BTreeMap::from_iter(
-            folders.filter_map(|it| Some((id_of(&run.join(&it).symlink_metadata().ok()?), it))),
-        );
+        let folders: BTreeMap<_, _> =
+            folders.filter_map(|it| Some((id_of(&run.join(&it).symlink_metadata().ok()?), it))).collect();
 
         let mut all = AssertionTimes::new();
         for (number, mut copy) in std::mem::take(&mut self.copies).into_iter().enumerate() {

@@ -58,8 +58,8 @@ impl CrashPoints {
         self.awaited = points.into_iter().map(|point| (point.clone(), count(&point))).collect();
     }
 
-    /// Counts a call of a machine. `subject` returns its file or receiver, or `None` if it does not count. Returns whether the call
-    /// is a crash point.
+    /// Counts a call of a machine. `subject` returns its file or receiver, or `None` if it does not count.
+    /// Returns whether the call is a crash point.
     pub fn reach(&mut self, host: Host, access: Access, subject: impl FnOnce() -> Option<String>) -> bool {
         let is_awaited = host != CONTROLLER && self.awaited.iter().any(|(point, _)| point.access == access);
         let Some(subject) = is_awaited.then(subject).flatten() else { return false };

@@ -1,4 +1,5 @@
-//! The files of a world. They are the kernel's; this keeps their virtual times, and the disks that can lose them.
+//! The files of a world. They are the kernel's; this keeps their virtual times, and the disks that can lose
+//! them.
 
 use super::appearances::{Appearance, Appearances};
 use super::outside::OutsideFiles;
@@ -108,11 +109,18 @@ impl Files {
         found.map_or(Ok(()), |(path, disk)| disk.map(file, &path))
     }
 
-    /// Returns the machine with the disk that a sync of this one concerns: that of a file, or with `None` its own.
+    /// Returns the machine with the disk that a sync of this one concerns: that of a file, or with `None` its
+    /// own.
     fn synced(&mut self, host: Host, file: Option<FileId>) -> Option<Host> {
         match file {
             Some(file) => self.disk_of(file).map(|(owner, _)| owner),
-            None => self.disks.contains_key(&host).then_some(host),
+            None => {
+                if self.disks.contains_key(&host) {
+                    Some(host)
+                } else {
+                    None
+                }
+            }
         }
     }
 
@@ -153,7 +161,8 @@ impl Files {
         self.disks.iter_mut().find(|(_, disk)| disk.has(file)).map(|(host, disk)| (*host, disk))
     }
 
-    /// Returns the disk that has a file, if it is that of this machine. Faults of a disk affect only its own machine.
+    /// Returns the disk that has a file, if it is that of this machine. Faults of a disk affect only its own
+    /// machine.
     pub fn own_disk(&mut self, host: Host, file: FileId) -> Option<&mut Mirror> {
         self.disks.get_mut(&host).filter(|disk| disk.has(file))
     }

@@ -1,4 +1,5 @@
-//! What outlasts the programs that change files: disks that can lose data, the virtual times of files, and crash points.
+//! What outlasts the programs that change files: disks that can lose data, the virtual times of files, and
+//! crash points.
 
 mod appearances;
 mod assertions;

@@ -39,7 +39,8 @@ fn the_random_numbers_of_the_processor_come_from_the_seed() {
     }
 }
 
-/// Returns a program that waits in this loop for a thread which sleeps, and then prints what depends on where it was stopped.
+/// Returns a program that waits in this loop for a thread which sleeps, and then prints what depends on where
+/// it was stopped.
 fn waiting_in(the_loop: &str) -> String {
     r#"static atomic_int flag, lock = 1; static volatile long mark, seen;
     static void *other(void *unused) { usleep(300); seen = mark; flag = 1; lock = 0; return 0; }
@@ -105,7 +106,7 @@ fn absent_and_undecided_calls_are_named() {
         "",
         [1],
     );
-    let named = Vec::from_iter(ending.differences.iter().map(|text| text.split([',']).next().unwrap()));
+    let named: Vec<_> = ending.differences.iter().map(|text| text.split([',']).next().unwrap()).collect();
     let expected =
         ["999 is not simulated", "io_uring_setup is absent from the simulator", "keyctl is not simulated"];
     assert_eq!(named, expected.map(|text| format!("the system call {text}")));

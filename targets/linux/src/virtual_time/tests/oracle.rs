@@ -41,7 +41,8 @@ fn in_world(file: &str, argument: &str, seed: u64) -> String {
     };
     let command = [PYTHON, "-uB", &format!("{PROJECT}/{file}"), argument].map(Into::into).to_vec();
 
-    let (mut world, mut output) = (World::start(layout, command, Rng::new(seed)).unwrap(), Output::default());
+    let mut world = World::start(layout, command, Rng::new(seed)).unwrap();
+    let mut output = Output::default();
     let end = loop {
         match world.advance(&mut output) {
             Ok(None) if world.elapsed().as_secs() < 60 => {}
@@ -77,7 +78,7 @@ fn each_handled_call_behaves_as_that_of_the_kernel() {
         ["sockets.py", "files.py", "file_times.py", "times.py", "signals.py", "waiting.py", "processes.py"];
     let reached = std::thread::scope(|scope| {
         let tests = files.map(|file| scope.spawn(|| compare(file, "", 20)));
-        BTreeSet::from_iter(tests.into_iter().flat_map(|test| test.join().unwrap()))
+        tests.into_iter().flat_map(|test| test.join().unwrap()).collect::<BTreeSet<_>>()
     });
 
     // The tests of images compare the calls of containers with an engine.

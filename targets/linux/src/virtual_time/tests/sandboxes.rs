@@ -27,7 +27,8 @@ pub fn run_command(seed: u64, command: &[&str], data: &std::path::Path) -> Endin
     let command = command.iter().map(Into::into).collect();
     let mut supervisor = Supervisor::new().unwrap();
     let program = Program { command, data: data.to_owned(), pid: 300, ..Program::default() };
-    let (mut sandbox, mut output) = (supervisor.spawn(&program, &Rng::new(seed)).unwrap(), Output::default());
+    let mut sandbox = supervisor.spawn(&program, &Rng::new(seed)).unwrap();
+    let mut output = Output::default();
     let mut clocks = Clocks { monotonic: SECOND, wall_offset: 1_000_000 * SECOND };
     while let State::Waiting(until) = sandbox.run(clocks, &mut output).unwrap() {
         assert!(until < 100_000 * SECOND, "it waits for ever: {}", String::from_utf8_lossy(&output.errors));

@@ -22,15 +22,14 @@ fn meaning(row: &Row) -> String {
 
 #[test]
 fn the_generated_page_of_system_calls_is_current() {
-    let rows = BTreeSet::from_iter(
-        ROWS.iter().filter(|row| !row.name.is_empty()).map(|row| (meaning(row), row.name)),
-    );
+    let rows: BTreeSet<_> =
+        ROWS.iter().filter(|row| !row.name.is_empty()).map(|row| (meaning(row), row.name)).collect();
     let page = std::fs::read_to_string(PAGE).unwrap();
 
     let mut expected =
         format!("{}{HEADING}\n| What happens | Calls |\n|---|---|\n", page.split(HEADING).next().unwrap());
     for group in Vec::from_iter(rows).chunk_by(|one, other| one.0 == other.0) {
-        let names = Vec::from_iter(group.iter().map(|(_, name)| format!("`{name}`")));
+        let names: Vec<_> = group.iter().map(|(_, name)| format!("`{name}`")).collect();
         expected += &format!("| {} | {} |\n", group[0].0, names.join(" "));
     }
 
@@ -47,8 +46,8 @@ fn each_row_has_the_number_that_the_headers_of_linux_give_it() {
         .output()
         .unwrap();
     let macros = String::from_utf8(macros.stdout).unwrap();
-    let calls =
-        Vec::from_iter(macros.lines().filter_map(|line| line.strip_prefix("#define __NR_")?.split_once(' ')));
+    let calls: Vec<_> =
+        macros.lines().filter_map(|line| line.strip_prefix("#define __NR_")?.split_once(' ')).collect();
 
     // The headers may be newer than the table.
     let known = calls

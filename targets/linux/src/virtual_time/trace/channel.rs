@@ -1,6 +1,7 @@
 //! A descriptor of a program behind which the supervisor stands: one end of a pair of Unix sockets.
 //!
-//! So the kernel does `read`, `write`, `epoll`, `dup` and `fork` for it, and reports when its last copy is closed.
+//! So the kernel does `read`, `write`, `epoll`, `dup` and `fork` for it, and reports when its last copy is
+//! closed.
 #![expect(unsafe_code, reason = "send(2), recv(2), setsockopt(2)")]
 
 use super::system_call::SystemCall;
@@ -14,7 +15,8 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::rc::{Rc, Weak};
 
-/// The size of the buffer in each direction: the usual default, which the settings of this machine must not change.
+/// The size of the buffer in each direction: the usual default, which the settings of this machine must not
+/// change.
 const BUFFER: usize = 212_992;
 /// A Unix socket is not writable while it has used more than a quarter of its buffer.
 static FILLER: [u8; BUFFER / 4] = [0; BUFFER / 4];
@@ -81,8 +83,9 @@ pub fn set_buffer(socket: &impl AsRawFd, size: usize) {
 }
 
 impl Channel {
-    /// Executes a call of a thread as one that opens a channel, with `SOCK_NONBLOCK` and `SOCK_CLOEXEC` as `flags`. Returns it with
-    /// its number in the program, or the error number for the program. The outer error is one of the supervisor.
+    /// Executes a call of a thread as one that opens a channel, with `SOCK_NONBLOCK` and `SOCK_CLOEXEC` as
+    /// `flags`. Returns it with its number in the program, or the error number for the program. The outer
+    /// error is one of the supervisor.
     pub fn open(
         tracee: Tracee,
         process: &Rc<OwnedFd>,
@@ -95,12 +98,14 @@ impl Channel {
         }
 
         let [kept, taken] = [0, 4].map(|offset| tracee.integer(SCRATCH + offset).unwrap_or_default() as i32);
-        let (of_program, end) = (File::from(borrow(process, kept)?), borrow(process, taken)?);
+        let of_program = File::from(borrow(process, kept)?);
+        let end = borrow(process, taken)?;
         call.substitute(libc::SYS_close, &[taken as u64]);
 
         set_buffer(&of_program, BUFFER);
         set_buffer(&end, BUFFER);
-        let (inode, holder) = (of_program.metadata()?.ino(), (Rc::downgrade(process), kept));
+        let inode = of_program.metadata()?.ino();
+        let holder = (Rc::downgrade(process), kept);
         Ok(Ok((
             Channel {
                 end: Some(end.into()),
@@ -125,10 +130,14 @@ impl Channel {
         self.holder = (Rc::downgrade(process), number);
     }
 
-    /// Returns a copy of the program's end, if it is still where it was. A copy that is kept would hide that it is closed.
+    /// Returns a copy of the program's end, if it is still where it was. A copy that is kept would hide that
+    /// it is closed.
     pub fn of_program(&self) -> Option<File> {
         let file = File::from(borrow(&*self.holder.0.upgrade()?, self.holder.1).ok()?);
-        file.metadata().is_ok_and(|metadata| metadata.ino() == self.inode).then_some(file)
+        if !file.metadata().is_ok_and(|metadata| metadata.ino() == self.inode) {
+            return None;
+        }
+        Some(file)
     }
 
     /// Passes on as many bytes as fit. Returns how many are gone, which are all if the program reads no more.
@@ -171,7 +180,8 @@ impl Channel {
         let _closed = self.end.as_ref().map(|end| end.shutdown(Shutdown::Read));
     }
 
-    /// Returns whether `POLLHUP` means that the program has closed its end. The end of both directions looks the same.
+    /// Returns whether `POLLHUP` means that the program has closed its end. The end of both directions looks
+    /// the same.
     pub fn reports_close(&self) -> bool {
         !(self.has_ended_stream && self.has_ended_writes)
     }

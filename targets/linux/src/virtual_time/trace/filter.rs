@@ -12,7 +12,8 @@ const NATIVE: u32 = 0xc000_003e;
 const ALLOW: sock_filter = statement(BPF_RET, libc::SECCOMP_RET_ALLOW);
 const STOP: sock_filter = statement(BPF_RET, libc::SECCOMP_RET_TRACE);
 
-/// When a call stops. The first field of a variant is the place of an argument, of which the lower half counts.
+/// When a call stops. The first field of a variant is the place of an argument, of which the lower half
+/// counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stops {
     Never,
@@ -38,7 +39,8 @@ fn only_if(test: u32, value: u32) -> sock_filter {
     sock_filter { jf: 1, ..statement(BPF_JMP | test, value) }
 }
 
-/// Returns the filter with one rule for each number, from 0 on. The last rule also holds for all larger numbers.
+/// Returns the filter with one rule for each number, from 0 on. The last rule also holds for all larger
+/// numbers.
 pub fn compile(rules: impl Iterator<Item = Stops>) -> Vec<sock_filter> {
     let mut ranges: Vec<(u32, Stops)> = (0..).zip(rules).collect();
     ranges.dedup_by_key(|(_, rule)| *rule);

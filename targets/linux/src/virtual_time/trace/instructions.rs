@@ -1,7 +1,9 @@
-//! The instructions with results that differ from run to run: `rdtsc`, `rdrand`, `rdseed`, and `cpuid` with the processor's id.
+//! The instructions with results that differ from run to run: `rdtsc`, `rdrand`, `rdseed`, and `cpuid` with
+//! the processor's id.
 //!
-//! The kernel lets `rdtsc` fault. The others are replaced with breakpoints when their code is mapped. Letting `cpuid` fault could
-//! hide them, but only some processors allow that, and in a virtual machine it makes each stop several times as slow.
+//! The kernel lets `rdtsc` fault. The others are replaced with breakpoints when their code is mapped. Letting
+//! `cpuid` fault could hide them, but only some processors allow that, and in a virtual machine it makes each
+//! stop several times as slow.
 #![expect(unsafe_code, reason = "memchr(3), cpuid")]
 
 use super::tracee::{Mapping, Registers, Tracee};
@@ -14,8 +16,8 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::{Mutex, PoisonError};
 
 const BREAKPOINT: u8 = 0xcc;
-/// What follows a breakpoint of ours. These bytes begin no instruction. The second is followed by a byte with the number of the
-/// register and its size, and then by `nop`s.
+/// What follows a breakpoint of ours. These bytes begin no instruction. The second is followed by a byte with
+/// the number of the register and its size, and then by `nop`s.
 const IDENTITY: u8 = 0x06;
 const RANDOM: u8 = 0x07;
 const NOP: u8 = 0x90;
@@ -42,7 +44,9 @@ pub fn prepare_program(tracee: Tracee) {
         let by_path = File::open(format!("/proc/{}/root{path}", tracee.0));
         // Only the program itself can be without a name.
         let file = by_path.or_else(|_| File::open(format!("/proc/{}/exe", tracee.0)));
-        file.into_iter().for_each(|file| prepare(tracee, range.clone(), offset, &file));
+        for file in file {
+            prepare(tracee, range.clone(), offset, &file);
+        }
     }
 }
 
@@ -54,15 +58,15 @@ pub fn prepare(tracee: Tracee, range: Range<u64>, offset: u64, file: &File) {
 
     for (place, bytes) in searched.entry(key).or_insert_with(|| search_file(file, status.len())) {
         let address = place.checked_sub(offset).map(|distance| range.start + distance);
-        address
-            .filter(|address| range.contains(address))
-            .into_iter()
-            .for_each(|address| tracee.change_code(address, bytes));
+        for address in address.filter(|address| range.contains(address)) {
+            tracee.change_code(address, bytes);
+        }
     }
 }
 
 fn search_file(file: &File, length: u64) -> Vec<Patch> {
-    let (mut patches, mut buffer) = (Vec::new(), vec![0; CHUNK + 2 * CONTEXT]);
+    let mut patches = Vec::new();
+    let mut buffer = vec![0; CHUNK + 2 * CONTEXT];
     for part in elf::code_ranges(file) {
         for chunk in (part.start..part.end.min(length)).step_by(CHUNK) {
             let begin = chunk.saturating_sub(CONTEXT as u64).max(part.start);
@@ -80,9 +84,11 @@ fn search_file(file: &File, length: u64) -> Vec<Patch> {
 fn search(code: &[u8], range: Range<usize>) -> Vec<Patch> {
     let mut patches = Vec::new();
     for opcode in [0xc7, 0xa2] {
-        let (mut place, end) = (range.start.max(1), range.end.min(code.len()));
+        let mut place = range.start.max(1);
+        let end = range.end.min(code.len());
         while place < end {
-            // SAFETY: the range is within the slice. The C library is quick in builds that are not optimised, too.
+            // SAFETY: the range is within the slice. The C library is quick in builds that are not optimised,
+            // too.
             let found = unsafe { libc::memchr(code.as_ptr().add(place).cast(), opcode, end - place) };
             if found.is_null() {
                 break;
@@ -99,14 +105,17 @@ fn search(code: &[u8], range: Range<usize>) -> Vec<Patch> {
 
 /// Returns the patch for the instruction with this byte, if it is one of ours.
 ///
-/// Its bytes also occur within other instructions and in tables. Decoding falls into step after a few instructions. Next to a table,
-/// the neighbours must do what they do in real code: choose the leaf, or test for success.
+/// Its bytes also occur within other instructions and in tables. Decoding falls into step after a few
+/// instructions. Next to a table, the neighbours must do what they do in real code: choose the leaf, or test
+/// for success.
 fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
     let begin = place.saturating_sub(CONTEXT);
     let around = &code[begin..code.len().min(place + CONTEXT)];
     let all: Vec<Instruction> = Decoder::with_ip(64, around, begin as u64, 0).into_iter().collect();
     let index = all.iter().position(|it| it.next_ip() > place as u64)?;
-    let (before, own, after) = (&all[index.saturating_sub(8)..index], &all[index], &all[index + 1..]);
+    let before = &all[index.saturating_sub(8)..index];
+    let own = &all[index];
+    let after = &all[index + 1..];
     // Code that repeats itself can keep a decoder out of step, but not one from each offset.
     let agrees = |skipped: usize| {
         let decoder = Decoder::with_ip(64, &around[skipped..], (begin + skipped) as u64, 0);
@@ -157,7 +166,8 @@ fn is_usual(instruction: &Instruction) -> bool {
         || !(instruction.is_invalid() || instruction.is_privileged() || is_obsolete || has_old_segment)
 }
 
-/// Executes the instruction that a breakpoint has replaced, if a thread has stopped at one of ours. Returns whether it has.
+/// Executes the instruction that a breakpoint has replaced, if a thread has stopped at one of ours. Returns
+/// whether it has.
 pub fn emulate_replaced(tracee: Tracee, random: impl FnOnce() -> u64) -> bool {
     let mut registers = tracee.registers();
     match tracee.code(registers.rip.wrapping_sub(1), 3)[..] {
@@ -181,7 +191,8 @@ pub fn emulate_replaced(tracee: Tracee, random: impl FnOnce() -> u64) -> bool {
     true
 }
 
-/// Returns what `cpuid` gives on the first processor. The C library asks hundreds of times, which is slow in a virtual machine.
+/// Returns what `cpuid` gives on the first processor. The C library asks hundreds of times, which is slow in
+/// a virtual machine.
 fn identify(leaf: u32, subleaf: u32) -> [u32; 4] {
     static KNOWN: Mutex<BTreeMap<(u32, u32), [u32; 4]>> = Mutex::new(BTreeMap::new());
     *KNOWN.lock().unwrap_or_else(PoisonError::into_inner).entry((leaf, subleaf)).or_insert_with(|| {
@@ -204,9 +215,11 @@ fn general(registers: &mut Registers, number: u8) -> &mut u64 {
     others.into_iter().nth(number.into()).unwrap_or(r15)
 }
 
-/// Executes `rdtsc` or `rdtscp` for a thread that has stopped at one, with a counter of 2 GHz. Returns whether it has.
+/// Executes `rdtsc` or `rdtscp` for a thread that has stopped at one, with a counter of 2 GHz. Returns
+/// whether it has.
 pub fn emulate_counter(tracee: Tracee, now: u64) -> bool {
-    let (registers, mut code) = (tracee.registers(), [0; 3]);
+    let registers = tracee.registers();
+    let mut code = [0; 3];
     let (length, rcx) = match tracee.read(registers.rip, &mut code).then_some(code) {
         Some([0x0f, 0x31, _]) => (2, registers.rcx),
         Some([0x0f, 0x01, 0xf9]) => (3, 0),
@@ -237,8 +250,9 @@ mod tests {
 
     #[test]
     fn an_instruction_is_replaced_but_not_the_same_bytes_in_a_table_or_in_a_constant() {
-        let (code, mut rng) = ([0x48, 0x89, 0xc3].repeat(100), Rng::new(1));
-        let mut table = || Vec::from_iter((0..40).flat_map(|_| rng.bits().to_le_bytes()));
+        let code = [0x48, 0x89, 0xc3].repeat(100);
+        let mut rng = Rng::new(1);
+        let mut table = || (0..40).flat_map(|_| rng.bits().to_le_bytes()).collect::<Vec<_>>();
         assert_eq!(patches(&code, &table()), [(300, vec![BREAKPOINT, RANDOM, 0x80, NOP])]);
         assert_eq!(patches(&[&[0x48, 0x89, 0xd8].repeat(100)[..], &[0x48, 0xb8, 0, 0]].concat(), &code), []);
         for _ in 0..tiers::scaled(1_000, 50_000) {
@@ -248,8 +262,9 @@ mod tests {
 
     #[test]
     fn a_file_with_damaged_headers_is_searched_without_a_panic() {
-        let (whole, file, mut rng) =
-            (std::fs::read("/bin/sh").unwrap(), tempfile::tempfile().unwrap(), Rng::new(1));
+        let whole = std::fs::read("/bin/sh").unwrap();
+        let file = tempfile::tempfile().unwrap();
+        let mut rng = Rng::new(1);
         for round in 0..tiers::scaled(30, 2_000) {
             file.write_all_at(&whole, 0).unwrap();
             assert!(!elf::code_ranges(&file).is_empty());

@@ -1,9 +1,11 @@
 //! Starts a program as a tracee, in namespaces of its own.
 //!
-//! The first process of a PID namespace ignores most signals, so it only waits, and the program is its child. Both are copies of
-//! this process, which may have other threads: until `execve` they make nothing but system calls.
+//! The first process of a PID namespace ignores most signals, so it only waits, and the program is its child.
+//! Both are copies of this process, which may have other threads: until `execve` they make nothing but system
+//! calls.
 //!
-//! A node has one more process before these. It enters or creates the namespaces that outlast the programs of the node, and ends.
+//! A node has one more process before these. It enters or creates the namespaces that outlast the programs of
+//! the node, and ends.
 #![expect(unsafe_code, reason = "clone(2), and the system calls of its child")]
 
 use super::mounts::Steps;
@@ -214,8 +216,12 @@ impl Recipe {
 
             libc::umask(0);
             self.boot.iter().for_each(Boot::run);
-            self.steps.iter().for_each(|steps| self.isolate(steps));
-            self.boot.iter().for_each(|boot| take(&boot.seal));
+            for steps in self.steps.iter() {
+                self.isolate(steps);
+            }
+            for boot in self.boot.iter() {
+                take(&boot.seal);
+            }
 
             if check(libc::syscall(libc::SYS_clone, libc::SIGCHLD, 0, 0, 0, 0), c"fork") == 0 {
                 self.execute();
@@ -286,7 +292,8 @@ impl Recipe {
             libc::personality(libc::ADDR_NO_RANDOMIZE as c_ulong);
             libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV);
             libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
-            let (mode, flags) = (libc::SECCOMP_SET_MODE_FILTER, libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW);
+            let mode = libc::SECCOMP_SET_MODE_FILTER;
+            let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
             check(libc::syscall(libc::SYS_seccomp, mode, flags, &filter), c"seccomp");
             libc::execve(self.arguments[0], self.arguments.as_ptr(), self.environment.as_ptr());
             fail(CStr::from_ptr(self.arguments[0]))
@@ -342,7 +349,8 @@ fn await_fork(parent: Tracee, report: &mut PipeReader) -> Result<Tracee, String>
     Ok(child)
 }
 
-/// Waits until the first child has prepared a node, keeps its namespaces, and returns the first process of the program.
+/// Waits until the first child has prepared a node, keeps its namespaces, and returns the first process of
+/// the program.
 fn await_boot(first: Tracee, kept: &mut Installation, report: &mut PipeReader) -> Result<Tracee, String> {
     let init = await_fork(first, report)?;
     let opened = ["user", "mnt", "ipc"].map(|name| File::open(format!("/proc/{}/ns/{name}", first.0)));
@@ -374,7 +382,8 @@ pub fn start(
 ) -> Result<Started, Refusal> {
     let other = |error: io::Error| Refusal::Other(error.to_string());
     let refused = if is_isolated { Refusal::Namespaces } else { Refusal::Other };
-    let ((gate, mut opener), (mut report, reporter)) = (pipe().map_err(other)?, pipe().map_err(other)?);
+    let (gate, mut opener) = pipe().map_err(other)?;
+    let (mut report, reporter) = pipe().map_err(other)?;
     let descriptors = [streams[0], streams[1], streams[2], reporter.as_raw_fd()];
     let recipe =
         Recipe::new(program, interior, filter, is_isolated, descriptors, gate.as_raw_fd()).map_err(other)?;

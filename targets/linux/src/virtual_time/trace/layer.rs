@@ -1,7 +1,7 @@
 //! Puts a layer over directories of this machine, which takes all changes.
 //!
-//! In a user namespace, overlayfs refuses a directory that has a mount below it, and so always refuses `/`. Such a directory is
-//! imitated by a new one, in which each entry is covered by itself.
+//! In a user namespace, overlayfs refuses a directory that has a mount below it, and so always refuses `/`.
+//! Such a directory is imitated by a new one, in which each entry is covered by itself.
 
 use super::mounts::Steps;
 use std::collections::BTreeSet;
@@ -32,7 +32,8 @@ impl Layer {
         Ok(Layer { mount_points: mount_points(&fs::read("/proc/thread-self/mountinfo")?), used, overlays: 0 })
     }
 
-    /// Lets the entries of the directory `source` that are `wanted` appear in `target`. Changes are kept in the directory `store`.
+    /// Lets the entries of the directory `source` that are `wanted` appear in `target`. Changes are kept in
+    /// the directory `store`.
     pub fn cover_entries(
         &mut self,
         steps: &mut Steps,
@@ -41,7 +42,8 @@ impl Layer {
         wanted: &dyn Fn(&Path) -> bool,
     ) {
         for entry in fs::read_dir(source).into_iter().flatten().flatten().filter(|it| wanted(&it.path())) {
-            let (source, target) = (entry.path(), target.join(entry.file_name()));
+            let source = entry.path();
+            let target = target.join(entry.file_name());
             match entry.file_type() {
                 Ok(kind) if kind.is_dir() => self.cover(steps, &source, &target, store),
                 Ok(kind) if kind.is_file() => {
@@ -49,7 +51,11 @@ impl Layer {
                     steps.read_only(source, target);
                 }
                 // Sockets and named pipes are left out: they would lead out of the test.
-                _ => fs::read_link(source).into_iter().for_each(|to| steps.link(&target, to)),
+                _ => {
+                    for to in fs::read_link(source) {
+                        steps.link(&target, to);
+                    }
+                }
             }
         }
     }
@@ -59,7 +65,8 @@ impl Layer {
         steps.directory(target, 0o755);
 
         if mounts.peek().is_some() && !self.used.contains(source) {
-            // The directories of container engines have thousands of entries, and a remote file system may not answer.
+            // The directories of container engines have thousands of entries, and a remote file system may
+            // not answer.
             steps.read_only(source, target);
         } else if !mounts.any(|point| point != source) {
             self.overlay(steps, source, target, store);
@@ -75,7 +82,8 @@ impl Layer {
         let mode = |path: &Path| path.metadata().map_or(0o755, |it| it.mode() & 0o1777 | 0o700);
         self.overlays += 1;
 
-        // The kernel cannot copy a directory of another user into the layer, which it must before anything below that changes.
+        // The kernel cannot copy a directory of another user into the layer, which it must before anything
+        // below that changes.
         steps.directory(&upper, mode(source));
         for (path, below) in self.used.iter().filter_map(|it| Some((it, it.strip_prefix(source).ok()?))) {
             steps.directory(Path::new(&upper).join(below), mode(path));

@@ -1,4 +1,5 @@
-//! The steps by which a child process changes its view of the files. They are planned beforehand, because it must not allocate.
+//! The steps by which a child process changes its view of the files. They are planned beforehand, because it
+//! must not allocate.
 #![expect(unsafe_code, reason = "mount(2) and other system calls between clone(2) and execve(2)")]
 
 use libc::{c_int, c_ulong};
@@ -78,7 +79,8 @@ impl Steps {
         self.add(path, Change::ReadOnly(text(source)));
     }
 
-    /// Lets the directory `source` appear at `path`, while changes go to `upper`. Where that is impossible, it is read-only.
+    /// Lets the directory `source` appear at `path`, while changes go to `upper`. Where that is impossible,
+    /// it is read-only.
     pub fn overlay(&mut self, source: &Path, path: &Path, upper: &str) {
         // The source will be the working directory, so that its name needs no quoting.
         let options =
@@ -92,8 +94,8 @@ impl Steps {
         self.add(path, Change::BecomeRoot);
     }
 
-    /// Takes the steps, and returns the path of one that fails. `without_overlay` gets the first directory that is read-only
-    /// for lack of an overlay. In both cases `errno` has the cause.
+    /// Takes the steps, and returns the path of one that fails. `without_overlay` gets the first directory
+    /// that is read-only for lack of an overlay. In both cases `errno` has the cause.
     pub fn take(&self, without_overlay: fn(&CStr)) -> Result<(), &CStr> {
         let mut without_overlay = Some(without_overlay);
         self.0.iter().try_for_each(|(path, change)| {
@@ -129,7 +131,9 @@ impl Change {
                         if mount(c"overlay", path, 0, options) {
                             return true;
                         }
-                        without_overlay.take().into_iter().for_each(|report| report(source));
+                        for report in without_overlay.take() {
+                            report(source);
+                        }
                     }
                     bind_read_only(source, path)
                 }
@@ -163,14 +167,16 @@ fn bind_read_only(source: &CStr, path: &CStr) -> bool {
     let attributes = [1u64, 0, 0, 0];
     // SAFETY: the text ends with a null, and both structs are live and consist of integers.
     unsafe {
-        let (at, size) = (libc::AT_FDCWD, size_of_val(&attributes));
+        let at = libc::AT_FDCWD;
+        let size = size_of_val(&attributes);
         if libc::syscall(libc::SYS_mount_setattr, at, path.as_ptr(), libc::AT_RECURSIVE, &attributes, size)
             == 0
         {
             return true;
         }
 
-        // Before Linux 5.12 only the topmost mount can be changed. In a user namespace it must keep its other flags.
+        // Before Linux 5.12 only the topmost mount can be changed. In a user namespace it must keep its other
+        // flags.
         let mut status: libc::statvfs = std::mem::zeroed();
         libc::statvfs(path.as_ptr(), &raw mut status);
         let kept = status.f_flag & (libc::ST_NOSUID | libc::ST_NODEV | libc::ST_NOEXEC);

@@ -1,6 +1,7 @@
 //! What a node of a world sees of the files of this machine: all of them, but below a layer of its own.
 //!
-//! The root of a node is built once, in namespaces that outlast its programs. Each program gets a copy of these mounts.
+//! The root of a node is built once, in namespaces that outlast its programs. Each program gets a copy of
+//! these mounts.
 
 use super::layer::Layer;
 use super::mounts::Steps;
@@ -13,7 +14,8 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-/// Where the root is built, where the home directory is kept, and where the layer over [`VOLATILE`] is. All are in [`STAGE`].
+/// Where the root is built, where the home directory is kept, and where the layer over [`VOLATILE`] is. All
+/// are in [`STAGE`].
 const ROOT: &str = "/proc/root";
 const KEPT_HOME: &str = "/proc/home";
 const VOLATILE_LAYER: &str = "/proc/volatile";
@@ -66,7 +68,9 @@ pub fn entry() -> Steps {
 /// Returns the steps that follow once its namespaces have their settings.
 pub fn seal() -> Steps {
     let mut steps = Steps::default();
-    KERNEL_SETTINGS.into_iter().for_each(|path| steps.read_only(path, path));
+    for path in KERNEL_SETTINGS {
+        steps.read_only(path, path);
+    }
     steps
 }
 
@@ -93,7 +97,8 @@ pub fn boot(
         return Ok(Steps::default());
     }
 
-    let (is_new, layer) = (installation.namespaces.is_none(), Layer::new(&layout.visible)?);
+    let is_new = installation.namespaces.is_none();
+    let layer = Layer::new(&layout.visible)?;
     let mut root =
         Root { steps: if is_new { view::stage() } else { Steps::default() }, layer, layout, is_new };
     if is_new {
@@ -113,11 +118,14 @@ pub fn boot(
         root.steps.file(&own, &contents);
         replaced.extend(in_etc(file).map(|usual| (own, usual)));
     }
-    replaced.iter().for_each(|(own, usual)| root.bind(own, usual));
+    for (own, usual) in replaced.iter() {
+        root.bind(own, usual);
+    }
     Ok(root.steps)
 }
 
-/// Returns the path without links of a file in `/etc`. While the root is built, an absolute link would lead out of it.
+/// Returns the path without links of a file in `/etc`. While the root is built, an absolute link would lead
+/// out of it.
 fn in_etc(file: &str) -> Option<PathBuf> {
     Path::new("/etc").join(file).canonicalize().ok()
 }
@@ -135,9 +143,13 @@ impl Root<'_> {
     /// Builds what a power cut leaves.
     fn install(&mut self) {
         let steps = &mut self.steps;
-        [ROOT, KEPT_HOME, VOLATILE_LAYER].into_iter().for_each(|path| steps.directory(path, 0o755));
+        for path in [ROOT, KEPT_HOME, VOLATILE_LAYER] {
+            steps.directory(path, 0o755);
+        }
         steps.bind(ROOT, ROOT);
-        SPECIAL.into_iter().for_each(|path| steps.directory(staged(path), 0o755));
+        for path in SPECIAL {
+            steps.directory(staged(path), 0o755);
+        }
         steps.read_only("/sys", staged("/sys"));
         let is_ordinary = |path: &Path| !SPECIAL.map(Path::new).contains(&path);
         self.layer.cover_entries(steps, (Path::new("/"), Path::new(ROOT)), STAGE, &is_ordinary);
@@ -149,8 +161,12 @@ impl Root<'_> {
             steps.file(devices.join(device), "");
             steps.read_only(Path::new("/dev").join(device), devices.join(device));
         }
-        DEVICE_LINKS.into_iter().for_each(|(name, target)| steps.link(devices.join(name), target));
-        ["shm", "pts"].into_iter().for_each(|name| steps.directory(devices.join(name), 0o755));
+        for (name, target) in DEVICE_LINKS {
+            steps.link(devices.join(name), target);
+        }
+        for name in ["shm", "pts"] {
+            steps.directory(devices.join(name), 0o755);
+        }
         if Path::new("/dev/pts/ptmx").exists() {
             steps.mount("devpts", devices.join("pts"), 0, "ptmxmode=666");
         }
@@ -214,8 +230,10 @@ impl Root<'_> {
     /// Lets `source` appear at `path`, unless it still does.
     fn bind(&mut self, source: &Path, path: &Path) {
         if VOLATILE.iter().any(|volatile| path.starts_with(volatile)) {
-            let above = Vec::from_iter(path.ancestors().skip(1));
-            above.into_iter().rev().for_each(|path| self.steps.directory(staged(path), 0o755));
+            let above: Vec<_> = path.ancestors().skip(1).collect();
+            for path in above.into_iter().rev() {
+                self.steps.directory(staged(path), 0o755);
+            }
             self.steps.mount_point(source, &staged(path));
         } else if !self.is_new {
             return;

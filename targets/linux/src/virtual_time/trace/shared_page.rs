@@ -1,4 +1,5 @@
-//! A page of memory that the supervisor shares with a program, so that it needs no system call to read and write it.
+//! A page of memory that the supervisor shares with a program, so that it needs no system call to read and
+//! write it.
 #![expect(unsafe_code, reason = "mmap(2)")]
 
 use super::tracee::{Registers, Tracee, borrow};
@@ -13,8 +14,8 @@ pub const SIZE: u64 = 4096;
 pub struct SharedPage(*mut libc::c_void);
 
 impl SharedPage {
-    /// Maps a new page here, and at `address` in the process with this handle. Its thread stands outside of any system call, and
-    /// `name` is the address of a text in its memory.
+    /// Maps a new page here, and at `address` in the process with this handle. Its thread stands outside of
+    /// any system call, and `name` is the address of a text in its memory.
     pub fn map(tracee: Tracee, process: &OwnedFd, address: u64, name: u64) -> io::Result<SharedPage> {
         let original = tracee.registers();
         let call = |number: i64, [rdi, rsi, rdx, r10, r8]: [u64; 5]| {
@@ -27,7 +28,8 @@ impl SharedPage {
         let file = File::from(borrow(process, number as i32)?);
         file.set_len(SIZE)?;
 
-        let (access, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_SHARED);
+        let access = libc::PROT_READ | libc::PROT_WRITE;
+        let flags = libc::MAP_SHARED;
         call(
             libc::SYS_mmap,
             [address, SIZE, access as u64, (flags | libc::MAP_FIXED_NOREPLACE) as u64, number],
@@ -42,7 +44,8 @@ impl SharedPage {
 
     /// Returns its first words.
     pub fn words(&self) -> &[AtomicU64; 3] {
-        // SAFETY: the page is mapped and aligned, and atomic integers may have any value and change at any time.
+        // SAFETY: the page is mapped and aligned, and atomic integers may have any value and change at any
+        // time.
         unsafe { &*self.0.cast() }
     }
 }

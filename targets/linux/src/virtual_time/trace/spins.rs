@@ -1,8 +1,8 @@
 //! Stops a thread that spins on memory at a point that does not depend on real time.
 //!
-//! If a round of a loop leaves all registers and all memory as they were, it does not matter how many rounds have run. So the
-//! thread is stepped through one round to prove that, and then on to a state that the seed chooses by its registers. Always the same
-//! one would not do: the thread may hold a lock there.
+//! If a round of a loop leaves all registers and all memory as they were, it does not matter how many rounds
+//! have run. So the thread is stepped through one round to prove that, and then on to a state that the seed
+//! chooses by its registers. Always the same one would not do: the thread may hold a lock there.
 
 use super::system_call::RESTARTS;
 use super::tracee::{Registers, Stop, Tracee};
@@ -11,7 +11,8 @@ use history::Rng;
 use iced_x86::{Decoder, FlowControl, Instruction, InstructionInfoFactory, Mnemonic, OpAccess, Register};
 use std::collections::BTreeMap;
 
-/// The flags that arithmetic sets, and the direction. Others depend on the way in which the thread was stopped.
+/// The flags that arithmetic sets, and the direction. Others depend on the way in which the thread was
+/// stopped.
 const FLAGS: u64 = 0xcd5;
 
 /// The flag that makes the processor step.
@@ -48,7 +49,9 @@ pub fn examine(tracee: Tracee, longest: usize, rng: &mut Rng) -> Finding {
         let mut sorted: Vec<(&State, usize)> = states.iter().zip(0..).collect();
         sorted.sort_unstable();
         let unique = sorted.chunk_by(|one, other| one.0 == other.0).filter(|equal| equal.len() == 1);
-        (0..rng.pick(&Vec::from_iter(unique)).ok_or(Finding::Works)?[0].1).try_for_each(|_| step(tracee))?;
+        for _ in 0..rng.pick(&Vec::from_iter(unique)).ok_or(Finding::Works)?[0].1 {
+            step(tracee)?;
+        }
         Ok(Finding::Spins(states.len()))
     });
     tracee.block_signals(blocked);
@@ -57,8 +60,10 @@ pub fn examine(tracee: Tracee, longest: usize, rng: &mut Rng) -> Finding {
 
 /// Steps a thread until everything is as it was. Returns the states on the way.
 fn round(tracee: Tracee, longest: usize) -> Result<Vec<State>, Finding> {
-    let (mut registers, vectors) = (tracee.registers(), tracee.vector_registers());
-    let (mut states, mut overwritten) = (Vec::new(), BTreeMap::new());
+    let mut registers = tracee.registers();
+    let vectors = tracee.vector_registers();
+    let mut states = Vec::new();
+    let mut overwritten = BTreeMap::new();
     let mut factory = InstructionInfoFactory::new();
     let read = |(address, length): (u64, usize)| tracee.bytes(address, length);
 
@@ -89,7 +94,8 @@ fn round(tracee: Tracee, longest: usize) -> Result<Vec<State>, Finding> {
 
 fn step(tracee: Tracee) -> Result<(), Finding> {
     match tracee.step() {
-        // The thread may have been interrupted between a breakpoint and its signal, which then comes in place of the step.
+        // The thread may have been interrupted between a breakpoint and its signal, which then comes in place
+        // of the step.
         Stop::Signal(libc::SIGTRAP) if matches!(signal_code(tracee), libc::TRAP_TRACE | libc::TRAP_BRKPT) => {
         }
         other => return Err(Finding::Stopped(other)),
@@ -113,7 +119,8 @@ fn only_looks(registers: &Registers) -> bool {
     }
 }
 
-/// Returns the addresses and lengths of what an instruction may write; `None` if its effects are unknown, or a step would change them.
+/// Returns the addresses and lengths of what an instruction may write; `None` if its effects are unknown, or
+/// a step would change them.
 fn written(
     factory: &mut InstructionInfoFactory,
     instruction: &Instruction,
@@ -132,7 +139,13 @@ fn written(
         Register::FS => Some(registers.fs_base),
         Register::GS => Some(registers.gs_base),
         _ if register.is_segment_register() => Some(0),
-        _ => register.is_gpr64().then(|| state(registers)[register.number()]),
+        _ => {
+            if register.is_gpr64() {
+                Some(state(registers)[register.number()])
+            } else {
+                None
+            }
+        }
     };
     let is_read = |access| matches!(access, OpAccess::Read | OpAccess::CondRead | OpAccess::NoMemAccess);
     let writes = factory.info(instruction).used_memory().iter().filter(|memory| !is_read(memory.access()));

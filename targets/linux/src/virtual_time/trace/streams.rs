@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::io::{self, PipeReader, PipeWriter, Read, Write, pipe};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
-/// The capacity of the pipes for output. A program that fills one has to wait for the next look of the supervisor.
+/// The capacity of the pipes for output. A program that fills one has to wait for the next look of the
+/// supervisor.
 const CAPACITY: usize = 256 << 10;
 
 #[derive(Debug)]
@@ -44,9 +45,11 @@ pub fn has_data(descriptor: &impl AsRawFd) -> bool {
     events(descriptor, libc::POLLIN) & libc::POLLIN != 0
 }
 
-/// Returns an option of a socket that has at most two words, such as a `timeval`; zeros for other descriptors.
+/// Returns an option of a socket that has at most two words, such as a `timeval`; zeros for other
+/// descriptors.
 pub fn socket_option(socket: &impl AsRawFd, name: i32) -> [u64; 2] {
-    let (mut value, mut length) = ([0u64; 2], 16);
+    let mut value = [0u64; 2];
+    let mut length = 16;
     // SAFETY: the pointer and the length are those of `value`.
     unsafe {
         libc::getsockopt(
@@ -108,10 +111,12 @@ impl Epoll {
         if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
     }
 
-    /// Returns the ids of the descriptors that have changed, in ascending order, with their events. It does not wait.
+    /// Returns the ids of the descriptors that have changed, in ascending order, with their events. It does
+    /// not wait.
     pub fn events(&self) -> Vec<(u64, i32)> {
         const BATCH: usize = 64;
-        let (mut all, mut batch) = (Vec::new(), [libc::epoll_event { events: 0, u64: 0 }; BATCH]);
+        let mut all = Vec::new();
+        let mut batch = [libc::epoll_event { events: 0, u64: 0 }; BATCH];
         loop {
             // SAFETY: the pointer and the length are those of the array.
             let count = unsafe { libc::epoll_wait(self.0.as_raw_fd(), batch.as_mut_ptr(), BATCH as i32, 0) }
@@ -134,13 +139,17 @@ pub fn control(descriptor: &impl AsRawFd, command: i32, argument: i32) -> i32 {
 impl Streams {
     /// Returns the streams, and their ends for the program.
     pub fn new() -> io::Result<(Streams, [OwnedFd; 3])> {
-        let ((stdin, input), (output, stdout), (errors, stderr)) = (pipe()?, pipe()?, pipe()?);
+        let (stdin, input) = pipe()?;
+        let (output, stdout) = pipe()?;
+        let (errors, stderr) = pipe()?;
         control(&input, libc::F_SETFL, libc::O_NONBLOCK);
         for pipe in [&output, &errors] {
             control(pipe, libc::F_SETFL, libc::O_NONBLOCK);
             control(pipe, libc::F_SETPIPE_SZ, CAPACITY as i32);
         }
-        let (unsent, outputs, buffer) = (VecDeque::new(), [output, errors], vec![0; CAPACITY]);
+        let unsent = VecDeque::new();
+        let outputs = [output, errors];
+        let buffer = vec![0; CAPACITY];
         Ok((
             Streams { input: Some(input), unsent, is_closing: false, outputs, buffer },
             [stdin.into(), stdout.into(), stderr.into()],

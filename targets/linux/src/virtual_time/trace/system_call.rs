@@ -1,4 +1,5 @@
-//! A system call at which a thread has stopped, and the ways to end it, to replace it and to make others beside it.
+//! A system call at which a thread has stopped, and the ways to end it, to replace it and to make others
+//! beside it.
 
 use super::tracee::{Registers, Stop, Tracee};
 
@@ -68,7 +69,8 @@ impl SystemCall {
         self.tracee.finish_call().rax as i64
     }
 
-    /// Like [`SystemCall::finish`], for another call in its place. The program finds its own arguments in its registers.
+    /// Like [`SystemCall::finish`], for another call in its place. The program finds its own arguments in its
+    /// registers.
     pub fn substitute(&self, number: i64, arguments: &[u64]) -> i64 {
         self.tracee.set_registers(&Registers { orig_rax: number as u64, ..self.with(arguments) });
         let result = self.finish();
@@ -87,7 +89,8 @@ impl SystemCall {
         });
     }
 
-    /// Takes the thread back to the beginning of the call, and lets it pass through a stop of its process on the way.
+    /// Takes the thread back to the beginning of the call, and lets it pass through a stop of its process on
+    /// the way.
     pub fn enter_again(&self) {
         // The handler of a signal would run in between.
         let blocked = self.tracee.blocked_signals();
@@ -118,11 +121,13 @@ impl SystemCall {
         self.tracee.set_registers(&Registers { rax: -ERESTARTSYS as u64, ..self.registers });
     }
 
-    /// Executes `execve` in a process that also has these `others` threads. Returns whether it has succeeded. Then they are gone,
-    /// and the thread stands at its event with the id of `leader`.
+    /// Executes `execve` in a process that also has these `others` threads. Returns whether it has succeeded.
+    /// Then they are gone, and the thread stands at its event with the id of `leader`.
     pub fn replace_program(&self, leader: Tracee, others: &[Tracee]) -> bool {
         let mut all = [others, &[self.tracee]].concat();
-        all.extend((!all.contains(&leader)).then_some(leader));
+        if !all.contains(&leader) {
+            all.push(leader);
+        }
         self.tracee.resume_until_call(0);
 
         // The kernel waits for the end of each other thread, and no call of ours waits for just these.

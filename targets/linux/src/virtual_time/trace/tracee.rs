@@ -1,6 +1,7 @@
 //! A traced thread: its stops, registers and memory.
 //!
-//! Requests fail only if the thread was killed from outside. That is not reported here: its next stop is its exit.
+//! Requests fail only if the thread was killed from outside. That is not reported here: its next stop is its
+//! exit.
 #![expect(unsafe_code, reason = "ptrace(2), waitpid(2), process_vm_readv(2), pidfd_getfd(2)")]
 
 use libc::{c_long, c_uint, c_void};
@@ -25,7 +26,8 @@ const OPTIONS: i32 = libc::PTRACE_O_TRACESECCOMP
 /// The code of the instruction `syscall`.
 const SYSCALL: u64 = 0x050f;
 
-/// A thread that the calling thread traces, by its id outside the sandbox. The id stays its own until its end was awaited.
+/// A thread that the calling thread traces, by its id outside the sandbox. The id stays its own until its end
+/// was awaited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tracee(pub i32);
 
@@ -73,7 +75,8 @@ pub type SignalInfo = [i32; 32];
 
 impl Tracee {
     fn request(self, request: c_uint, address: u64, data: u64) -> c_long {
-        // SAFETY: `data` is a number, or for the requests that take a pointer, one to a live value of the type that they need.
+        // SAFETY: `data` is a number, or for the requests that take a pointer, one to a live value of the
+        // type that they need.
         unsafe { libc::ptrace(request, self.0, address as *mut c_void, data as *mut c_void) }
     }
 
@@ -113,7 +116,7 @@ impl Tracee {
         let mut status = 0;
         // SAFETY: `status` is a live integer.
         let found = unsafe { libc::waitpid(self.0, &raw mut status, libc::__WALL | libc::WNOHANG) };
-        (found > 0).then(|| Stop::of(status))
+        if found > 0 { Some(Stop::of(status)) } else { None }
     }
 
     /// Lets the thread run to a stop that is certain to come soon, unless it ends.
@@ -201,12 +204,13 @@ impl Tracee {
     /// Returns the signals that wait for a stopped thread or its process.
     pub fn queued_signals(self) -> Vec<SignalInfo> {
         const BATCH: usize = 8;
-        let (mut all, mut batch) = (Vec::new(), [[0; 32]; BATCH]);
+        let mut all = Vec::new();
+        let mut batch = [[0; 32]; BATCH];
         for flags in [0, libc::PTRACE_PEEKSIGINFO_SHARED] {
             for off in (0..).step_by(BATCH) {
                 let range = libc::ptrace_peeksiginfo_args { off, flags, nr: BATCH as i32 };
-                let (range, room) =
-                    ((&raw const range).expose_provenance(), (&raw mut batch).expose_provenance());
+                let range = (&raw const range).expose_provenance();
+                let room = (&raw mut batch).expose_provenance();
                 let count = self.request(libc::PTRACE_PEEKSIGINFO, range as u64, room as u64).max(0) as usize;
                 all.extend_from_slice(&batch[..count]);
                 if count < BATCH {
@@ -217,7 +221,8 @@ impl Tracee {
         all
     }
 
-    /// Returns whether `SIGKILL` has taken a thread out of its stop. Then it is on the way to its exit, or stands there.
+    /// Returns whether `SIGKILL` has taken a thread out of its stop. Then it is on the way to its exit, or
+    /// stands there.
     pub fn is_killed(self) -> bool {
         let mut info: SignalInfo = [0; 32];
         let result = self.request(libc::PTRACE_GETSIGINFO, 0, (&raw mut info).expose_provenance() as u64);
@@ -260,7 +265,8 @@ impl Tracee {
         bytes
     }
 
-    /// Lets the thread run until it enters or leaves a system call, which must not sleep. Returns its registers there.
+    /// Lets the thread run until it enters or leaves a system call, which must not sleep. Returns its
+    /// registers there.
     pub(super) fn finish_call(self) -> Registers {
         self.run_until(Stop::Call);
         self.registers()
@@ -294,7 +300,7 @@ impl Tracee {
 
     pub fn bytes(self, address: u64, length: usize) -> Option<Vec<u8>> {
         let mut bytes = vec![0; length];
-        self.read(address, &mut bytes).then_some(bytes)
+        if self.read(address, &mut bytes) { Some(bytes) } else { None }
     }
 
     /// Returns so many bytes of its memory, or those before the end of the mapping.
@@ -323,7 +329,10 @@ impl Tracee {
     /// Returns `N` words of its memory.
     pub fn words<const N: usize>(self, address: u64) -> Option<[u64; N]> {
         let mut bytes = [[0; 8]; N];
-        self.read(address, bytes.as_flattened_mut()).then(|| bytes.map(u64::from_ne_bytes))
+        if !self.read(address, bytes.as_flattened_mut()) {
+            return None;
+        }
+        Some(bytes.map(u64::from_ne_bytes))
     }
 
     /// Writes words into its memory, unless the address is null.
@@ -333,7 +342,10 @@ impl Tracee {
 
     pub fn integer(self, address: u64) -> Option<u32> {
         let mut bytes = [0; 4];
-        self.read(address, &mut bytes).then(|| u32::from_ne_bytes(bytes))
+        if !self.read(address, &mut bytes) {
+            return None;
+        }
+        Some(u32::from_ne_bytes(bytes))
     }
 
     /// Returns the path at an address.
@@ -364,7 +376,8 @@ impl Tracee {
         let hex = |digits: &str| u64::from_str_radix(digits, 16).ok();
         let parse = |line: &str| {
             let mut fields = line.splitn(6, ' ');
-            let ((begin, end), access) = (fields.next()?.split_once('-')?, fields.next()?);
+            let (begin, end) = fields.next()?.split_once('-')?;
+            let access = fields.next()?;
             Some(Mapping {
                 range: hex(begin)?..hex(end)?,
                 is_code: access.contains('x'),

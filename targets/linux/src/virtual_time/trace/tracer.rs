@@ -1,4 +1,5 @@
-//! What the thread that owns sandboxes needs: one processor for itself and them, and a regular signal that ends its waits.
+//! What the thread that owns sandboxes needs: one processor for itself and them, and a regular signal that
+//! ends its waits.
 #![expect(unsafe_code, reason = "sched_setaffinity(2), timer_create(2), sigaction(2)")]
 
 use super::tracee::Tracee;
@@ -9,7 +10,8 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::RwLock;
 
-/// Is held for reading while a new process has copies of all descriptors of this one, also of those of other supervisors.
+/// Is held for reading while a new process has copies of all descriptors of this one, also of those of other
+/// supervisors.
 pub static LAUNCHES: RwLock<()> = RwLock::new(());
 
 /// How often the supervisor looks at a thread that has not stopped, in nanoseconds.
@@ -22,7 +24,8 @@ pub struct Tracer {
     processors: libc::cpu_set_t,
     /// Keeps other supervisors on this machine away from the processor.
     _claim: Option<UnixDatagram>,
-    /// The first processes of sandboxes that were killed. Namespaces take milliseconds to end, so they are awaited together.
+    /// The first processes of sandboxes that were killed. Namespaces take milliseconds to end, so they are
+    /// awaited together.
     pub killed: RefCell<Vec<Tracee>>,
 }
 
@@ -32,12 +35,14 @@ impl Tracer {
     pub fn new() -> io::Result<Tracer> {
         // SAFETY: all structs consist of integers and are live; the handler does nothing.
         unsafe {
-            let (mut action, mut event): (libc::sigaction, libc::sigevent) = (zeroed(), zeroed());
+            let mut action: libc::sigaction = zeroed();
+            let mut event: libc::sigevent = zeroed();
             action.sa_sigaction = ignore as extern "C" fn(i32) as usize;
             (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, libc::SIGRTMIN() + 7);
             event.sigev_notify_thread_id = libc::gettid();
             libc::sigaction(event.sigev_signo, &action, std::ptr::null_mut());
-            let (mut timer, tick) = (zeroed(), libc::timespec { tv_sec: 0, tv_nsec: TICK });
+            let mut timer = zeroed();
+            let tick = libc::timespec { tv_sec: 0, tv_nsec: TICK };
             if libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer) < 0 {
                 return Err(io::Error::last_os_error());
             }
@@ -48,9 +53,11 @@ impl Tracer {
                 std::ptr::null_mut(),
             );
             // Waking a thread on another processor takes several times as long.
-            let (mut processors, mut only): (libc::cpu_set_t, libc::cpu_set_t) = (zeroed(), zeroed());
+            let mut processors: libc::cpu_set_t = zeroed();
+            let mut only: libc::cpu_set_t = zeroed();
             libc::sched_getaffinity(0, size_of_val(&processors), &raw mut processors);
-            let (current, count) = (libc::sched_getcpu().max(0) as usize, libc::CPU_SETSIZE as usize);
+            let current = libc::sched_getcpu().max(0) as usize;
+            let count = libc::CPU_SETSIZE as usize;
             let mut allowed =
                 (current..count).chain(0..current).filter(|number| libc::CPU_ISSET(*number, &processors));
             let claim = |number: usize| {

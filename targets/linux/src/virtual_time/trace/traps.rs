@@ -7,7 +7,8 @@ use std::os::unix::fs::FileExt;
 
 const BREAKPOINT: u8 = 0xcc;
 const PAGE: u64 = 4096;
-/// So many bytes must be as in the file. A library may have been unloaded, and a program may have changed its code.
+/// So many bytes must be as in the file. A library may have been unloaded, and a program may have changed its
+/// code.
 const COMPARED: usize = 4;
 
 /// The kernel's `struct sigaction`, which begins with the handler.
@@ -17,7 +18,8 @@ const fn bit(signal: i32) -> u64 {
     1 << (signal - 1)
 }
 
-/// Returns whether a function does not begin with a breakpoint, nor with what gets one for `cpuid` or `rdrand`.
+/// Returns whether a function does not begin with a breakpoint, nor with what gets one for `cpuid` or
+/// `rdrand`.
 pub fn can_have_one(code: &[u8]) -> bool {
     code[0] != BREAKPOINT && !code.windows(2).take(COMPARED).any(|pair| matches!(pair, [0x0f, 0xa2 | 0xc7]))
 }
@@ -34,10 +36,9 @@ pub fn insert(tracee: Tracee, mut entries: Vec<(u64, &[u8])>) {
         let mut bytes = tracee.code(begin, (near[near.len() - 1].0 - begin) as usize + COMPARED);
         for (address, code) in near {
             let found = bytes.get_mut((address - begin) as usize..);
-            found
-                .filter(|it| it.starts_with(&code[..code.len().min(COMPARED)]))
-                .into_iter()
-                .for_each(|it| it[0] = BREAKPOINT);
+            for it in found.filter(|it| it.starts_with(&code[..code.len().min(COMPARED)])) {
+                it[0] = BREAKPOINT;
+            }
         }
         let _unmapped = memory.write_all_at(&bytes, begin);
     }
@@ -53,9 +54,13 @@ pub fn signal_code(tracee: Tracee) -> i32 {
     code
 }
 
-/// Returns the address of the breakpoint at which a thread has got `SIGTRAP`; `None` if a process has sent that.
+/// Returns the address of the breakpoint at which a thread has got `SIGTRAP`; `None` if a process has sent
+/// that.
 pub fn address(tracee: Tracee) -> Option<u64> {
-    (signal_code(tracee) == libc::SI_KERNEL).then(|| tracee.registers().rip.wrapping_sub(1))
+    if signal_code(tracee) != libc::SI_KERNEL {
+        return None;
+    }
+    Some(tracee.registers().rip.wrapping_sub(1))
 }
 
 pub fn remove(tracee: Tracee, address: u64, original: u8) {
@@ -66,8 +71,8 @@ pub fn remove(tracee: Tracee, address: u64, original: u8) {
 
 /// Removes the breakpoint at which a thread stands, and takes the thread back to it.
 ///
-/// If the signal was blocked or ignored, the kernel has unblocked it and reset its action. It leaves no sign of that, but programs
-/// block it only together with the other signals of faults.
+/// If the signal was blocked or ignored, the kernel has unblocked it and reset its action. It leaves no sign
+/// of that, but programs block it only together with the other signals of faults.
 pub fn undo(tracee: Tracee, address: u64, original: u8, action: Option<SignalAction>) {
     let registers = Registers { rip: address, ..tracee.registers() };
     tracee.change_code(address, &[original]);
@@ -78,7 +83,8 @@ pub fn undo(tracee: Tracee, address: u64, original: u8, action: Option<SignalAct
     if let Some(action) = action.filter(|[handler, ..]| was_blocked || *handler == libc::SIG_IGN as u64) {
         tracee.block_signals(u64::MAX);
         tracee.write_words(SCRATCH, action);
-        let (rax, rdi) = (libc::SYS_rt_sigaction as u64, libc::SIGTRAP as u64);
+        let rax = libc::SYS_rt_sigaction as u64;
+        let rdi = libc::SIGTRAP as u64;
         tracee.inject(&registers, &Registers { rax, rdi, rsi: SCRATCH, rdx: 0, r10: 8, ..registers });
         tracee.block_signals(blocked);
     }
@@ -87,7 +93,8 @@ pub fn undo(tracee: Tracee, address: u64, original: u8, action: Option<SignalAct
     }
 }
 
-/// Executes the instruction of a breakpoint that was undone, and sets it again. Returns the stop if the instruction has caused one.
+/// Executes the instruction of a breakpoint that was undone, and sets it again. Returns the stop if the
+/// instruction has caused one.
 pub fn step_over(tracee: Tracee, address: u64) -> Option<Stop> {
     let blocked = tracee.blocked_signals();
     tracee.block_signals(blocked & !bit(libc::SIGTRAP));

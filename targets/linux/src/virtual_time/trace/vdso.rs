@@ -1,4 +1,5 @@
-//! The clocks of a program: a vDSO of our own reads them from a page of its memory, so that no stop is needed.
+//! The clocks of a program: a vDSO of our own reads them from a page of its memory, so that no stop is
+//! needed.
 #![expect(unsafe_code, reason = "machine code")]
 
 use super::shared_page::SharedPage;
@@ -10,17 +11,19 @@ use std::os::fd::OwnedFd;
 const IMAGE: u64 = 0x7000_0000;
 /// The address of the monotonic clock, of its limit, and of the offset of the time of day.
 const CLOCKS: u64 = IMAGE + 0x1000;
-/// The address of memory in the same page, for the arguments of calls that the supervisor lets the program make.
+/// The address of memory in the same page, for the arguments of calls that the supervisor lets the program
+/// make.
 pub const SCRATCH: u64 = CLOCKS + 0x100;
-/// The nanoseconds by which each reading advances the clock. It stands for the work since the last one, and is large enough that
-/// two readings differ in their microseconds, also as floating-point seconds since 1970.
+/// The nanoseconds by which each reading advances the clock. It stands for the work since the last one, and
+/// is large enough that two readings differ in their microseconds, also as floating-point seconds since 1970.
 pub const STEP: u64 = 1_511;
 /// Memory behind the code that is always zero.
 pub const ZEROS: std::ops::Range<u64> = IMAGE + 0x800..CLOCKS - 0x100;
 /// The selector of the code segment of 64-bit programs.
 const CODE_64: u64 = 0x33;
 
-// A shared library with three functions of one version, which Go requires. Its hash table has one bucket, whose chain has all symbols.
+// A shared library with three functions of one version, which Go requires. Its hash table has one bucket,
+// whose chain has all symbols.
 std::arch::global_asm!(
     r#"
     .pushsection .rodata.tribunal_vdso, "a", @progbits
@@ -169,19 +172,21 @@ fn image() -> &'static [u8] {
         static tribunal_vdso_begin: [u8; 0];
         static tribunal_vdso_end: [u8; 0];
     }
-    let (begin, end) = (&raw const tribunal_vdso_begin, &raw const tribunal_vdso_end);
+    let begin = &raw const tribunal_vdso_begin;
+    let end = &raw const tribunal_vdso_end;
     // SAFETY: both labels are in one section of constant data, in this order.
     unsafe { std::slice::from_raw_parts(begin.cast(), end.addr() - begin.addr()) }
 }
 
-/// Gives a process that has just executed a program this vDSO, and replaces the random bytes that it got from the kernel.
-/// Returns the page with its clocks.
+/// Gives a process that has just executed a program this vDSO, and replaces the random bytes that it got from
+/// the kernel. Returns the page with its clocks.
 pub fn install(tracee: Tracee, process: &OwnedFd, rng: &mut Rng) -> Result<SharedPage, String> {
     let registers = tracee.finish_call();
     if registers.cs != CODE_64 {
         return Err("it is a 32-bit program".to_owned());
     }
-    // The stack has the number of arguments, the arguments and the environment, each list with a null, and the auxiliary vector.
+    // The stack has the number of arguments, the arguments and the environment, each list with a null, and
+    // the auxiliary vector.
     let word = |address: u64| tracee.words(address).map_or(0, |[word]| word);
     let environment = (registers.rsp + 8 * (word(registers.rsp) + 2)..).step_by(8);
     let vector = environment.into_iter().find(|address| word(*address) == 0).unwrap_or_default() + 8;

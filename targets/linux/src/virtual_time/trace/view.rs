@@ -1,5 +1,5 @@
-//! What a sandbox that is no node sees of the files of this machine: all of them, but with a `/tmp`, a `/dev/shm` and a `/proc`
-//! of its own.
+//! What a sandbox that is no node sees of the files of this machine: all of them, but with a `/tmp`, a
+//! `/dev/shm` and a `/proc` of its own.
 
 use super::mounts::Steps;
 use crate::virtual_time::Program;
@@ -15,7 +15,8 @@ pub const DATA: &str = "/tmp/tribunal-data";
 pub const STAGE: &str = "/proc";
 /// The directory with the paths that are the same on all machines.
 pub const OWN: &str = "/tmp/tribunal";
-/// The directories with the sockets of services that the C library asks for names. They would answer in real time.
+/// The directories with the sockets of services that the C library asks for names. They would answer in real
+/// time.
 const SERVICES: [&str; 2] = ["/run/nscd", "/run/systemd"];
 /// How many directories above the project are imitated.
 const ANCESTORS: usize = 3;
@@ -49,10 +50,13 @@ pub fn of_controller(program: &Program, layout: &Layout, name: &str, address: Ip
     with_own_tmp(program, OWN, |steps| {
         fixed_paths(steps, layout, &staged);
         steps.bind(&layout.run, staged(Path::new(RUN)));
-        layout.project.iter().for_each(|project| steps.bind(project, staged(Path::new(PROJECT))));
+        for project in layout.project.iter() {
+            steps.bind(project, staged(Path::new(PROJECT)));
+        }
 
         for (file, contents) in identity(name, address) {
-            let (own, usual) = (staged(Path::new(OWN)).join(file), Path::new("/etc").join(file));
+            let own = staged(Path::new(OWN)).join(file);
+            let usual = Path::new("/etc").join(file);
             steps.file(&own, &contents);
             if usual.exists() {
                 steps.bind(own, usual);
@@ -89,19 +93,25 @@ fn with_own_tmp(program: &Program, own: &str, fill: impl FnOnce(&mut Steps)) -> 
 /// Returns the files that a machine has in place of those in `/etc`, beginning with `hosts`.
 pub fn identity(name: &str, address: Ipv4Addr) -> [(&'static str, String); 3] {
     let hosts = format!("127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n{address} {name}\n");
-    // Perl reads `shadow` whenever it looks up a user, which would make the runs of root differ from those of other users.
+    // Perl reads `shadow` whenever it looks up a user, which would make the runs of root differ from those of
+    // other users.
     [("hosts", hosts), ("hostname", format!("{name}\n")), ("shadow", String::new())]
 }
 
-/// Creates [`OWN`], in which the directories of the run and of the project are still empty. `staged` returns where a path is meanwhile.
+/// Creates [`OWN`], in which the directories of the run and of the project are still empty. `staged` returns
+/// where a path is meanwhile.
 pub fn fixed_paths(steps: &mut Steps, layout: &Layout, staged: &dyn Fn(&Path) -> PathBuf) {
-    [OWN, RUN, HOME].into_iter().for_each(|path| steps.directory(staged(Path::new(path)), 0o755));
+    for path in [OWN, RUN, HOME] {
+        steps.directory(staged(Path::new(path)), 0o755);
+    }
     steps.file(staged(Path::new(PROGRAM)), "");
     steps.read_only(&layout.program, staged(Path::new(PROGRAM)));
 
     let Some(project) = &layout.project else { return };
     let imitations: Vec<&Path> = Path::new(PROJECT).ancestors().take(ANCESTORS + 1).collect();
-    imitations.iter().rev().for_each(|imitation| steps.directory(staged(imitation), 0o755));
+    for imitation in imitations.iter().rev() {
+        steps.directory(staged(imitation), 0o755);
+    }
 
     for (imitation, real) in imitations.into_iter().zip(project.ancestors()).skip(1) {
         for entry in fs::read_dir(real).into_iter().flatten().flatten() {

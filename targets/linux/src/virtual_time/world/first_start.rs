@@ -1,4 +1,5 @@
-//! Kills a node during its first start, and starts it again at once. The controller only sees a start that takes longer.
+//! Kills a node during its first start, and starts it again at once. The controller only sees a start that
+//! takes longer.
 
 use super::World;
 use crate::virtual_time::requests::Host;

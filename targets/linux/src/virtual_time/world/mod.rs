@@ -1,6 +1,7 @@
 //! Machines in one virtual time, with a network between them. Each runs one sandbox at a time.
 //!
-//! The first machine is the controller. Its program starts those of the others, and injects their faults, by [`Request`]s.
+//! The first machine is the controller. Its program starts those of the others, and injects their faults, by
+//! [`Request`]s.
 
 mod first_start;
 mod rehearsal;
@@ -37,7 +38,8 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// How long each machine has run at the beginning, times its number plus one. So monotonic clocks cannot be compared.
+/// How long each machine has run at the beginning, times its number plus one. So monotonic clocks cannot be
+/// compared.
 const UPTIME: u64 = 1_000_000_000_000;
 /// How long a machine has run when its program begins after a power cut.
 const BOOT: u64 = 20_000_000_000;
@@ -109,7 +111,8 @@ impl HostState {
 }
 
 impl World {
-    /// Starts the controller, which does nothing before [`World::advance`]. All random choices come from `rng`.
+    /// Starts the controller, which does nothing before [`World::advance`]. All random choices come from
+    /// `rng`.
     ///
     /// # Errors
     /// If this machine does not allow it: why.
@@ -189,7 +192,7 @@ impl World {
 
     /// Returns a sentence for each difference from Linux that a program has met.
     pub fn differences(&self) -> Vec<String> {
-        let list = |names: &BTreeSet<String>| Vec::from_iter(names.iter().cloned()).join(", ");
+        let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
         self.differences.iter().map(|(what, names)| format!("on {}, {what}", list(names))).collect()
     }
 
@@ -219,10 +222,13 @@ impl World {
 
     /// Sends a signal to the first process of the controller.
     pub fn signal(&mut self, signal: i32) {
-        self.wake(CONTROLLER).sandbox.iter_mut().for_each(|sandbox| sandbox.signal_first(signal));
+        for sandbox in self.wake(CONTROLLER).sandbox.iter_mut() {
+            sandbox.signal_first(signal);
+        }
     }
 
-    /// Runs the machines for a moment, and adds what the controller prints to `output`. Returns its status once it has ended.
+    /// Runs the machines for a moment, and adds what the controller prints to `output`. Returns its status
+    /// once it has ended.
     ///
     /// # Errors
     /// If a program does something that cannot be followed: which one, and what.
@@ -271,7 +277,9 @@ impl World {
     fn wake(&mut self, host: Host) -> &mut HostState {
         let state = self.hosts.entry(host).or_default();
         state.due = state.due.min(self.now);
-        state.sandbox.iter_mut().for_each(|sandbox| sandbox.is_stirred = true);
+        for sandbox in state.sandbox.iter_mut() {
+            sandbox.is_stirred = true;
+        }
         state
     }
 
@@ -335,7 +343,9 @@ impl World {
                 request if host == CONTROLLER => self.execute(request, thread),
                 _ => Err("only the controller may request this".to_owned()),
             });
-            answer.transpose().into_iter().for_each(|answer| self.answer(host, thread, &answer));
+            for answer in answer.transpose() {
+                self.answer(host, thread, &answer);
+            }
         }
         Ok(())
     }
@@ -346,7 +356,9 @@ impl World {
             self.shared.borrow_mut().first_start.calls_left = 0;
         }
         let answer = serde_json::to_vec(answer).unwrap_or_default();
-        self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.answer(thread, &answer));
+        for sandbox in self.wake(host).sandbox.iter_mut() {
+            sandbox.answer(thread, &answer);
+        }
     }
 
     /// Starts the program of a machine, and returns its process id.
@@ -358,20 +370,22 @@ impl World {
         variables: Vec<(OsString, OsString)>,
     ) -> Result<i32, String> {
         let mut rng = self.rng.split(&format!("{host} {}", self.starts));
-        // Programs make ids from their process id, and the controller tells the programs of a node apart by it.
+        // Programs make ids from their process id, and the controller tells the programs of a node apart by
+        // it.
         let pid = 100 + self.starts * 150 % 29_000;
         self.starts += 1;
 
-        let (environment, container) =
-            (self.environment(host, variables)?, self.layout.containers.machines.get(&host));
-        let (data, visible) = (self.layout.run.clone(), self.layout.visible.clone());
+        let environment = self.environment(host, variables)?;
+        let container = self.layout.containers.machines.get(&host);
+        let data = self.layout.run.clone();
+        let visible = self.layout.visible.clone();
         let program = Program { command, environment, data, visible, pid };
 
         let released = self.shared.borrow_mut().files.disks.get_mut(&host).map(|disk| disk.release_layers());
         released.transpose().map_err(|error| format!("cannot simulate its disk: {error}"))?;
         let has_disks = !self.shared.borrow().files.disks.is_empty() || host == CONTROLLER;
-        let (is_rehearsal, is_first_program) =
-            (self.main != CONTROLLER, !self.installations.contains_key(&host));
+        let is_rehearsal = self.main != CONTROLLER;
+        let is_first_program = !self.installations.contains_key(&host);
         let interior = Interior {
             layout: &self.layout,
             name: &name,
@@ -447,7 +461,9 @@ impl World {
 
         let waiter = state.waiter.take();
         self.shared.borrow_mut().network.collect();
-        waiter.into_iter().for_each(|waiter| self.answer(CONTROLLER, waiter, &Ok(Answer::Exited(status))));
+        for waiter in waiter {
+            self.answer(CONTROLLER, waiter, &Ok(Answer::Exited(status)));
+        }
     }
 
     /// Executes a request of a thread of the controller. Returns the answer, unless that comes later.
@@ -517,7 +533,8 @@ impl World {
         let Request::Start { host, name, command, environment, log } = request.clone() else {
             return Ok(Answer::Done);
         };
-        let (path, number) = (self.outside(&log)?, self.starts);
+        let path = self.outside(&log)?;
+        let number = self.starts;
         let log = File::options().append(true).create(true).open(&path);
         let log = log.map_err(|error| format!("cannot open its log: {error}"))?;
 
@@ -544,15 +561,21 @@ impl World {
             libc::SIGSTOP | libc::SIGCONT => self.wake(host).is_paused = signal == libc::SIGSTOP,
             // An engine signals only the entry point.
             _ if self.layout.containers.machines.get(&host).is_some_and(|it| !it.command.is_empty()) => {
-                self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.signal_first(signal));
+                for sandbox in self.wake(host).sandbox.iter_mut() {
+                    sandbox.signal_first(signal);
+                }
             }
-            _ => self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.signal(signal)),
+            _ => {
+                for sandbox in self.wake(host).sandbox.iter_mut() {
+                    sandbox.signal(signal);
+                }
+            }
         }
     }
 
     /// Lets all paused threads go on, and returns their number.
     fn resume_threads(&mut self) -> usize {
-        let hosts = Vec::from_iter(self.hosts.keys().copied());
+        let hosts: Vec<_> = self.hosts.keys().copied().collect();
         hosts
             .into_iter()
             .filter(|host| self.wake(*host).sandbox.as_mut().is_some_and(Sandbox::resume_thread))
@@ -567,13 +590,15 @@ impl World {
     }
 
     fn change_clock(&mut self, host: Host, change: ClockChange) -> Result<Answer, String> {
-        let (now, state) = (self.now as i64, self.wake(host));
+        let now = self.now as i64;
+        let state = self.wake(host);
         let shifts = |clock: ClockOffset| ClockShifts {
             wall: clock.shift(now),
             monotonic: ClockOffset::default().shift(now),
         };
 
-        // A new program has had the wrong time from its beginning. The controller sets it again, and compares it with the true one.
+        // A new program has had the wrong time from its beginning. The controller sets it again, and compares
+        // it with the true one.
         let before = if state.was_clock_set { state.clock } else { ClockOffset::default() };
         state.clock = state.clock.changed(now, change, false).map_err(|error| error.to_string())?;
         state.was_clock_set = true;
@@ -582,7 +607,9 @@ impl World {
 
     fn reseed(&mut self, rng: Rng) {
         for (host, state) in &mut self.hosts {
-            state.sandbox.iter_mut().for_each(|sandbox| sandbox.reseed_all(&rng.split(&host.to_string())));
+            for sandbox in state.sandbox.iter_mut() {
+                sandbox.reseed_all(&rng.split(&host.to_string()));
+            }
         }
         let shared = &mut *self.shared.borrow_mut();
         shared.network.reseed(rng.split("network"));

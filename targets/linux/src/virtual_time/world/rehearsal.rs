@@ -1,4 +1,5 @@
-//! Answers [`Request::SetUp`](crate::virtual_time::requests::Request::SetUp), from the cache or by a rehearsal in a second world.
+//! Answers [`Request::SetUp`](crate::virtual_time::requests::Request::SetUp), from the cache or by a
+//! rehearsal in a second world.
 
 use super::World;
 use crate::disk::internal::id_of;
@@ -65,17 +66,16 @@ impl World {
         }
 
         let Layout { project, shared, epoch, setups, .. } = &self.layout;
-        let (key, cache) = (
-            hash((host, &setup, project, shared, epoch)),
-            setups.as_deref().and_then(|it| Cache::open(it).ok()),
-        );
+        let key = hash((host, &setup, project, shared, epoch));
+        let cache = setups.as_deref().and_then(|it| Cache::open(it).ok());
         self.pending_setup = Some(PendingSetup { host, thread, setup, waited, key, cache, rehearsal: None });
         None
     }
 
     /// Works on a request for a moment.
     pub(super) fn continue_setup(&mut self, mut pending: PendingSetup) {
-        let (host, thread) = (pending.host, pending.thread);
+        let host = pending.host;
+        let thread = pending.thread;
         let answer = match self.find_record(&mut pending) {
             Ok(None) => return self.pending_setup = Some(pending),
             Ok(Some(record)) => self.apply(&pending, record),
@@ -145,7 +145,9 @@ impl World {
         world.start_program(*host, node, command, setup.environment.clone()).map_err(io::Error::other)?;
 
         given.add(root, &setup.node_directory)?;
-        given.entries.iter_mut().for_each(|entry| entry.modified = self.time_of_day(Duration::ZERO));
+        for entry in given.entries.iter_mut() {
+            entry.modified = self.time_of_day(Duration::ZERO);
+        }
         if let Some(sandbox) = &mut world.wake(*host).sandbox {
             sandbox.close_input();
             sandbox.machine.footprint = Some(Footprint::new(setup.node_directory.clone(), &self.layout));
@@ -168,14 +170,17 @@ impl World {
             return Ok(answer);
         }
 
-        let (root, files) = (root_of(pending.thread), &mut self.shared.borrow_mut().files);
+        let root = root_of(pending.thread);
+        let files = &mut self.shared.borrow_mut().files;
         made.files.unpack(&root)?;
         for entry in &made.files.entries {
             let file = id_of(&below(&root, &entry.path).symlink_metadata()?);
             files.appearances.create(file, (self.layout.epoch + self.now) as i64);
         }
         files.disks.get_mut(&pending.host).map_or(Ok(()), |disk| disk.adopt_all())?;
-        state.log.iter_mut().try_for_each(|log| log.write_all(&made.output))?;
+        for log in state.log.iter_mut() {
+            log.write_all(&made.output)?;
+        }
 
         self.inexact = self.inexact.take().or(made.inexact.clone());
         for difference in &made.differences {
@@ -186,7 +191,8 @@ impl World {
 }
 
 impl Rehearsal {
-    /// Lets the setup run for a moment, and returns its record if it is over. `root` is that of the true node, which is untouched.
+    /// Lets the setup run for a moment, and returns its record if it is over. `root` is that of the true
+    /// node, which is untouched.
     fn advance(&mut self, setup: &Setup, root: &Path) -> Option<Record> {
         let has_succeeded = match self.world.advance(&mut self.output) {
             Ok(None) if self.world.elapsed() < LONGEST && self.output.data.len() < MOST_OUTPUT => {
@@ -197,11 +203,11 @@ impl Rehearsal {
         };
 
         let sandbox = self.world.hosts.values_mut().find_map(|state| state.sandbox.as_mut())?;
-        let (footprint, own_root) =
-            (sandbox.machine.footprint.take().unwrap_or_default(), root_of(sandbox.init));
+        let footprint = sandbox.machine.footprint.take().unwrap_or_default();
+        let own_root = root_of(sandbox.init);
         let is_over = has_succeeded && sandbox.scheduler.processes.is_empty() && footprint.objects == 0;
         let files =
-            is_over.then(|| self.new_files(&footprint, &setup.node_directory, [root, &own_root])).flatten();
+            if is_over { self.new_files(&footprint, &setup.node_directory, [root, &own_root]) } else { None };
 
         Some(Record {
             inputs: footprint
@@ -219,10 +225,11 @@ impl Rehearsal {
         })
     }
 
-    /// Returns the files that turn the root `before` into the root `after`; `None` if that takes more than writing them.
+    /// Returns the files that turn the root `before` into the root `after`; `None` if that takes more than
+    /// writing them.
     fn new_files(&self, footprint: &Footprint, own: &Path, [before, after]: [&Path; 2]) -> Option<Archive> {
         let exists = |root: &Path, path: &Path| below(root, path).symlink_metadata().is_ok();
-        let temporary = Vec::from_iter(footprint.changed.iter().filter(|path| !path.starts_with(own)));
+        let temporary: Vec<_> = footprint.changed.iter().filter(|path| !path.starts_with(own)).collect();
         if temporary.iter().any(|it| exists(before, it))
             || !self.given.entries.iter().all(|it| it.is_still_in(after))
         {
@@ -236,10 +243,13 @@ impl Rehearsal {
             files.add(after, path).ok()?;
         }
 
-        let given = BTreeSet::from_iter(self.given.entries.iter().map(|entry| &entry.path));
+        let given: BTreeSet<_> = self.given.entries.iter().map(|entry| &entry.path).collect();
         files.entries.retain(|entry| !given.contains(&entry.path) || footprint.changed.contains(&entry.path));
-        let (real, end) = (self.begun..=SystemTime::now(), self.world.time_of_day(self.world.elapsed()));
-        files.entries.iter_mut().filter(|it| real.contains(&it.modified)).for_each(|it| it.modified = end);
+        let real = self.begun..=SystemTime::now();
+        let end = self.world.time_of_day(self.world.elapsed());
+        for it in files.entries.iter_mut().filter(|it| real.contains(&it.modified)) {
+            it.modified = end;
+        }
         Some(files)
     }
 }

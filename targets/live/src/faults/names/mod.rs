@@ -72,7 +72,9 @@ async fn follow(injector: Arc<Injector>, (lookups, fault): (Lookups, NameFault),
                 server.upgrade().and_then(|server| Some(server.lock().ok()?.serve())).unwrap_or_default()
             }
         };
-        found.into_iter().for_each(|(node, name)| hits.record(evidence(&injector, node, &name, fault)));
+        for (node, name) in found {
+            hits.record(evidence(&injector, node, &name, fault));
+        }
     }
     hits
 }

@@ -1,5 +1,5 @@
-//! A name server for the time of a fault. Nodes that Tribunal starts know each other from hosts files, so the names of the others are
-//! taken out of these, and the resolver is pointed to this server.
+//! A name server for the time of a fault. Nodes that Tribunal starts know each other from hosts files, so the
+//! names of the others are taken out of these, and the resolver is pointed to this server.
 
 use crate::cluster_state::ClusterState;
 use crate::faults::tampering;
@@ -13,7 +13,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const PORT: u16 = 53;
-/// How many queries are answered at a time, so that a node which asks without a pause cannot keep the fault from ending.
+/// How many queries are answered at a time, so that a node which asks without a pause cannot keep the fault
+/// from ending.
 const MAX_QUERIES: usize = 1_000;
 
 /// The server. The nodes get their files back when this is dropped.
@@ -40,7 +41,7 @@ impl NameServer {
         let files = |node: &NodeId| {
             Some((*node, file(node, cluster::HOSTS_FILE)?, file(node, cluster::RESOLVER_FILE)?))
         };
-        let files = Vec::from_iter(nodes.iter().filter_map(files));
+        let files: Vec<_> = nodes.iter().filter_map(files).collect();
         if files.is_empty() {
             return Err("Tribunal does not control the resolvers of these nodes; that needs a Compose file, or a definition on \
                         netns or sim and a machine with /etc/resolv.conf"
@@ -63,9 +64,12 @@ impl NameServer {
         };
 
         for (node, hosts, resolver) in files {
-            let kept = String::from_iter(
-                hosts.1.lines().filter(|line| !server.takes_over(line, node)).flat_map(|line| [line, "\n"]),
-            );
+            let kept: String = hosts
+                .1
+                .lines()
+                .filter(|line| !server.takes_over(line, node))
+                .flat_map(|line| [line, "\n"])
+                .collect();
             for ((path, original), text) in [(resolver, format!("nameserver {own}\n")), (hosts, kept)] {
                 server.originals.push((path.clone(), original));
                 fs::write(&path, text).map_err(|why| format!("cannot write {}: {why}", path.display()))?;
@@ -86,9 +90,11 @@ impl NameServer {
         of_other.map(|address| self.hosts.insert(address, words.map(str::to_owned).collect())).is_some()
     }
 
-    /// Takes the queries that have arrived, and sends the responses that are due. Returns the node and the name of each query.
+    /// Takes the queries that have arrived, and sends the responses that are due. Returns the node and the
+    /// name of each query.
     pub fn serve(&mut self) -> Vec<(NodeId, String)> {
-        let (mut lookups, mut buffer) = (Vec::new(), [0; 1500]);
+        let mut lookups = Vec::new();
+        let mut buffer = [0; 1500];
         let delay = if let NameFault::Delay(time) = self.fault { time } else { Duration::ZERO };
         for _ in 0..MAX_QUERIES {
             let Ok((length, from)) = self.socket.recv_from(&mut buffer) else { break };
@@ -98,8 +104,8 @@ impl NameServer {
 
             let has_name =
                 |names: &Vec<String>| names.iter().any(|name| name.eq_ignore_ascii_case(&query.name));
-            let addresses =
-                Vec::from_iter(self.hosts.iter().filter(|(_, names)| has_name(names)).map(|(ip, _)| *ip));
+            let addresses: Vec<_> =
+                self.hosts.iter().filter(|(_, names)| has_name(names)).map(|(ip, _)| *ip).collect();
             self.held.push((Instant::now() + delay, query.response(self.fault, &addresses), from));
             lookups.extend(self.ends.get(&ip).and_then(|end| end.node()).map(|node| (node, query.name)));
         }

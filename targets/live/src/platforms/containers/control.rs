@@ -1,8 +1,8 @@
 //! Controls nodes in containers.
 //!
-//! The nodes' processes are controlled like others on this machine, but only if they were verified to belong to the
-//! container and are still running. A container's process is not a child of this one, so its PID can be reused at any
-//! time.
+//! The nodes' processes are controlled like others on this machine, but only if they were verified to belong
+//! to the container and are still running. A container's process is not a child of this one, so its PID can
+//! be reused at any time.
 
 use super::process::ContainerProcess;
 use crate::control::local_control::LocalControl;
@@ -19,7 +19,8 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Injects faults into nodes in containers, but only into processes that were verified to belong to the container.
+/// Injects faults into nodes in containers, but only into processes that were verified to belong to the
+/// container.
 #[derive(Debug)]
 pub struct ContainerControl {
     local: LocalControl,
@@ -54,12 +55,13 @@ impl ContainerControl {
         self.processes().get(&node).filter(|process| process.pid() == pid).cloned().ok_or_else(never)
     }
 
-    /// Limits one resource of a node's processes, in place of an earlier limit of any resource, and returns the kernel's
-    /// statistics of their control group. Before the change, `note` is called with the group's current settings, so that
-    /// the caller can record how to restore them.
+    /// Limits one resource of a node's processes, in place of an earlier limit of any resource, and returns
+    /// the kernel's statistics of their control group. Before the change, `note` is called with the group's
+    /// current settings, so that the caller can record how to restore them.
     ///
     /// # Errors
-    /// If the process has ended, its control group is not the container's own, the kernel refuses, or `note` fails.
+    /// If the process has ended, its control group is not the container's own, the kernel refuses, or `note`
+    /// fails.
     pub fn limit_resource_with(
         &self,
         node: NodeId,

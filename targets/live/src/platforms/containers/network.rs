@@ -1,8 +1,8 @@
-//! The network between containers. Packets are dropped or impaired where they arrive, in the receiving container's
-//! network namespace.
+//! The network between containers. Packets are dropped or impaired where they arrive, in the receiving
+//! container's network namespace.
 //!
-//! A container has an address on each of its networks, for IPv4 and IPv6. A link is cut or impaired for all of them,
-//! including those that the engine does not report.
+//! A container has an address on each of its networks, for IPv4 and IPv6. A link is cut or impaired for all
+//! of them, including those that the engine does not report.
 
 use super::process::ContainerProcess;
 use crate::link::{LinkCondition, LinkCounts};
@@ -36,8 +36,9 @@ pub struct Attachment {
     pub address: IpAddr,
 }
 
-/// The network between containers, with a packet filter in each that cuts and impairs the links to it. Except in pods, a
-/// container's network namespace ends with its process, so these faults are installed again when it restarts.
+/// The network between containers, with a packet filter in each that cuts and impairs the links to it. Except
+/// in pods, a container's network namespace ends with its process, so these faults are installed again when
+/// it restarts.
 #[derive(Debug)]
 pub struct ContainerNetwork {
     /// The addresses of each node, with their networks.
@@ -54,10 +55,11 @@ struct State {
     conditions: BTreeMap<Link, LinkCondition>,
     /// The receiving side of each container that has a network namespace. Its process may have ended.
     ingresses: BTreeMap<NodeId, Ingress>,
-    /// The packet counts of each link from before the receiving container's last restart or the link's last repair.
+    /// The packet counts of each link from before the receiving container's last restart or the link's last
+    /// repair.
     past_counts: BTreeMap<Link, LinkCounts>,
-    /// What the filters have counted for each link, but is not its traffic: the probes of its cuts, and the packets of earlier owners
-    /// of its addresses.
+    /// What the filters have counted for each link, but is not its traffic: the probes of its cuts, and the
+    /// packets of earlier owners of its addresses.
     excluded: BTreeMap<Link, LinkCounts>,
     /// For each node that is being started, the links on which its peers drop its replies until then.
     blocked: BTreeMap<NodeId, Vec<Link>>,
@@ -85,8 +87,8 @@ struct Probe {
 }
 
 impl ContainerNetwork {
-    /// Creates the network between nodes with these addresses, none of which is running yet. `seed` is the random
-    /// seed for impaired links.
+    /// Creates the network between nodes with these addresses, none of which is running yet. `seed` is the
+    /// random seed for impaired links.
     pub fn new(attachments: BTreeMap<NodeId, Vec<Attachment>>, seed: u64) -> ContainerNetwork {
         let addresses = attachments
             .iter()
@@ -95,9 +97,9 @@ impl ContainerNetwork {
         ContainerNetwork { attachments, seed, state: Mutex::new(state) }
     }
 
-    /// Starts a node by `start`, which must call [`ContainerNetwork::register`]. If the node has cut incoming links, its
-    /// peers drop its replies until its packet filter exists, so that no connection from those peers can be established
-    /// in the meantime.
+    /// Starts a node by `start`, which must call [`ContainerNetwork::register`]. If the node has cut incoming
+    /// links, its peers drop its replies until its packet filter exists, so that no connection from those
+    /// peers can be established in the meantime.
     ///
     /// # Errors
     /// If `start` fails, or the kernel refuses. Then the peers accept the node's replies again.
@@ -114,7 +116,8 @@ impl ContainerNetwork {
     /// Makes the peers from which a node is cut off drop its replies.
     pub(super) fn block_replies(&self, node: NodeId) -> Result<(), NetError> {
         let mut state = self.state();
-        let (addresses, return_links) = (state.of(node), state.return_links(node));
+        let addresses = state.of(node);
+        let return_links = state.return_links(node);
         state.blocked.insert(node, return_links.clone());
         for return_link in return_links {
             if let Some(ingress) = state.ingresses.get_mut(&return_link.to) {
@@ -124,7 +127,8 @@ impl ContainerNetwork {
         Ok(())
     }
 
-    /// Installs the packet filter of a node that has just started. `process` is the init process of its container.
+    /// Installs the packet filter of a node that has just started. `process` is the init process of its
+    /// container.
     ///
     /// # Errors
     /// If it has no network namespace of its own, or the kernel refuses.
@@ -157,7 +161,8 @@ impl ContainerNetwork {
         self.unblock_replies(node).map_err(io::Error::other)
     }
 
-    /// Gives a node these addresses in place of all earlier ones, which may now be those of another node or of a stranger.
+    /// Gives a node these addresses in place of all earlier ones, which may now be those of another node or
+    /// of a stranger.
     pub(super) fn readdress(&self, node: NodeId, addresses: BTreeSet<IpAddr>) -> Result<(), NetError> {
         let mut state = self.state();
         let old = state.of(node);
@@ -191,17 +196,21 @@ impl ContainerNetwork {
         Ok(())
     }
 
-    /// Makes the peers of a node accept its replies again, which they dropped while the node was being started.
+    /// Makes the peers of a node accept its replies again, which they dropped while the node was being
+    /// started.
     pub(super) fn unblock_replies(&self, node: NodeId) -> Result<(), NetError> {
         let mut state = self.state();
         // Links may have been repaired or cut since then.
         let mut blocked = state.blocked.remove(&node).unwrap_or_default();
         blocked.retain(|link| state.conditions.get(link).is_none_or(|condition| !condition.cut));
-        blocked.into_iter().try_for_each(|return_link| state.repair(return_link.to, &[return_link]))
+        for return_link in blocked {
+            state.repair(return_link.to, &[return_link])?;
+        }
+        Ok(())
     }
 
-    /// Extends the faults on links from a node to addresses that were not known before. Link-local addresses, for
-    /// example, change with every restart of a container.
+    /// Extends the faults on links from a node to addresses that were not known before. Link-local addresses,
+    /// for example, change with every restart of a container.
     fn add_addresses(
         &self,
         state: &mut State,
@@ -251,8 +260,8 @@ impl ContainerNetwork {
         self.seed ^ u64::from(node.0) << 32
     }
 
-    /// Returns the source and destination addresses of a link, one pair for each network that both nodes are attached
-    /// to.
+    /// Returns the source and destination addresses of a link, one pair for each network that both nodes are
+    /// attached to.
     fn address_pairs(&self, link: Link) -> Vec<(IpAddr, IpAddr)> {
         let of = |node: NodeId| self.attachments.get(&node).into_iter().flatten();
         let meets = |from: &Attachment, to: &Attachment| {
@@ -268,12 +277,14 @@ impl ContainerNetwork {
     /// Sends a probe packet on every path of a link.
     fn send_probes(&self, state: &State, link: Link) {
         if let Some(ingress) = state.ingresses.get(&link.from) {
-            self.address_pairs(link).into_iter().for_each(|(_, to)| ingress.probe.send(to));
+            for (_, to) in self.address_pairs(link) {
+                ingress.probe.send(to);
+            }
         }
     }
 
-    /// Waits until every path of these links, which were just cut, has dropped a packet. Links between nodes that are not
-    /// both running are left out.
+    /// Waits until every path of these links, which were just cut, has dropped a packet. Links between nodes
+    /// that are not both running are left out.
     fn verify_cut(&self, state: &mut State, links: &[Link]) -> Result<(), String> {
         let is_running =
             |node: &NodeId| state.ingresses.get(node).is_some_and(|ingress| ingress.process.is_alive());
@@ -305,7 +316,9 @@ impl ContainerNetwork {
                 ));
             }
             sleep(Duration::from_millis(5));
-            unconfirmed.iter().for_each(|(link, _)| self.send_probes(state, *link));
+            for (link, _) in unconfirmed.iter() {
+                self.send_probes(state, *link);
+            }
         }
         Ok(())
     }
@@ -316,8 +329,8 @@ impl ContainerNetwork {
     }
 }
 
-/// Returns what identifies the network namespace of a container. It must not be the host's: packet filter rules there would
-/// affect the whole machine.
+/// Returns what identifies the network namespace of a container. It must not be the host's: packet filter
+/// rules there would affect the whole machine.
 fn own_network(process: &ContainerProcess) -> io::Result<PathBuf> {
     let network = |of: &str| fs::read_link(format!("/proc/{of}/ns/net"));
     let own = network(&process.pid().to_string())?;
@@ -352,8 +365,9 @@ impl State {
         self.addresses.get(&node).into_iter().flatten().copied().collect()
     }
 
-    /// If a container was restarted in the same network namespace, continues to use its packet filter, and returns true. In a
-    /// pod, the namespace outlives the container, with the packet filter and all faults in it.
+    /// If a container was restarted in the same network namespace, continues to use its packet filter, and
+    /// returns true. In a pod, the namespace outlives the container, with the packet filter and all faults in
+    /// it.
     fn continue_filter(&mut self, node: NodeId, process: &Arc<ContainerProcess>, namespace: &Path) -> bool {
         let ingress = self.ingresses.get_mut(&node).filter(|ingress| ingress.namespace == *namespace);
         let Some(ingress) = ingress else { return false };
@@ -420,8 +434,8 @@ impl PacketCounts {
         })
     }
 
-    /// Returns the counts for these source addresses. Received packets are counted behind the filter, whether they
-    /// were delayed or not.
+    /// Returns the counts for these source addresses. Received packets are counted behind the filter, whether
+    /// they were delayed or not.
     fn from<'a>(&self, addresses: impl IntoIterator<Item = &'a IpAddr>) -> LinkCounts {
         let each = addresses.into_iter().map(|address| {
             let received = self.received.get(address).copied().unwrap_or_default();
@@ -448,8 +462,8 @@ impl Network for ContainerNetwork {
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let mut state = self.state();
-        let (mut cut, mut repaired) =
-            (BTreeMap::<NodeId, Vec<Link>>::new(), BTreeMap::<NodeId, Vec<Link>>::new());
+        let mut cut = BTreeMap::<NodeId, Vec<Link>>::new();
+        let mut repaired = BTreeMap::<NodeId, Vec<Link>>::new();
         let mut impairments = Vec::new();
         for link in links {
             let before = state.conditions.get(link).copied().unwrap_or_default();
@@ -464,17 +478,22 @@ impl Network for ContainerNetwork {
                 _ => {}
             }
         }
-        // If one container fails, the changes to the links of the others are recorded, so that they can be repaired.
+        // If one container fails, the changes to the links of the others are recorded, so that they can be
+        // repaired.
         for (node, links) in &cut {
             let sources = state.sources(links);
             if let Some(ingress) = state.ingresses.get_mut(node) {
                 ingress.filter.cut(&sources).map_err(|why| format!("{node}: {why}"))?;
             }
-            links.iter().for_each(|link| state.conditions.entry(*link).or_default().cut = true);
+            for link in links.iter() {
+                state.conditions.entry(*link).or_default().cut = true;
+            }
         }
         for (node, links) in &repaired {
             state.repair(*node, links).map_err(|why| format!("{node}: {why}"))?;
-            links.iter().for_each(|link| state.conditions.entry(*link).or_default().cut = false);
+            for link in links.iter() {
+                state.conditions.entry(*link).or_default().cut = false;
+            }
         }
         for (link, impairment) in impairments {
             let from = state.of(link.from);
@@ -564,7 +583,8 @@ mod tests {
     #[ignore = "real: needs root"]
     fn a_container_that_restarts_in_the_network_namespace_of_its_pod_is_still_cut_off() {
         let [pod, _] = namespaces();
-        let (network, [first, second]) = (network(), NODES);
+        let network = network();
+        let [first, second] = NODES;
         network.register(first, &Sleeper::start(&pod).process()).unwrap();
         network.change(&[Link { from: second, to: first }], &|condition| condition.cut = true).unwrap();
         let restarted = Sleeper::start(&pod);
@@ -578,7 +598,9 @@ mod tests {
     #[ignore = "real: needs root"]
     fn a_cut_follows_its_node_to_a_new_address_and_spares_the_old_one() {
         let [pod, _] = namespaces();
-        let (container, network, [first, second]) = (Sleeper::start(&pod), network(), NODES);
+        let container = Sleeper::start(&pod);
+        let network = network();
+        let [first, second] = NODES;
         network.register(first, &container.process()).unwrap();
         network.change(&[Link { from: second, to: first }], &|condition| condition.cut = true).unwrap();
 
@@ -593,7 +615,8 @@ mod tests {
     #[ignore = "real: needs root"]
     fn replies_are_accepted_after_a_start_during_which_the_partition_was_repaired() {
         let namespaces = namespaces();
-        let (containers, network) = (namespaces.each_ref().map(Sleeper::start), network());
+        let containers = namespaces.each_ref().map(Sleeper::start);
+        let network = network();
         let [first, second] = NODES;
         network.register(second, &containers[1].process()).unwrap();
         let links = [Link { from: second, to: first }];

@@ -1,9 +1,10 @@
 //! Processes that were verified to belong to a container.
 //!
-//! An engine reports the PID of a container's init process, and that PID is valid only where the engine runs. With
-//! Docker Desktop, a remote `DOCKER_HOST`, a socket mounted into a container or Docker in Docker, another process has
-//! it here. So a reported PID is used only after this machine's `/proc` has shown that the process belongs to the
-//! container. Everything that is done to a container's process goes through [`ContainerProcess`].
+//! An engine reports the PID of a container's init process, and that PID is valid only where the engine runs.
+//! With Docker Desktop, a remote `DOCKER_HOST`, a socket mounted into a container or Docker in Docker,
+//! another process has it here. So a reported PID is used only after this machine's `/proc` has shown that
+//! the process belongs to the container. Everything that is done to a container's process goes through
+//! [`ContainerProcess`].
 
 use crate::process::tree;
 use linux::cgroup::{CgroupError, SavedSettings};
@@ -20,11 +21,12 @@ use std::path::Path;
 
 /// The number of hexadecimal digits in a container's id.
 const ID_LENGTH: usize = 64;
-/// Files that an engine bind-mounts into each container from a directory that is named after the container's id.
+/// Files that an engine bind-mounts into each container from a directory that is named after the container's
+/// id.
 const FILES_OF_ENGINE: [&str; 3] = ["/etc/hostname", "/etc/hosts", "/etc/resolv.conf"];
 
-/// The init process of a container, verified to be in that container and to run on this machine. Only such processes get
-/// signals and faults.
+/// The init process of a container, verified to be in that container and to run on this machine. Only such
+/// processes get signals and faults.
 #[derive(Debug)]
 pub struct ContainerProcess {
     /// The id of its container.
@@ -33,7 +35,8 @@ pub struct ContainerProcess {
     open_handle: ProcessHandle,
 }
 
-/// Why a PID that a container engine reported could not be verified to be in the container. That process is not touched.
+/// Why a PID that a container engine reported could not be verified to be in the container. That process is
+/// not touched.
 #[derive(Debug, PartialEq, Eq)]
 pub enum NotVerified {
     /// No process on this machine has this PID.
@@ -47,12 +50,14 @@ pub enum NotVerified {
 }
 
 impl ContainerProcess {
-    /// Verifies that the process with this PID is in the container with this id, as a container engine reported.
+    /// Verifies that the process with this PID is in the container with this id, as a container engine
+    /// reported.
     ///
     /// # Errors
     /// If it is not, or that cannot be determined. The process was not touched then.
     pub fn verify(id: &str, pid: u32) -> Result<ContainerProcess, NotVerified> {
-        // Opened first: if the handle is still valid at the end, everything that was read was about the same process.
+        // Opened first: if the handle is still valid at the end, everything that was read was about the same
+        // process.
         let open_handle =
             ProcessHandle::open(pid).map_err(|why| match why.raw_os_error().map(Errno::from_raw) {
                 // Some kernels return these errors for the id of a thread that is not the process's first.
@@ -88,9 +93,9 @@ impl ContainerProcess {
         ContainerProcess::verify(id, oldest.pid).ok()
     }
 
-    /// Checks that a control group belongs to this container alone, given the settings that are about to be changed there.
-    /// An engine may leave a container in the group in which the engine itself was started: a limit would affect the engine
-    /// and all its other containers.
+    /// Checks that a control group belongs to this container alone, given the settings that are about to be
+    /// changed there. An engine may leave a container in the group in which the engine itself was started: a
+    /// limit would affect the engine and all its other containers.
     ///
     /// # Errors
     /// If it does not: the group, and what to do about it.
@@ -98,8 +103,8 @@ impl ContainerProcess {
         check_group_of(&self.container, settings)
     }
 
-    /// Returns the PID of the process, for system calls that take no pidfd. Once the process has ended, another one may have
-    /// this PID.
+    /// Returns the PID of the process, for system calls that take no pidfd. Once the process has ended,
+    /// another one may have this PID.
     pub fn pid(&self) -> Pid {
         Pid::from_raw(self.process.pid.cast_signed())
     }
@@ -127,7 +132,8 @@ impl ContainerProcess {
     /// # Errors
     /// If it was reaped, or the kernel refuses.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
-        let (first, mut signalled) = (self.pid(), BTreeSet::new());
+        let first = self.pid();
+        let mut signalled = BTreeSet::new();
         loop {
             let found: Vec<Pid> =
                 tree(first).into_iter().filter(|member| signalled.insert(*member)).collect();
@@ -137,8 +143,8 @@ impl ContainerProcess {
             let again = !found.contains(&first);
             let handles: Vec<(Pid, ProcessHandle)> =
                 found.into_iter().filter_map(|member| Some((member, open_handle(member)?))).collect();
-            // A process that is in the tree before and after its handle was opened is the one that the handle refers
-            // to, unless it has ended.
+            // A process that is in the tree before and after its handle was opened is the one that the handle
+            // refers to, unless it has ended.
             let members: BTreeSet<Pid> = tree(first).into_iter().collect();
             // Until the first process is reaped, the tree below its PID is its own.
             match self.open_handle.signal(0) {
@@ -231,7 +237,8 @@ fn is_id(text: &str) -> bool {
 }
 
 /// Whether a line of `/proc/PID/mountinfo` is one of the files that an engine keeps for this container. An id
-/// elsewhere in such a line proves nothing, because processes of the host see the file systems of every container.
+/// elsewhere in such a line proves nothing, because processes of the host see the file systems of every
+/// container.
 fn mounts_file_of(line: &str, id: &str) -> bool {
     let mut fields = line.split(' ').skip(3);
     let (Some(root), Some(place)) = (fields.next(), fields.next()) else { return false };
@@ -246,7 +253,8 @@ mod tests {
     impl ContainerProcess {
         /// Returns this process without verifying that it is in a container.
         pub(crate) fn unverified(pid: u32) -> ContainerProcess {
-            let (process, open_handle) = (Process::of(pid).unwrap(), ProcessHandle::open(pid).unwrap());
+            let process = Process::of(pid).unwrap();
+            let open_handle = ProcessHandle::open(pid).unwrap();
             ContainerProcess { container: String::new(), process, open_handle }
         }
     }

@@ -1,5 +1,5 @@
-//! Acts on the processes and network namespaces of containers, on the machine where they run. Requests and answers are data, so that this
-//! works in the controller as well as in a helper container.
+//! Acts on the processes and network namespaces of containers, on the machine where they run. Requests and
+//! answers are data, so that this works in the controller as well as in a helper container.
 
 use super::control::ContainerControl;
 use super::network::{Attachment, ContainerNetwork};
@@ -30,7 +30,8 @@ const ENTRY_TIME: Duration = Duration::from_millis(300);
 /// How long a server may take to accept the connection of [`SiteRequest::Connects`].
 const CONNECT_TIME: Duration = Duration::from_millis(800);
 
-/// The first process of a container, as its engine reports it. Nothing is done to it before the kernel has confirmed that.
+/// The first process of a container, as its engine reports it. Nothing is done to it before the kernel has
+/// confirmed that.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Reported {
     pub container: String,
@@ -46,7 +47,8 @@ pub enum SiteRequest {
     Version,
     /// Returns whether a server accepts a TCP connection from the site.
     Connects(SocketAddr),
-    /// Returns the PID of the first process of the container with this id; null if it has none on this machine.
+    /// Returns the PID of the first process of the container with this id; null if it has none on this
+    /// machine.
     Find(String),
     /// Returns the addresses of the machine.
     Addresses,
@@ -61,7 +63,8 @@ pub enum SiteRequest {
     Clients(IpAddr),
     /// Makes the peers from which a node is cut off drop its replies until it is registered, or ends that.
     BlockReplies(NodeId, bool),
-    /// Makes a container the one of a node, and gives it the faults of its links. Returns its [`Process`]; null if it has ended.
+    /// Makes a container the one of a node, and gives it the faults of its links. Returns its [`Process`];
+    /// null if it has ended.
     Register(NodeId, Reported),
     /// Returns whether a process has not ended.
     IsAlive(Process),
@@ -91,7 +94,8 @@ pub enum SiteRequest {
     },
     /// Returns whether all threads of a node are stopped; null if it has ended.
     HasStopped(NodeId, i32),
-    /// Returns the wall clock and the monotonic clock of a node's processes; null if none has read them since they were changed.
+    /// Returns the wall clock and the monotonic clock of a node's processes; null if none has read them since
+    /// they were changed.
     Clocks(NodeId),
 }
 
@@ -103,8 +107,8 @@ pub struct Sockets {
     pub connected: Vec<SocketAddr>,
 }
 
-/// The containers of one run on this machine. Pauses and limits end with [`Site::release`], and all other faults when
-/// this is dropped.
+/// The containers of one run on this machine. Pauses and limits end with [`Site::release`], and all other
+/// faults when this is dropped.
 #[derive(Default)]
 pub struct Site {
     namespaces: NamespaceFaults,
@@ -115,8 +119,8 @@ pub struct Site {
     paused: Mutex<BTreeMap<Process, Arc<ContainerProcess>>>,
 }
 
-/// Applies `change` to these links, whose faults `before` returns. Links that become alike are grouped for one
-/// [`SiteRequest::SetLinks`], so that a partition begins at once.
+/// Applies `change` to these links, whose faults `before` returns. Links that become alike are grouped for
+/// one [`SiteRequest::SetLinks`], so that a partition begins at once.
 pub fn changed_links(
     links: &[Link],
     before: impl Fn(&Link) -> Option<LinkCondition>,
@@ -134,7 +138,8 @@ pub fn changed_links(
     groups
 }
 
-/// Returns a text that two processes have in common only if they are in the same network namespace of the same machine.
+/// Returns a text that two processes have in common only if they are in the same network namespace of the
+/// same machine.
 pub fn network_identity() -> Option<String> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(format!("{} {}", boot.trim(), fs::read_link("/proc/self/ns/net").ok()?.display()))
@@ -210,7 +215,8 @@ impl Site {
     }
 
     fn signal(&self, process: Arc<ContainerProcess>, signal: i32, only_first: bool) -> io::Result<()> {
-        let (signal, mut paused) = (Signal::try_from(signal)?, self.paused());
+        let signal = Signal::try_from(signal)?;
+        let mut paused = self.paused();
         match signal {
             Signal::SIGSTOP => drop(paused.insert(process.identity(), Arc::clone(&process))),
             Signal::SIGCONT => drop(paused.remove(&process.identity())),
@@ -230,10 +236,10 @@ impl Site {
             let _ended = process.signal(Signal::SIGCONT);
         }
 
-        let nodes = Vec::from_iter(self.nodes().keys().copied());
-        nodes
-            .into_iter()
-            .for_each(|node| drop(self.control.request(node, agent::protocol::Request::Release, None)));
+        let nodes: Vec<_> = self.nodes().keys().copied().collect();
+        for node in nodes {
+            drop(self.control.request(node, agent::protocol::Request::Release, None));
+        }
     }
 
     /// Opens the network namespace of a node, which [`ContainerNetwork::register`] has found to be its own.

@@ -9,8 +9,8 @@ const ESTABLISHED: &str = "01";
 /// The state of a listening socket in `/proc/net/tcp`.
 const LISTEN: &str = "0A";
 
-/// Returns the addresses on which programs in a container listen for TCP connections. `process` is the container's init
-/// process.
+/// Returns the addresses on which programs in a container listen for TCP connections. `process` is the
+/// container's init process.
 ///
 /// # Errors
 /// If the container's process has ended, or `/proc` cannot be read.
@@ -18,8 +18,8 @@ pub fn listening(process: &ContainerProcess) -> Result<Vec<SocketAddr>, String> 
     Ok(sockets(process)?.lines().filter_map(listener).collect())
 }
 
-/// Returns the remote ends of the TCP connections that programs in a container have open. `process` is the container's init
-/// process.
+/// Returns the remote ends of the TCP connections that programs in a container have open. `process` is the
+/// container's init process.
 ///
 /// # Errors
 /// If the container's process has ended, or `/proc` cannot be read.
@@ -27,8 +27,8 @@ pub fn connections(process: &ContainerProcess) -> Result<Vec<SocketAddr>, String
     Ok(sockets(process)?.lines().filter_map(remote_end).collect())
 }
 
-/// Returns the kernel's lists of the TCP sockets in a container, one socket a line. The format is described in proc_net_tcp of
-/// the kernel's documentation.
+/// Returns the kernel's lists of the TCP sockets in a container, one socket a line. The format is described
+/// in proc_net_tcp of the kernel's documentation.
 fn sockets(process: &ContainerProcess) -> Result<String, String> {
     let read = |file: &str| fs::read_to_string(format!("/proc/{}/net/{file}", process.pid()));
     let four = read("tcp").map_err(|why| format!("cannot list its TCP sockets: {why}"))?;
@@ -37,8 +37,8 @@ fn sockets(process: &ContainerProcess) -> Result<String, String> {
     if process.is_alive() { Ok(four + &six) } else { Err("its process has just ended".to_owned()) }
 }
 
-/// Whether one of these listening sockets accepts connections to this address and port, perhaps because it listens on all
-/// addresses.
+/// Whether one of these listening sockets accepts connections to this address and port, perhaps because it
+/// listens on all addresses.
 pub fn reaches(listeners: &[SocketAddr], address: IpAddr, port: u16) -> bool {
     let all = |of: IpAddr| {
         of == address || of == Ipv6Addr::UNSPECIFIED || address.is_ipv4() && of == Ipv4Addr::UNSPECIFIED
@@ -49,14 +49,16 @@ pub fn reaches(listeners: &[SocketAddr], address: IpAddr, port: u16) -> bool {
 /// Returns the local address of a socket, given its line; `None` if it does not listen.
 fn listener(line: &str) -> Option<SocketAddr> {
     let mut fields = line.split_whitespace().skip(1);
-    let (local, state) = (fields.next()?, fields.nth(1)?);
+    let local = fields.next()?;
+    let state = fields.nth(1)?;
     if state == LISTEN { address(local) } else { None }
 }
 
 /// Returns the remote address of a socket, given its line; `None` if it is not connected.
 fn remote_end(line: &str) -> Option<SocketAddr> {
     let mut fields = line.split_whitespace().skip(2);
-    let (remote, state) = (fields.next()?, fields.next()?);
+    let remote = fields.next()?;
+    let state = fields.next()?;
     if state == ESTABLISHED { address(remote) } else { None }
 }
 
@@ -124,7 +126,8 @@ mod tests {
     #[test]
     fn a_socket_on_all_addresses_is_reached_at_each() {
         let at = |text: &str| text.parse::<SocketAddr>().unwrap();
-        let (four, six) = ("10.1.0.2".parse().unwrap(), "fd00::2".parse().unwrap());
+        let four = "10.1.0.2".parse().unwrap();
+        let six = "fd00::2".parse().unwrap();
         assert!(reaches(&[at("0.0.0.0:7001")], four, 7001) && !reaches(&[at("0.0.0.0:7001")], six, 7001));
         assert!(reaches(&[at("[::]:7001")], four, 7001) && reaches(&[at("[::]:7001")], six, 7001));
         assert!(!reaches(&[at("10.2.0.2:7001")], four, 7001) && !reaches(&[at("10.1.0.2:80")], four, 7001));

@@ -58,7 +58,7 @@ impl Access {
     pub fn helper_in_other_network(&self) -> Option<&Helper> {
         let Access::Helper(HelperContainer { helper, .. }) = self else { return None };
         let its = self.ask::<String>(SiteRequest::Identity).ok();
-        (its.is_none() || its != network_identity()).then_some(helper)
+        if its.is_none() || its != network_identity() { Some(helper) } else { None }
     }
 
     /// Returns why no more requests can be executed; `None` while they can.
@@ -122,9 +122,14 @@ impl Network for Access {
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let before = self.conditions()?;
-        changed_links(links, |link| before.iter().find(|(known, _)| known == link).map(|(_, it)| *it), change)
-            .into_iter()
-            .try_for_each(|(it, links)| self.ask(SiteRequest::SetLinks(links, it.cut, it.impairment)))
+        for (it, links) in changed_links(
+            links,
+            |link| before.iter().find(|(known, _)| known == link).map(|(_, it)| *it),
+            change,
+        ) {
+            self.ask::<()>(SiteRequest::SetLinks(links, it.cut, it.impairment))?;
+        }
+        Ok(())
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {

@@ -53,8 +53,8 @@ pub struct Container {
     name: String,
     /// The container's init process.
     process: Arc<dyn Init>,
-    /// The engine's command that runs it or reads its output. The command ends with the container, or earlier if the
-    /// connection to the engine is lost.
+    /// The engine's command that runs it or reads its output. The command ends with the container, or earlier
+    /// if the connection to the engine is lost.
     engine_command: Child,
     /// Whether the engine keeps the container after its exit, and reports the exit status then.
     is_kept: bool,
@@ -81,12 +81,12 @@ impl AttachedCommand {
 }
 
 impl Container {
-    /// Runs `command`, which starts the container `name`. Waits until the container has a process, and calls `on_start` with
-    /// that process, for example to install link faults.
+    /// Runs `command`, which starts the container `name`. Waits until the container has a process, and calls
+    /// `on_start` with that process, for example to install link faults.
     ///
     /// # Errors
-    /// If the command ends first, the start takes too long, the process cannot be verified to run on this machine, or
-    /// `on_start` fails for that process.
+    /// If the command ends first, the start takes too long, the process cannot be verified to run on this
+    /// machine, or `on_start` fails for that process.
     pub fn run(
         engine: &Engine,
         name: &str,
@@ -101,7 +101,8 @@ impl Container {
         })
     }
 
-    /// Like [`Container::run`], but `find` looks for the process in what the engine reports, until it has found one.
+    /// Like [`Container::run`], but `find` looks for the process in what the engine reports, until it has
+    /// found one.
     ///
     /// # Errors
     /// If the command ends first, the start takes too long, or `find` fails.
@@ -129,8 +130,8 @@ impl Container {
         }
     }
 
-    /// Takes the exit status from the engine instead of the command. A command that only reads the output of a container exits
-    /// with 0 whatever happened to the container.
+    /// Takes the exit status from the engine instead of the command. A command that only reads the output of
+    /// a container exits with 0 whatever happened to the container.
     #[must_use]
     pub fn with_engine_status(self) -> Container {
         Container { is_kept: true, ..self }
@@ -149,10 +150,11 @@ impl Container {
         self.detached.load(Ordering::SeqCst)
     }
 
-    /// Waits until the engine's command has ended. One that only reads the output is killed if it does not end soon after the
-    /// container.
+    /// Waits until the engine's command has ended. One that only reads the output is killed if it does not
+    /// end soon after the container.
     fn await_command(&self) -> io::Result<()> {
-        let (command, mut ended) = (Pid::from_raw(self.engine_command.id().cast_signed()), None);
+        let command = Pid::from_raw(self.engine_command.id().cast_signed());
+        let mut ended = None;
         while self.is_kept && !process::has_exited(command)? {
             if self.is_overdue(&mut ended) {
                 // It was not reaped, so its PID is its own.
@@ -163,8 +165,8 @@ impl Container {
         Ok(process::await_exit(command)?)
     }
 
-    /// Whether the container's process ended so long ago that the engine should have reported it. `ended` keeps the time at
-    /// which the end was noticed.
+    /// Whether the container's process ended so long ago that the engine should have reported it. `ended`
+    /// keeps the time at which the end was noticed.
     fn is_overdue(&self, ended: &mut Option<Instant>) -> bool {
         if ended.is_none() && !self.process.is_alive() {
             *ended = Some(Instant::now());
@@ -172,7 +174,8 @@ impl Container {
         ended.is_some_and(|ended| ended.elapsed() >= REPORT_TIMEOUT)
     }
 
-    /// Returns the exit status that the engine reports for a container that it keeps; `None` if it reports none.
+    /// Returns the exit status that the engine reports for a container that it keeps; `None` if it reports
+    /// none.
     fn query_status(&self) -> Option<ExitStatus> {
         let deadline = Instant::now() + REPORT_TIMEOUT;
         // While the container's process is running, only the command has ended.
@@ -185,8 +188,8 @@ impl Container {
         None
     }
 
-    /// Waits until the container has exited, although the engine's command has already ended. Returns the exit status that the
-    /// engine reports; `None` if it reports none, or if the exit is no longer awaited.
+    /// Waits until the container has exited, although the engine's command has already ended. Returns the
+    /// exit status that the engine reports; `None` if it reports none, or if the exit is no longer awaited.
     fn outlast_command(&self) -> Option<ExitStatus> {
         tracing::warn!(
             "{} no longer reads the output of the container {}, which is still running: the log of its node is incomplete",
@@ -207,10 +210,11 @@ impl Container {
         None
     }
 
-    /// Runs `command`, which waits for the container's exit and prints the exit code. Returns that code; `None` if the command
-    /// fails.
+    /// Runs `command`, which waits for the container's exit and prints the exit code. Returns that code;
+    /// `None` if the command fails.
     fn await_exit_code(&self, command: &mut Command) -> Option<i32> {
-        let (mut waiting, mut ended) = (command.spawn().ok()?, None);
+        let mut waiting = command.spawn().ok()?;
+        let mut ended = None;
         while matches!(waiting.try_wait(), Ok(None)) && !self.is_detached() && !self.is_overdue(&mut ended) {
             sleep(POLL_INTERVAL);
         }
@@ -220,7 +224,8 @@ impl Container {
         String::from_utf8_lossy(&output.stdout).trim().parse().ok()
     }
 
-    /// Waits until the engine has removed a container that it does not keep. Until then, no other one can have the same name.
+    /// Waits until the engine has removed a container that it does not keep. Until then, no other one can
+    /// have the same name.
     fn await_removal(&self) {
         let deadline = Instant::now() + REPORT_TIMEOUT;
         while !self.is_kept
@@ -232,9 +237,9 @@ impl Container {
     }
 }
 
-/// Returns the command that prints the output of a container, and ends with it. It begins at the time `since` 1970.
-/// `docker start --attach` would also forward signals: if Tribunal is stopped as a service, all its processes get one, and the container
-/// would end.
+/// Returns the command that prints the output of a container, and ends with it. It begins at the time
+/// `since` 1970. `docker start --attach` would also forward signals: if Tribunal is stopped as a service, all
+/// its processes get one, and the container would end.
 pub fn output_command(engine: &Engine, name: &str, since: Duration) -> NodeCommand {
     let since = format!("{}.{:09}", since.as_secs(), since.subsec_nanos());
     let args = ["logs", "--follow", "--since", &since, name].map(str::to_owned).to_vec();
@@ -309,8 +314,8 @@ mod tests {
     use super::*;
     use std::path::Path;
 
-    /// Returns a container whose command has ended, with its process, which is still running. `script` returns what the engine
-    /// executes, given the PID of that process.
+    /// Returns a container whose command has ended, with its process, which is still running. `script`
+    /// returns what the engine executes, given the PID of that process.
     fn unattached(directory: &Path, script: impl FnOnce(u32) -> String) -> (Container, Child) {
         let process = Command::new("sleep").arg("60").spawn().unwrap();
         let container = Container {

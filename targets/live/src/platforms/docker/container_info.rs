@@ -11,8 +11,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// How long an engine may still report a process that has ended. After that, the process is taken to run on another
-/// machine.
+/// How long an engine may still report a process that has ended. After that, the process is taken to run on
+/// another machine.
 const EXIT_REPORT_DELAY: Duration = Duration::from_millis(300);
 
 /// What an engine reports about a container. The PID of its init process is available only as a verified
@@ -105,8 +105,8 @@ struct Config {
     stop_timeout: Option<i64>,
 }
 
-/// What else starts containers again after they have exited, apart from the engine's restart policy: the label by
-/// which it marks them, and a description.
+/// What else starts containers again after they have exited, apart from the engine's restart policy: the
+/// label by which it marks them, and a description.
 const SUPERVISORS: [(&str, &str); 2] = [
     ("com.docker.swarm.service.id", "a Swarm service, which replaces a killed container"),
     ("PODMAN_SYSTEMD_UNIT", "a systemd unit, which starts a killed container again"),
@@ -137,7 +137,8 @@ impl ContainerInfo {
         serde_json::from_str(&answer).map_err(unreadable)
     }
 
-    /// Returns the value of the container's label `name`; an empty text if the container does not have this label.
+    /// Returns the value of the container's label `name`; an empty text if the container does not have this
+    /// label.
     pub fn label(&self, name: &str) -> &str {
         self.config.labels.as_ref().and_then(|labels| labels.get(name)).map_or("", String::as_str)
     }
@@ -167,7 +168,8 @@ impl ContainerInfo {
         self.state.restarting
     }
 
-    /// Returns the signal that stops the container, and how long `docker stop` waits for its exit. Warns if that is not its own.
+    /// Returns the signal that stops the container, and how long `docker stop` waits for its exit. Warns if
+    /// that is not its own.
     pub fn graceful_stop(&self) -> (Signal, Duration) {
         let signal = self.stop_signal().unwrap_or_else(|signal| {
             tracing::warn!(
@@ -179,7 +181,8 @@ impl ContainerInfo {
         (signal, self.stop_timeout())
     }
 
-    /// Returns the signal that `docker stop` sends to the container. The error is its name, if it cannot be sent here.
+    /// Returns the signal that `docker stop` sends to the container. The error is its name, if it cannot be
+    /// sent here.
     pub fn stop_signal(&self) -> Result<Signal, String> {
         let given =
             self.config.stop_signal.as_ref().map(|it| it.as_str().map_or(it.to_string(), str::to_uppercase));
@@ -197,9 +200,10 @@ impl ContainerInfo {
         Duration::from_secs(u64::try_from(seconds).unwrap_or(u32::MAX.into()))
     }
 
-    /// Returns the exit code with which the container's main process ended last; `None` while the container is running.
+    /// Returns the exit code with which the container's main process ended last; `None` while the container
+    /// is running.
     pub fn exit_code(&self) -> Option<i32> {
-        (!self.state.running).then_some(self.state.exit_code)
+        if !self.state.running { Some(self.state.exit_code) } else { None }
     }
 
     /// Returns the result of the container's health check, such as `healthy`; `None` if it has none.
@@ -222,8 +226,8 @@ impl ContainerInfo {
         all.collect()
     }
 
-    /// Returns an address that the engine has chosen, and may give to another container while this one is down. `None` also if
-    /// the engine is Podman, for which this is not known.
+    /// Returns an address that the engine has chosen, and may give to another container while this one is
+    /// down. `None` also if the engine is Podman, for which this is not known.
     pub fn changing_address(&self) -> Option<Attachment> {
         let networks =
             self.network_settings.networks.as_ref().filter(|_| self.config.create_command.is_none())?;
@@ -234,8 +238,8 @@ impl ContainerInfo {
         })
     }
 
-    /// Returns the addresses of the engine's machine at which the container's TCP ports are published (`--publish`). An
-    /// unspecified IP address stands for all of them.
+    /// Returns the addresses of the engine's machine at which the container's TCP ports are published
+    /// (`--publish`). An unspecified IP address stands for all of them.
     pub fn published_ports(&self) -> Vec<SocketAddr> {
         let ports = self.network_settings.ports.iter().flatten();
         let tcp = ports.filter(|(port, _)| port.ends_with("/tcp"));
@@ -246,8 +250,8 @@ impl ContainerInfo {
         tcp.flat_map(|(_, published)| published.iter().flatten()).filter_map(address).collect()
     }
 
-    /// Returns the policy by which the engine restarts the container, in the form that `--restart` takes; `None` if the
-    /// engine does not restart it.
+    /// Returns the policy by which the engine restarts the container, in the form that `--restart` takes;
+    /// `None` if the engine does not restart it.
     pub fn restart_policy(&self) -> Option<String> {
         let RestartPolicy { name, maximum_retry_count } = &self.host_config.restart_policy;
         match (name.as_str(), maximum_retry_count) {
@@ -257,7 +261,8 @@ impl ContainerInfo {
         }
     }
 
-    /// If the container cannot be started again after it was killed, returns why and what to do; otherwise `None`.
+    /// If the container cannot be started again after it was killed, returns why and what to do; otherwise
+    /// `None`.
     pub fn why_not_restartable(&self) -> Option<String> {
         if self.host_config.auto_remove {
             let why =
@@ -270,22 +275,24 @@ impl ContainerInfo {
             .map(|(_, supervisor)| format!("it belongs to {supervisor}; start one with `docker run` instead"))
     }
 
-    /// Returns what a site needs to verify the container's init process; `None` if the container is not running.
+    /// Returns what a site needs to verify the container's init process; `None` if the container is not
+    /// running.
     pub(super) fn reported(&self) -> Option<Reported> {
         let State { running, pid, .. } = self.state;
-        (running && pid != 0).then(|| Reported { container: self.id.clone(), pid })
+        if running && pid != 0 { Some(Reported { container: self.id.clone(), pid }) } else { None }
     }
 
     /// Returns the container's init process; `None` if the container is not running.
     ///
     /// # Errors
-    /// If the process that the engine reports cannot be verified to be the container's: why, and what to do about it.
-    /// No process was touched then.
+    /// If the process that the engine reports cannot be verified to be the container's: why, and what to do
+    /// about it. No process was touched then.
     pub fn process(self, engine: &Engine) -> Result<Option<ContainerProcess>, String> {
         self.find(engine).map_err(|(info, why)| info.error_message(engine, &why))
     }
 
-    /// Whether the container is running. It must run on this machine, and may be the one in which this program itself runs.
+    /// Whether the container is running. It must run on this machine, and may be the one in which this
+    /// program itself runs.
     ///
     /// # Errors
     /// If it runs elsewhere: how that was detected, and what to do about it.
@@ -321,7 +328,9 @@ impl ContainerInfo {
     }
 
     fn error_message(&self, engine: &Engine, why: &NotVerified) -> String {
-        let (name, pid, command) = (self.name(), self.state.pid, engine.command());
+        let name = self.name();
+        let pid = self.state.pid;
+        let command = engine.command();
         let reported = format!("{command} reports process {pid} for the container {name}, but {why}");
         match why {
             NotVerified::OwnContainer => format!("{reported}; run it outside of that container"),

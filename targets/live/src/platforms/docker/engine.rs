@@ -86,8 +86,8 @@ impl Engine {
         !matches!(command.status(), Err(why) if why.kind() == io::ErrorKind::NotFound)
     }
 
-    /// Checks that the engine is available and runs on this machine, and that this program may inject faults into its
-    /// containers.
+    /// Checks that the engine is available and runs on this machine, and that this program may inject faults
+    /// into its containers.
     ///
     /// # Errors
     /// If one of this is not so: why, and what to do about it.
@@ -130,7 +130,8 @@ impl Engine {
         }
     }
 
-    /// Returns the message for a failure of the command with these arguments. It names the subcommand without its options.
+    /// Returns the message for a failure of the command with these arguments. It names the subcommand without
+    /// its options.
     fn describe(&self, args: &[&str], failure: &Failure) -> String {
         let words = args.iter().take_while(|word| !word.starts_with('-')).take(2);
         let doing = words.fold(self.command.clone(), |doing, word| format!("{doing} {word}"));
@@ -165,8 +166,8 @@ impl Engine {
         self.execute(args, io::empty(), None)
     }
 
-    /// Like [`Engine::run_with_input`], for a command that may take as long as `limit`. It ends with this process, and so do the
-    /// processes that it starts.
+    /// Like [`Engine::run_with_input`], for a command that may take as long as `limit`. It ends with this
+    /// process, and so do the processes that it starts.
     ///
     /// # Errors
     /// As [`Engine::run`].
@@ -212,8 +213,10 @@ impl Engine {
             _ => Failure::Other(why.to_string()),
         })?;
 
-        let (_tether, limit) = (long.map(|_| Tether::hold(child.id())), long.unwrap_or(TIMEOUT));
-        let (pid, (sender, receiver)) = (Pid::from_raw(child.id().cast_signed()), channel());
+        let _tether = long.map(|_| Tether::hold(child.id()));
+        let limit = long.unwrap_or(TIMEOUT);
+        let pid = Pid::from_raw(child.id().cast_signed());
+        let (sender, receiver) = channel();
         thread::spawn(move || {
             // If it does not read its input, its own error message says why.
             let _unread = child.stdin.take().map(|mut stdin| io::copy(&mut input, &mut stdin));
@@ -243,14 +246,17 @@ fn output_of(output: &Output) -> Result<(String, String), String> {
     Err(error_message(&text(&output.stderr)).unwrap_or_else(|| output.status.to_string()))
 }
 
-/// Joins an engine's error output to one line. Hints at its help are left out, because they are often the last line
-/// and never the reason.
+/// Joins an engine's error output to one line. Hints at its help are left out, because they are often the
+/// last line and never the reason.
 fn error_message(error_output: &str) -> Option<String> {
     let is_hint =
         |line: &str| line.contains("--help'") && (line.starts_with("See ") || line.starts_with("Run "));
     let lines = error_output.lines().map(str::trim).take_while(|line| !line.starts_with("Usage:"));
     let lines: Vec<&str> = lines.filter(|line| !line.is_empty() && !is_hint(line)).collect();
-    (!lines.is_empty()).then(|| lines.join("; ").replace(":; ", ": "))
+    if lines.is_empty() {
+        return None;
+    }
+    Some(lines.join("; ").replace(":; ", ": "))
 }
 
 #[cfg(test)]
@@ -262,10 +268,11 @@ mod tests {
     impl Engine {
         /// Creates an engine whose command is this shell script.
         pub(crate) fn of_script(directory: &Path, script: &str) -> Engine {
-            let (draft, command) = (directory.join("script"), directory.join("engine"));
+            let draft = directory.join("script");
+            let command = directory.join("engine");
             fs::write(&draft, format!("#!/bin/sh\n{script}\n")).unwrap();
-            // Linux starts no program that is open for writing. If this process wrote it, processes that other tests start
-            // meanwhile would hold it open, so `install` writes it.
+            // Linux starts no program that is open for writing. If this process wrote it, processes that
+            // other tests start meanwhile would hold it open, so `install` writes it.
             assert!(Command::new("install").args([&draft, &command]).status().unwrap().success());
             Engine::new(command.to_str().unwrap())
         }

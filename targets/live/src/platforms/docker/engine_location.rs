@@ -1,7 +1,7 @@
 //! Checks that an engine runs on this machine.
 //!
-//! Before a run has created any container, only the engine's information about itself and about running containers
-//! can show that. Each container of a run is checked again when it starts.
+//! Before a run has created any container, only the engine's information about itself and about running
+//! containers can show that. Each container of a run is checked again when it starts.
 
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
@@ -12,7 +12,8 @@ const SAMPLE: usize = 5;
 /// Formats of `info` that print the host name and kernel of the engine's machine: Docker's and Podman's.
 const MACHINE_FORMATS: [&str; 2] = ["{{.Name}} {{.KernelVersion}}", "{{.Host.Hostname}} {{.Host.Kernel}}"];
 
-/// Checks that a container engine runs on this machine, because faults are injected into the processes of its containers.
+/// Checks that a container engine runs on this machine, because faults are injected into the processes of its
+/// containers.
 ///
 /// # Errors
 /// If it runs on another one: how that was detected, and what to do about it.
@@ -33,7 +34,8 @@ pub fn check(engine: &Engine) -> Result<(), String> {
     }
 }
 
-/// Returns why this process cannot itself inject faults into the containers of an engine; `None` if it can, or the engine does not answer.
+/// Returns why this process cannot itself inject faults into the containers of an engine; `None` if it can,
+/// or the engine does not answer.
 pub fn obstacle(engine: &Engine) -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         return Some("Tribunal does not run as root".to_owned());
@@ -49,7 +51,10 @@ pub fn obstacle(engine: &Engine) -> Option<String> {
 
     // Containers of one pod share their host name and their kernel, but not their files.
     let is_elsewhere = !std::path::Path::new(directory).exists() || check(engine).is_err();
-    is_elsewhere.then(|| "the engine runs on another machine, or Tribunal in a container".to_owned())
+    if !is_elsewhere {
+        return None;
+    }
+    Some("the engine runs on another machine, or Tribunal in a container".to_owned())
 }
 
 /// Compares host names and kernels. This is used if no container is running.

@@ -1,8 +1,8 @@
 //! Existing containers: nodes already run in them, and their owner has configured them.
 //!
-//! This program neither creates nor removes them. It injects faults from the host as into any other container, starts
-//! containers again that it has killed, and leaves them running in their original state. Every change is first
-//! written to an undo log, so that it can be reverted even if this process is killed.
+//! This program neither creates nor removes them. It injects faults from the host as into any other
+//! container, starts containers again that it has killed, and leaves them running in their original state.
+//! Every change is first written to an undo log, so that it can be reverted even if this process is killed.
 
 use super::container::output_command;
 use super::published_ports;
@@ -31,27 +31,31 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// The message why disk and data faults are not available if the nodes run in existing containers (`--containers`).
+/// The message why disk and data faults are not available if the nodes run in existing containers
+/// (`--containers`).
 pub const NO_DATA_FAULTS: &str =
     "data faults are not injected into existing containers; to use them, leave out --containers or --compose";
 
-/// The message why membership changes are not available if the nodes run in existing containers (`--containers`).
+/// The message why membership changes are not available if the nodes run in existing containers
+/// (`--containers`).
 pub const NO_MEMBER_CHANGES: &str = "the members of a cluster in existing containers are fixed by their \
                                      configuration; to change them, leave out --containers or --compose";
 
-/// The message why clock faults are not available if a system other than Tribunal's built-in reference node runs in existing
-/// containers (`--containers`).
+/// The message why clock faults are not available if a system other than Tribunal's built-in reference node
+/// runs in existing containers (`--containers`).
 pub const NO_CLOCK_FAULTS: &str = "the clocks of systems in existing containers cannot be observed; to \
                                    change them, leave out --containers or --compose";
 
-/// The advice if a node in an existing container (`--containers`) does not start. The end of the node's log follows it.
+/// The advice if a node in an existing container (`--containers`) does not start. The end of the node's log
+/// follows it.
 const CONTAINERS_RUN_NODES: &str =
     "each container of --containers must run `tribunal node` of the same version; ";
 
 /// How long the program in a container may take to listen, if the container has just started.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The containers that a run uses but did not create. Nodes run in them already, and keep running after the test.
+/// The containers that a run uses but did not create. Nodes run in them already, and keep running after the
+/// test.
 #[derive(Debug)]
 pub struct ExternalContainers {
     engine: Engine,
@@ -78,7 +82,8 @@ struct ExternalContainer {
     stop: (Signal, Duration),
 }
 
-/// Checks whether these containers can be used, without changing them. In each of them, a node must listen on all of `ports`.
+/// Checks whether these containers can be used, without changing them. In each of them, a node must listen on
+/// all of `ports`.
 ///
 /// # Errors
 /// If one cannot: why, and what to do about it.
@@ -108,13 +113,13 @@ pub fn check_addresses(engine: &Engine, names: &[String]) -> Result<(), String> 
 }
 
 impl ExternalContainers {
-    /// Inspects these containers, one for each node in this order, and removes their restart policies until the end of the run.
-    /// In each, a node must listen on all of `ports`: the client port of a system, or the three ports of Tribunal's built-in
-    /// reference node. The random seed for link faults comes from `rng`.
+    /// Inspects these containers, one for each node in this order, and removes their restart policies until
+    /// the end of the run. In each, a node must listen on all of `ports`: the client port of a system, or the
+    /// three ports of Tribunal's built-in reference node. The random seed for link faults comes from `rng`.
     ///
     /// # Errors
-    /// If one does not exist, is not running, contains no node, cannot be reached from this machine, is used by
-    /// another run, or still has faults of an earlier one. None of them was changed then.
+    /// If one does not exist, is not running, contains no node, cannot be reached from this machine, is used
+    /// by another run, or still has faults of an earlier one. None of them was changed then.
     pub fn find(
         engine: Engine,
         nodes: &[NodeId],
@@ -164,7 +169,8 @@ impl ExternalContainers {
 
     fn run(&self, node: NodeId, mut command: Command) -> io::Result<Container> {
         let ExternalContainer { name, attachments: known, .. } = self.container(node);
-        // This starts the program that the owner has configured. If the container is running already, it has no effect.
+        // This starts the program that the owner has configured. If the container is running already, it has
+        // no effect.
         self.engine.run(&["start", name]).map_err(io::Error::other)?;
         // The command must not outlive this process; the container does.
         process::kill_on_parent_exit(&mut command);
@@ -203,9 +209,9 @@ fn join_addresses(attachments: &[Attachment]) -> String {
     if addresses.is_empty() { "none".to_owned() } else { addresses.join(", ") }
 }
 
-/// Opens the undo log by `open`, and inspects these containers, one for each node in this order. The log comes first: if a run
-/// that was killed is still being cleaned up, `open` waits until that is done. Only then do the containers have the state that
-/// this run has to restore.
+/// Opens the undo log by `open`, and inspects these containers, one for each node in this order. The log
+/// comes first: if a run that was killed is still being cleaned up, `open` waits until that is done. Only
+/// then do the containers have the state that this run has to restore.
 fn inspect_all(
     engine: &Engine,
     nodes: &[NodeId],
@@ -263,7 +269,8 @@ fn inspect(engine: &Engine, name: &str, ports: &[u16]) -> Result<ExternalContain
         return Err(reason);
     }
     let called = info.name().to_owned();
-    let (attachments, restart_policy) = (info.attachments(), info.restart_policy());
+    let attachments = info.attachments();
+    let restart_policy = info.restart_policy();
     let stop = info.graceful_stop();
     let process = info.process(engine)?.ok_or("it has just exited")?;
     if attachments.is_empty() {
@@ -352,10 +359,11 @@ impl Hosts for ExternalContainers {
     fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
         let started = self.network.start_node(node, || self.run(node, command))?;
         self.attached_commands().insert(node, started.attached_command()?);
-        // Entries for the previous process are obsolete, but the new control group has the same name, so its limits
-        // stay recorded.
+        // Entries for the previous process are obsolete, but the new control group has the same name, so its
+        // limits stay recorded.
         self.record(node, |changes| {
-            let (limits, restart) = (changes.limits.take(), changes.restart.take());
+            let limits = changes.limits.take();
+            let restart = changes.restart.take();
             *changes = ContainerChanges { limits, restart, ..ContainerChanges::default() };
         })?;
         Ok(Box::new(started))
@@ -498,7 +506,8 @@ mod tests {
         let answer = r#"[{"Id": "1", "Name": "/a", "State": {"Running": true, "Paused": '$paused'}}]"#;
         let script = format!("paused=true\ntest -e {} && paused=false\necho '{answer}'", restored.display());
         let engine = Engine::of_script(directory.path(), &script);
-        let (names, ports) = (["a".to_owned()], [7001]);
+        let names = ["a".to_owned()];
+        let ports = [7001];
         let found = inspect_all(&engine, &[NodeId(1)], (&names, &ports), |engine, containers| {
             assert_eq!(containers, [("a", "1")]);
             fs::write(&restored, "").unwrap();

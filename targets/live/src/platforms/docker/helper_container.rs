@@ -1,5 +1,6 @@
-//! A helper container, which injects the faults if this process cannot reach the containers of an engine: without root, and with an engine
-//! that is rootless, in a virtual machine or remote. It runs this program with the processes and the network of the engine's machine.
+//! A helper container, which injects the faults if this process cannot reach the containers of an engine:
+//! without root, and with an engine that is rootless, in a virtual machine or remote. It runs this program
+//! with the processes and the network of the engine's machine.
 
 use super::engine::Engine;
 use super::{image, leftovers};
@@ -12,8 +13,9 @@ use std::process::Command;
 /// The argument with which the program runs as a helper.
 pub const COMMAND: &str = "container-helper";
 
-/// What the helper needs of the engine's machine: to enter namespaces, filter packets, trace processes and limit control groups. A rootless
-/// engine may be unable to mount a new `/proc` for the processes of its machine. The output has the data of clients, so it is not logged.
+/// What the helper needs of the engine's machine: to enter namespaces, filter packets, trace processes and
+/// limit control groups. A rootless engine may be unable to mount a new `/proc` for the processes of its
+/// machine. The output has the data of clients, so it is not logged.
 const OPTIONS: &str = "--rm --interactive --sig-proxy=false --log-driver=none --userns=host --cgroupns=host --pid=host --network=host \
                        --cap-add=SYS_ADMIN --cap-add=NET_ADMIN --cap-add=NET_RAW --cap-add=SYS_PTRACE \
                        --security-opt=seccomp=unconfined --security-opt=apparmor=unconfined --security-opt=label=disable \

@@ -62,8 +62,8 @@ pub fn pull_if_missing(engine: &Engine, image: &str) -> Result<(), HarnessError>
     }
 }
 
-/// Unpacks all files of an image into the empty directory `to`, except devices, and returns the environment variables that its
-/// containers have. Pulls the image if the engine does not have it.
+/// Unpacks all files of an image into the empty directory `to`, except devices, and returns the environment
+/// variables that its containers have. Pulls the image if the engine does not have it.
 ///
 /// # Errors
 /// If the engine has no such image, or the files cannot be written.
@@ -79,7 +79,8 @@ pub fn unpack(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String, St
     Ok(variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
 }
 
-/// Creates an image in the engine that contains only the file `program` with its libraries, and runs it. The image is named after the run.
+/// Creates an image in the engine that contains only the file `program` with its libraries, and runs it. The
+/// image is named after the run.
 ///
 /// # Errors
 /// If the program cannot be read, or the engine refuses the image.
@@ -91,7 +92,7 @@ pub fn import(engine: &Engine, program: &Path, run: RunId) -> Result<(), Harness
     let changes = [format!("LABEL {LABEL}={run}"), format!("ENTRYPOINT [\"{PROGRAM}\"]")];
     let changes = changes.iter().flat_map(|change| ["--change", change.as_str()]);
 
-    let args = Vec::from_iter(["import"].into_iter().chain(changes).chain(["-", name.as_str()]));
+    let args: Vec<_> = ["import"].into_iter().chain(changes).chain(["-", name.as_str()]).collect();
     let result = engine.run_with_input(&args, Cursor::new(archive));
     result.map(|_| ()).map_err(|why| HarnessError::new("create an image with Tribunal's program", why))
 }
@@ -147,7 +148,8 @@ mod tests {
     #[test]
     fn tar_unpacks_the_archive() {
         let place = tempfile::tempdir().unwrap();
-        let (original, packed) = (place.path().join("original"), place.path().join("tape"));
+        let original = place.path().join("original");
+        let packed = place.path().join("tape");
         std::fs::write(&original, [7; 1300]).unwrap();
         std::fs::write(&packed, archive(&original, PROGRAM).unwrap()).unwrap();
         let unpacked = Command::new("tar").arg("-xf").arg(&packed).arg("-C").arg(place.path()).status();

@@ -31,21 +31,22 @@ const KINDS: [Kind; 4] = [
     Kind { list: &["images", "--format", "{{.Repository}}"], remove: &["rmi", "--force"] },
 ];
 
-/// Removes the containers, networks and images that ended runs have left in a container engine, and returns their names; `None`
-/// if the engine is not installed. `command` is the engine's command, such as `docker`.
+/// Removes the containers, networks and images that ended runs have left in a container engine, and returns
+/// their names; `None` if the engine is not installed. `command` is the engine's command, such as `docker`.
 ///
 /// # Errors
 /// If the engine refuses, or is not running. Then something may be left.
 pub fn clean(command: &str) -> Result<Option<Vec<String>>, HarnessError> {
-    let (doing, engine) = ("remove what killed runs have left in the container engine", Engine::new(command));
+    let doing = "remove what killed runs have left in the container engine";
+    let engine = Engine::new(command);
     if !engine.is_installed() {
         return Ok(None);
     }
     remove(&engine, RunId::is_over).map(Some).map_err(|why| HarnessError::new(doing, why))
 }
 
-/// Thaws a container that was frozen without the engine, because the engine could not remove it otherwise. If the
-/// process that the engine reports is not the container's, nothing was frozen on this machine.
+/// Thaws a container that was frozen without the engine, because the engine could not remove it otherwise. If
+/// the process that the engine reports is not the container's, nothing was frozen on this machine.
 fn thaw(engine: &Engine, container: &str) {
     let process = ContainerInfo::of(engine, container).and_then(|info| info.process(engine));
     if let Ok(Some(process)) = process {
@@ -58,7 +59,8 @@ fn thaw(engine: &Engine, container: &str) {
 /// # Errors
 /// If the engine refuses, or something is left.
 pub fn remove(engine: &Engine, of: impl Fn(RunId) -> bool) -> Result<Vec<String>, String> {
-    let (mut removed, mut left) = (Vec::new(), Vec::new());
+    let mut removed = Vec::new();
+    let mut left = Vec::new();
     for kind in KINDS {
         let names = kind.names(engine, &of)?;
         if names.is_empty() {
@@ -66,10 +68,12 @@ pub fn remove(engine: &Engine, of: impl Fn(RunId) -> bool) -> Result<Vec<String>
         }
         let args: Vec<&str> = kind.remove.iter().copied().chain(names.iter().map(String::as_str)).collect();
         if kind.remove[0] == "rm" {
-            names.iter().for_each(|name| thaw(engine, name));
+            for name in names.iter() {
+                thaw(engine, name);
+            }
         }
-        // Some engines report an error if an object is removed at the same time. Only what still exists afterwards
-        // counts as an error.
+        // Some engines report an error if an object is removed at the same time. Only what still exists
+        // afterwards counts as an error.
         let error = engine.run(&args).err();
         let remaining = kind.names(engine, &of)?;
         if let Some(error) = error.filter(|_| !remaining.is_empty()) {

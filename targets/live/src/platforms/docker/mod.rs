@@ -1,8 +1,9 @@
-//! Nodes in containers: those that a run creates (`platform.rs`), those of a Compose file (`compose/`), and existing ones
-//! (`external.rs`).
+//! Nodes in containers: those that a run creates (`platform.rs`), those of a Compose file (`compose/`), and
+//! existing ones (`external.rs`).
 //!
-//! The engine creates and removes containers. Faults are injected from the host, through a container's processes and
-//! its network namespace. For a Compose file, a helper container (`helper_container.rs`) can do that in place of this process.
+//! The engine creates and removes containers. Faults are injected from the host, through a container's
+//! processes and its network namespace. For a Compose file, a helper container (`helper_container.rs`) can do
+//! that in place of this process.
 
 mod access;
 mod compose;

@@ -1,12 +1,12 @@
 //! Runs every node in a container of its own.
 //!
-//! The container engine's command line creates and removes the containers. Faults are injected from the host, through
-//! a container's processes and its network namespace. The container's main process is the node, so killing it stops
-//! the container, and `docker run` exits with its status.
+//! The container engine's command line creates and removes the containers. Faults are injected from the host,
+//! through a container's processes and its network namespace. The container's main process is the node, so
+//! killing it stops the container, and `docker run` exits with its status.
 //!
-//! If this process is killed, the engine does not notice. Its [`crate::warden`] removes the containers, the network
-//! and the image. Without a warden, nodes exit by themselves if their status was not read for some time ([`LEASE`]).
-//! That ends their containers, and the network and the image remain for `tribunal clean`.
+//! If this process is killed, the engine does not notice. Its [`crate::warden`] removes the containers, the
+//! network and the image. Without a warden, nodes exit by themselves if their status was not read for some
+//! time ([`LEASE`]). That ends their containers, and the network and the image remain for `tribunal clean`.
 
 use super::external::{self, ExternalContainers, NO_CLOCK_FAULTS, NO_DATA_FAULTS, NO_MEMBER_CHANGES};
 use crate::control::node_control::NodeControl;
@@ -43,8 +43,8 @@ pub struct DockerOptions {
     pub command: String,
     /// The program to put into the nodes' image; if not set, this program.
     pub program: Option<PathBuf>,
-    /// Existing containers in which nodes already run, in the order of the nodes; empty if containers are to be
-    /// created.
+    /// Existing containers in which nodes already run, in the order of the nodes; empty if containers are to
+    /// be created.
     pub existing: Vec<String>,
     /// The system that runs in the containers; `None` for Tribunal's built-in reference node.
     pub system: Option<ContainerizedSystem>,
@@ -55,8 +55,8 @@ pub struct DockerOptions {
 pub struct ContainerizedSystem {
     /// The image with its programs; `None` if containers exist already.
     pub image: Option<String>,
-    /// The directory of the definition file, which is mounted under the same path; `None` if the definition is part of
-    /// this program.
+    /// The directory of the definition file, which is mounted under the same path; `None` if the definition
+    /// is part of this program.
     pub directory: Option<PathBuf>,
     /// The port at which clients reach each node.
     pub client_port: u16,
@@ -82,9 +82,9 @@ impl DockerOptions {
         docker::program(self.program.as_deref()).map(|_| ()).map_err(|why| why.to_string())
     }
 
-    /// Returns the names of the running containers that Docker Compose has started from this file, in the order of their
-    /// services. If the environment variable `COMPOSE_PROJECT_NAME` names a project, as for Compose itself, only its
-    /// containers count.
+    /// Returns the names of the running containers that Docker Compose has started from this file, in the
+    /// order of their services. If the environment variable `COMPOSE_PROJECT_NAME` names a project, as for
+    /// Compose itself, only its containers count.
     ///
     /// # Errors
     /// If there are none, or one of them does not run.
@@ -109,8 +109,8 @@ impl DockerOptions {
         docker::program(self.program.as_deref())
     }
 
-    /// Unpacks all files of an image into the empty directory `to`, except devices, and returns the environment variables that
-    /// its containers have. Pulls the image if the engine does not have it.
+    /// Unpacks all files of an image into the empty directory `to`, except devices, and returns the
+    /// environment variables that its containers have. Pulls the image if the engine does not have it.
     ///
     /// # Errors
     /// If the engine has no such image, or the files cannot be written.
@@ -124,8 +124,8 @@ impl DockerOptions {
         system.unwrap_or_else(|| vec![PORTS.peers, PORTS.clients, PORTS.control])
     }
 
-    /// Removes the containers, networks and images that ended runs have left in the engine, and returns their names; `None` if
-    /// the engine is not installed.
+    /// Removes the containers, networks and images that ended runs have left in the engine, and returns their
+    /// names; `None` if the engine is not installed.
     ///
     /// # Errors
     /// If the engine refuses, or is not running. Then something may be left.
@@ -160,8 +160,10 @@ impl Platform for DockerPlatform {
             |place| Attachment { network: resources.name(), address: resources.address(place).into() };
         let attachments = nodes.iter().enumerate().map(|(place, node)| (*node, vec![attachment(place)]));
         let network = ContainerNetwork::new(attachments.collect(), rng.split("network").bits());
-        let (nodes, system) = (nodes.to_vec(), self.0.system.clone());
-        let (data_dirs, control) = (Mutex::default(), Arc::default());
+        let nodes = nodes.to_vec();
+        let system = self.0.system.clone();
+        let data_dirs = Mutex::default();
+        let control = Arc::default();
         let hosts = ContainerHosts {
             nodes,
             program,
@@ -228,24 +230,24 @@ impl ContainerHosts {
         }
     }
 
-    /// Returns the arguments by which a container executes the command of a node: in the image of this program or, for
-    /// another system, in its image with this program mounted into it.
+    /// Returns the arguments by which a container executes the command of a node: in the image of this
+    /// program or, for another system, in its image with this program mounted into it.
     fn image(&self, node_directory: &Path) -> io::Result<Vec<String>> {
         let Some(ContainerizedSystem { image: Some(image), directory, .. }) = &self.system else {
             return Ok(vec![self.resources.name()]);
         };
         let mount = |from: &Path, to: &str| ["--mount".to_owned(), bind(from.display(), to) + ",readonly"];
-        let mut args = Vec::from_iter(
-            self.program_mounts(node_directory)?.iter().flat_map(|(from, to)| mount(from, to)),
-        );
+        let mut args: Vec<_> =
+            self.program_mounts(node_directory)?.iter().flat_map(|(from, to)| mount(from, to)).collect();
         let directory = directory.as_deref().map(|from| mount(from, &from.display().to_string()));
         args.extend(directory.into_iter().flatten());
         args.extend(["--entrypoint", PROGRAM, image].map(str::to_owned));
         Ok(args)
     }
 
-    /// Returns the paths of the program and its libraries on this machine and in a container. A dynamically linked program is copied
-    /// into the directory of the first node, because the engine may have a `/tmp` of its own.
+    /// Returns the paths of the program and its libraries on this machine and in a container. A dynamically
+    /// linked program is copied into the directory of the first node, because the engine may have a `/tmp` of
+    /// its own.
     fn program_mounts(&self, node_directory: &Path) -> io::Result<Vec<(PathBuf, &'static str)>> {
         if let Ok(program) = docker::image::static_program(Some(&self.program)) {
             return Ok(vec![(std::path::absolute(program)?, PROGRAM)]);
@@ -290,7 +292,8 @@ impl Hosts for ContainerHosts {
     /// Runs the program in the image. The node's directory is mounted into the container under the same path.
     fn command_on_host(&self, config: &NodeConfig, launch: NodeCommand) -> io::Result<NodeCommand> {
         let directory = std::path::absolute(config.data.parent().unwrap_or(&config.data))?;
-        let (image, directory) = (self.image(&directory)?, directory.display());
+        let image = self.image(&directory)?;
+        let directory = directory.display();
         self.data_dirs().insert(config.node, std::path::absolute(&config.data)?);
         let owner = format!("{}:{}", nix::unistd::geteuid(), nix::unistd::getegid());
         let mut args = Vec::new();
@@ -308,7 +311,9 @@ impl Hosts for ContainerHosts {
         add("log-driver", "none".to_owned());
         add("env", format!("{}={}", LEASE.0, LEASE.1));
         add("env", format!("{}=1", cluster::OWN_HOSTS_FILE));
-        launch.env.iter().for_each(|(name, value)| add("env", format!("{name}={value}")));
+        for (name, value) in launch.env.iter() {
+            add("env", format!("{name}={value}"));
+        }
         let unconfined = docker::selinux_args().into_iter().flatten();
         let args = ["run", "--rm"].into_iter().chain(unconfined).map(str::to_owned).chain(args);
         let args = args.chain(image).chain(launch.args).collect();
@@ -316,10 +321,12 @@ impl Hosts for ContainerHosts {
     }
 
     fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
-        let (engine, name) = (self.resources.engine(), self.resources.container(node));
+        let engine = self.resources.engine();
+        let name = self.resources.container(node);
         let started = self.network.start_node(node, || {
             Container::run(engine, &name, command, |process| self.on_start(node, process)).inspect_err(|_| {
-                // The start's error is the one to report; what is left of the container is removed at the end of the run.
+                // The start's error is the one to report; what is left of the container is removed at the end
+                // of the run.
                 let _gone = engine.run(&["rm", "--force", &name]);
             })
         });

@@ -1,5 +1,5 @@
-//! Finds nodes that reach each other through published ports. Such packets arrive from the gateway of the network, so faults of the link
-//! between the two nodes do not affect them.
+//! Finds nodes that reach each other through published ports. Such packets arrive from the gateway of the
+//! network, so faults of the link between the two nodes do not affect them.
 
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
@@ -8,8 +8,8 @@ use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-/// Returns a warning for each node with such a connection. `host` has the addresses of the engine's machine, and `connections` returns the
-/// remote ends of those of a container.
+/// Returns a warning for each node with such a connection. `host` has the addresses of the engine's machine,
+/// and `connections` returns the remote ends of those of a container.
 pub fn warnings(
     engine: &Engine,
     containers: &BTreeMap<NodeId, &str>,
@@ -17,8 +17,8 @@ pub fn warnings(
     connections: impl Fn(ContainerInfo) -> Result<Vec<SocketAddr>, String>,
 ) -> Vec<String> {
     let find = || {
-        let (host, infos) =
-            (host?, ContainerInfo::of_all(engine, &Vec::from_iter(containers.values().copied()))?);
+        let host = host?;
+        let infos = ContainerInfo::of_all(engine, &containers.values().copied().collect::<Vec<_>>())?;
         let published =
             containers.keys().copied().zip(infos.iter().map(ContainerInfo::published_ports)).collect();
 
@@ -40,8 +40,9 @@ pub fn warnings(
     })
 }
 
-/// Returns a peer that a node reaches through one of the ports that the engine publishes for the nodes, and the address.
-/// `connections` are the remote ends of the node's connections, and `host` the addresses of this machine.
+/// Returns a peer that a node reaches through one of the ports that the engine publishes for the nodes, and
+/// the address. `connections` are the remote ends of the node's connections, and `host` the addresses of this
+/// machine.
 fn connection_through_host(
     node: NodeId,
     connections: &[SocketAddr],

@@ -11,8 +11,8 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The first two bytes of every node's address; the third is the network's. The second range is for machines whose own
-/// network is the first.
+/// The first two bytes of every node's address; the third is the network's. The second range is for machines
+/// whose own network is the first.
 const RANGES: [[u8; 2]; 2] = [[10, 78], [10, 178]];
 /// The kernel's list of IPv4 routes (proc(5)).
 const ROUTES: &str = "/proc/net/route";
@@ -84,7 +84,8 @@ impl DockerResources {
         Ipv4Addr::new(a, b, c, u8::try_from(FIRST_HOST + index).expect("there are at most two hundred nodes"))
     }
 
-    /// Removes the containers, the network and the image. Once that has succeeded, calling it again has no effect.
+    /// Removes the containers, the network and the image. Once that has succeeded, calling it again has no
+    /// effect.
     ///
     /// # Errors
     /// If something is left: what, and how to remove it.
@@ -106,8 +107,8 @@ impl Drop for DockerResources {
     }
 }
 
-/// Creates a network in a subnet that is not in use, and returns the first three bytes of its addresses. `options` are further
-/// arguments of `network create`.
+/// Creates a network in a subnet that is not in use, and returns the first three bytes of its addresses.
+/// `options` are further arguments of `network create`.
 pub(super) fn create_network(
     engine: &Engine,
     run: RunId,
@@ -135,9 +136,9 @@ pub(super) fn create_network(
     Err(format!("every subnet {all} is in use: {why}"))
 }
 
-/// Whether one of these routes, the text of [`ROUTES`], leads to addresses that begin with these three bytes. A container
-/// network there would make these machines unreachable. Routes to more than 65,536 addresses do not count: a VPN often has one
-/// to all of 10.0.0.0/8, and uses few of them.
+/// Whether one of these routes, the text of [`ROUTES`], leads to addresses that begin with these three bytes.
+/// A container network there would make these machines unreachable. Routes to more than 65,536 addresses do
+/// not count: a VPN often has one to all of 10.0.0.0/8, and uses few of them.
 fn is_routed(routes: &str, [a, b, c]: [u8; 3]) -> bool {
     let subnet = Ipv4Addr::new(a, b, c, 0).to_bits();
     routes.lines().filter_map(route).any(|(to, mask)| {
@@ -177,10 +178,12 @@ mod tests {
     #[test]
     fn what_could_not_be_removed_is_removed_by_the_next_attempt() {
         let place = tempfile::tempdir().unwrap();
-        let (log, broken) = (place.path().join("log"), place.path().join("broken"));
+        let log = place.path().join("log");
+        let broken = place.path().join("broken");
         let script = format!("echo $1 >> {}\ntest ! -e {}", log.display(), broken.display());
         let engine = Engine::of_script(place.path(), &script);
-        let (run, cleaned_up) = (RunId::new().unwrap(), AtomicBool::new(false));
+        let run = RunId::new().unwrap();
+        let cleaned_up = AtomicBool::new(false);
         let resources = DockerResources { engine, run, network: [10, 78, 0], cleaned_up };
         fs::write(&broken, "").unwrap();
         assert!(resources.clean_up().is_err());

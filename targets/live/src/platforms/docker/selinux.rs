@@ -5,17 +5,20 @@ use std::fs;
 /// Contains `1` if SELinux enforces its policy instead of only reporting violations.
 const ENFORCE: &str = "/sys/fs/selinux/enforce";
 
-/// Returns the engine's arguments that give a container access to bind-mounted directories of this machine; `None` if
-/// it needs none, because SELinux is not enforcing.
+/// Returns the engine's arguments that give a container access to bind-mounted directories of this machine;
+/// `None` if it needs none, because SELinux is not enforcing.
 ///
-/// Where SELinux is enforcing, a confined container may not even read them. Relabelling (`:Z`) is no alternative:
-/// Docker's `--mount` does not support it, and the file system of a lossy disk has no labels.
+/// Where SELinux is enforcing, a confined container may not even read them. Relabelling (`:Z`) is no
+/// alternative: Docker's `--mount` does not support it, and the file system of a lossy disk has no labels.
 pub fn selinux_args() -> Option<[&'static str; 2]> {
     arguments(fs::read_to_string(ENFORCE).ok().as_deref())
 }
 
 fn arguments(enforce: Option<&str>) -> Option<[&'static str; 2]> {
-    (enforce?.trim() == "1").then_some(["--security-opt", "label=disable"])
+    if enforce?.trim() != "1" {
+        return None;
+    }
+    Some(["--security-opt", "label=disable"])
 }
 
 #[cfg(test)]

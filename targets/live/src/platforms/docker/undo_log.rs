@@ -1,9 +1,9 @@
 //! The undo log for containers that this program did not create: what was done to them and must be reverted.
 //!
-//! Containers of a run are simply removed. Containers of users must be restored, and nothing about a container shows
-//! that this program has paused it. So every change is written down before it is made, in a file that is named after
-//! the run and outlives it. If the run is killed, its [`crate::warden`] or `tribunal clean` reads the file. It also
-//! outlives a reboot, because changed restart policies do.
+//! Containers of a run are simply removed. Containers of users must be restored, and nothing about a
+//! container shows that this program has paused it. So every change is written down before it is made, in a
+//! file that is named after the run and outlives it. If the run is killed, its [`crate::warden`] or
+//! `tribunal clean` reads the file. It also outlives a reboot, because changed restart policies do.
 
 use super::container_info::ContainerInfo;
 use super::engine::{Engine, Selection};
@@ -35,8 +35,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often the state of such a container is queried.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A file that lists what one run has changed in containers that it did not create. From it, the changes can be reverted
-/// even if the run is killed.
+/// A file that lists what one run has changed in containers that it did not create. From it, the changes can
+/// be reverted even if the run is killed.
 #[derive(Debug)]
 pub struct UndoLog {
     engine: Engine,
@@ -49,7 +49,8 @@ pub struct UndoLog {
 struct LogFile {
     /// The container engine's command.
     engine: String,
-    /// The variables that selected the engine. Another engine would report the containers as removed. Older files have none.
+    /// The variables that selected the engine. Another engine would report the containers as removed. Older
+    /// files have none.
     #[serde(default)]
     selection: Selection,
     /// What must be reverted in each container that the run uses, by name.
@@ -64,7 +65,8 @@ struct LogFile {
 pub struct ContainerChanges {
     /// Whether this program has killed the container, so that it must be started again.
     pub killed: bool,
-    /// A process in the container that has so little memory because of this program that the kernel may kill it.
+    /// A process in the container that has so little memory because of this program that the kernel may kill
+    /// it.
     pub starved: Option<Process>,
     /// The limits that the container's control group had before this program lowered them.
     pub limits: Option<SavedSettings>,
@@ -123,8 +125,8 @@ impl UndoLog {
         Ok(UndoLog { engine, file, contents: Mutex::new(contents) })
     }
 
-    /// Updates what must be reverted in the container `name`: calls `change`, and writes the result to the file. To be called
-    /// before a fault is injected, and after it was repaired.
+    /// Updates what must be reverted in the container `name`: calls `change`, and writes the result to the
+    /// file. To be called before a fault is injected, and after it was repaired.
     ///
     /// # Errors
     /// If it cannot be written; then nothing has changed.
@@ -144,7 +146,8 @@ impl UndoLog {
         Ok(())
     }
 
-    /// Reverts all changes that are still in the undo log, and removes its file. Calling it again has no effect.
+    /// Reverts all changes that are still in the undo log, and removes its file. Calling it again has no
+    /// effect.
     ///
     /// # Errors
     /// What could not be reverted, and why. It stays in the file.
@@ -166,8 +169,8 @@ impl Drop for UndoLog {
     }
 }
 
-/// Reverts what the runs that `of` selects did to containers that this program did not create. Returns the name of each
-/// restored container.
+/// Reverts what the runs that `of` selects did to containers that this program did not create. Returns the
+/// name of each restored container.
 ///
 /// # Errors
 /// An item is an error if a run has left something that cannot be reverted: what, and why.
@@ -230,7 +233,8 @@ fn read(file: &Path) -> io::Result<LogFile> {
     Ok(serde_json::from_slice(&fs::read(file)?)?)
 }
 
-/// Writes the file atomically, and syncs it: the engine stores restart policies on disk, and a torn log could not be read.
+/// Writes the file atomically, and syncs it: the engine stores restart policies on disk, and a torn log could
+/// not be read.
 fn write(file: &Path, contents: &LogFile) -> io::Result<()> {
     let draft = file.with_extension("new");
     fs::write(&draft, serde_json::to_vec(contents)?)?;
@@ -241,7 +245,8 @@ fn write(file: &Path, contents: &LogFile) -> io::Result<()> {
 
 /// Reverts everything in an undo log and removes it. Returns the containers that were changed.
 fn revert(engine: &Engine, file: &Path, contents: &mut LogFile) -> Result<Vec<String>, String> {
-    let (mut reverted, mut left) = (Vec::new(), Vec::new());
+    let mut reverted = Vec::new();
+    let mut left = Vec::new();
     for (name, changes) in
         contents.containers.iter_mut().filter(|(_, changes)| **changes != ContainerChanges::default())
     {
@@ -300,8 +305,8 @@ impl ContainerChanges {
     }
 }
 
-/// Returns a recorded process, if it has not ended. Version 0.1 recorded every PID that an engine reported, so this
-/// checks again that the process belongs to the container.
+/// Returns a recorded process, if it has not ended. Version 0.1 recorded every PID that an engine reported,
+/// so this checks again that the process belongs to the container.
 ///
 /// # Errors
 /// If it does not.
@@ -348,8 +353,8 @@ fn restore_clocks(process: &ContainerProcess) -> Result<(), String> {
     Ok(())
 }
 
-/// Starts a container that was killed, as soon as it has stopped. If its owner has removed it or started it again, that is
-/// fine.
+/// Starts a container that was killed, as soon as it has stopped. If its owner has removed it or started it
+/// again, that is fine.
 fn start_when_stopped(engine: &Engine, container: &str) -> Result<(), String> {
     let query = ["inspect", "--type", "container", "--format", "{{.State.Running}}", container];
     let deadline = Instant::now() + STOP_TIMEOUT;
@@ -369,8 +374,9 @@ fn start_when_stopped(engine: &Engine, container: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Starts a container that has crashed while its restart policy was removed: the engine would have restarted it. One that ended
-/// without an error, or by a signal as `docker stop` sends it, may have been stopped by its owner, so it stays as it is.
+/// Starts a container that has crashed while its restart policy was removed: the engine would have restarted
+/// it. One that ended without an error, or by a signal as `docker stop` sends it, may have been stopped by
+/// its owner, so it stays as it is.
 fn start_if_crashed(engine: &Engine, container: &str) -> Result<(), String> {
     let info = unless_removed(ContainerInfo::of(engine, container))?;
     match info.and_then(|info| info.exit_code()) {
@@ -441,11 +447,13 @@ mod tests {
     #[ignore = "real: needs root and control groups"]
     fn changed_containers_are_refused_until_they_are_restored_and_nothing_else_is_touched() {
         let directory = tempfile::tempdir().unwrap();
-        let (engine, logs) = (engine(directory.path()), directory.path().join("logs"));
+        let engine = engine(directory.path());
+        let logs = directory.path().join("logs");
         let id = id('1');
         let undo_log =
             UndoLog::open_in(&logs, engine.clone(), &[("a", &id), ("b", "b-id"), ("c", "")]).unwrap();
-        let ((first_child, stopped), (second_child, also_stopped)) = (start_sleep(), start_sleep());
+        let (first_child, stopped) = start_sleep();
+        let (second_child, also_stopped) = start_sleep();
         let _group = put_in_container_group(stopped, &id);
         undo_log.record("a", |changes| changes.paused = Some(stopped)).unwrap();
         let policy = Some("always".to_owned());
@@ -456,7 +464,8 @@ mod tests {
         drop(UndoLog::open_in(&logs, engine.clone(), &[("d", "")]).unwrap());
 
         // As if this process had been killed: the same file, of a process that is gone.
-        let (file, dead) = (undo_log.file.clone(), logs.join(format!("tribunal-{}-1-1", u32::MAX)));
+        let file = undo_log.file.clone();
+        let dead = logs.join(format!("tribunal-{}-1-1", u32::MAX));
         fs::rename(&file, &dead).unwrap();
         std::mem::forget(undo_log);
         let why = UndoLog::open_in(&logs, engine.clone(), &[("b", ""), ("c", "")]).unwrap_err().to_string();
@@ -481,7 +490,8 @@ mod tests {
     fn a_process_that_is_not_verified_to_be_the_containers_is_left_alone() {
         let directory = tempfile::tempdir().unwrap();
         let (child, other_process) = start_sleep();
-        // As version 0.1 wrote it down: without an id, and with the number that the engine of another machine reported.
+        // As version 0.1 wrote it down: without an id, and with the number that the engine of another machine
+        // reported.
         let written = format!(
             r#"{{"engine": "{}", "containers": {{"a": {{"killed": false, "starved": null, "limits": null,
                 "paused": {{"pid": {pid}, "birth": {birth}}}, "bent": {{"pid": {pid}, "birth": {birth}}}}}}}}}"#,
@@ -555,7 +565,8 @@ mod tests {
     #[test]
     fn another_process_reverts_changes_in_the_engine_of_their_run() {
         let directory = tempfile::tempdir().unwrap();
-        let (logs, commands) = (directory.path().join("logs"), directory.path().join("commands"));
+        let logs = directory.path().join("logs");
+        let commands = directory.path().join("commands");
         let script = format!("echo $1 $DOCKER_HOST >> {}; echo false", commands.display());
         let selection = Selection::from([("DOCKER_HOST".to_owned(), Some("unix:///of-the-run".to_owned()))]);
         let engine = Engine::of_script(directory.path(), &script).selected_by(selection);

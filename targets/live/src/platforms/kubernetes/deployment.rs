@@ -1,4 +1,5 @@
-//! What a run with a namespace of its own creates. It is planned without changing the cluster, so that it can be shown or refused as a whole.
+//! What a run with a namespace of its own creates. It is planned without changing the cluster, so that it can
+//! be shown or refused as a whole.
 
 use super::confinement::{Confined, Destination};
 use super::helper_pods::HelperPods;
@@ -16,7 +17,8 @@ const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
 /// The objects of a run, except its helpers and its reference nodes.
 pub struct Deployment {
     namespace: Value,
-    /// The other objects without a namespace. The namespace of the run owns them, so Kubernetes deletes them with it.
+    /// The other objects without a namespace. The namespace of the run owns them, so Kubernetes deletes them
+    /// with it.
     dependents: Vec<Value>,
     /// The Secrets with which helpers pull their image, in their namespace.
     pull_secrets: Vec<Value>,
@@ -30,9 +32,9 @@ impl Deployment {
         let namespace = |name: &str, standard: Option<&str>| {
             let mut namespace =
                 json!({"apiVersion": "v1", "kind": "Namespace", "metadata": footprint.metadata(name)});
-            standard
-                .into_iter()
-                .for_each(|standard| namespace["metadata"]["labels"][ENFORCE] = standard.into());
+            for standard in standard {
+                namespace["metadata"]["labels"][ENFORCE] = standard.into();
+            }
             namespace
         };
 
@@ -55,8 +57,9 @@ impl Deployment {
             Priority::Default | Priority::Existing(_) => {}
         }
 
-        // Without the label, the default of the cluster holds. A cluster that forbids helpers may also forbid the label.
-        let standard = (is_privileged && allowed.is_empty()).then_some("baseline");
+        // Without the label, the default of the cluster holds. A cluster that forbids helpers may also forbid
+        // the label.
+        let standard = if is_privileged && allowed.is_empty() { Some("baseline") } else { None };
         Deployment {
             namespace: namespace(&footprint.run, standard),
             dependents,
@@ -75,7 +78,8 @@ impl Deployment {
         manifests: &Manifests,
         replicas: BTreeMap<String, usize>,
     ) -> Result<(), HarnessError> {
-        let (kubectl, run) = (&pods.footprint.kubectl, &pods.footprint.run);
+        let kubectl = &pods.footprint.kubectl;
+        let run = &pods.footprint.run;
         let destination = Destination {
             namespace: run.clone(),
             of_cluster: kinds_of_cluster(kubectl)?,
@@ -144,15 +148,22 @@ impl Deployment {
     pub fn create(mut self, pods: &HelperPods) -> Result<(), HarnessError> {
         self.refusal().map_or(Ok(()), Err)?;
         let Confined { objects, changes, left_out, warnings, .. } = self.copy;
-        left_out.iter().for_each(|note| tracing::warn!("the run leaves out {note}"));
-        changes.iter().chain(&warnings).for_each(|note| tracing::warn!("{note}"));
+        for note in left_out.iter() {
+            tracing::warn!("the run leaves out {note}");
+        }
+        for note in changes.iter().chain(&warnings) {
+            tracing::warn!("{note}");
+        }
 
-        let (footprint, unchecked) = (&pods.footprint, ["create", "--validate=false", "--filename=-"]);
+        let footprint = &pods.footprint;
+        let unchecked = ["create", "--validate=false", "--filename=-"];
         let doing = format!("create the {}", footprint.kubectl.place());
         let created = footprint.kubectl.json(&doing, &unchecked, &self.namespace.to_string())?;
 
         let owner = json!({"apiVersion": "v1", "kind": "Namespace", "name": footprint.run, "uid": created["metadata"]["uid"]});
-        self.dependents.iter_mut().for_each(|object| object["metadata"]["ownerReferences"] = json!([owner]));
+        for object in self.dependents.iter_mut() {
+            object["metadata"]["ownerReferences"] = json!([owner]);
+        }
         let create =
             |kubectl: &Kubectl, doing: &str, arguments: &[&str], items: Vec<Value>| match items.is_empty() {
                 true => Ok(()),
@@ -177,7 +188,7 @@ fn kinds_of_cluster(kubectl: &Kubectl) -> Result<BTreeSet<(String, String)>, Har
     // With a broken extension of the API, the command fails after it has printed all other kinds.
     let table = kubectl
         .printed("list the kinds of the cluster", &["api-resources", "--namespaced=false", "--no-headers"])?;
-    let kind = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
+    let kind = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
         [.., version, _, kind] => {
             Some((version.split_once('/').unwrap_or_default().0.to_owned(), kind.to_owned()))
         }
@@ -202,7 +213,9 @@ fn check_claims(copy: &mut Confined, kubectl: &Kubectl, allowed: &[String]) {
     if copy.claims().next().is_none() {
         return;
     }
-    let (storage, mut refusals, mut warnings) = (Storage::of(kubectl), Vec::new(), BTreeSet::new());
+    let storage = Storage::of(kubectl);
+    let mut refusals = Vec::new();
+    let mut warnings = BTreeSet::new();
 
     for (object, claim) in copy.claims() {
         // The rules have refused a claim that names its volume, or the user has allowed it.

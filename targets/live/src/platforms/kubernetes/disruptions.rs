@@ -1,4 +1,5 @@
-//! The faults that Kubernetes itself offers. One counts as installed when the watch shows that a pod is going.
+//! The faults that Kubernetes itself offers. One counts as installed when the watch shows that a pod is
+//! going.
 
 use super::footprint::{Footprint, REPLICAS, scaling};
 use super::kubectl::{RawPods, is_refusal, until_no_conflict};
@@ -69,12 +70,12 @@ impl Disruptions {
         }
 
         let results = thread::scope(|scope| {
-            let threads = Vec::from_iter(
-                targets.iter().map(|(node, pod)| scope.spawn(|| self.disrupt(kind, *node, pod))),
-            );
-            Vec::from_iter(threads.into_iter().filter_map(|thread| thread.join().ok()))
+            let threads: Vec<_> =
+                targets.iter().map(|(node, pod)| scope.spawn(|| self.disrupt(kind, *node, pod))).collect();
+            threads.into_iter().filter_map(|thread| thread.join().ok()).collect::<Vec<_>>()
         });
-        let (mut seen, mut doubts) = (Vec::new(), Vec::new());
+        let mut seen = Vec::new();
+        let mut doubts = Vec::new();
         for result in results {
             match result {
                 FaultResult::Installed(evidence) => seen.push(evidence),
@@ -104,8 +105,9 @@ impl Disruptions {
         let is_back = |roster: &Roster, node| {
             roster.pod(node).is_some_and(|pod| pod.stays() && pod.is_ready && !going.contains(&pod.uid))
         };
-        let open =
-            |roster: &Roster| Vec::from_iter(before.keys().copied().filter(|node| !is_back(roster, *node)));
+        let open = |roster: &Roster| {
+            before.keys().copied().filter(|node| !is_back(roster, *node)).collect::<Vec<_>>()
+        };
         let limit = self.patience + before.values().map(|pod| pod.grace).max().unwrap_or_default();
         let mut waiting = open(&self.watch.roster());
         while let Some(node) = waiting.first().copied() {
@@ -118,7 +120,8 @@ impl Disruptions {
         let roster = self.watch.roster();
         let replacement = |(node, old): (&NodeId, &Pod)| {
             let new = roster.pod(*node).filter(|new| new.uid != old.uid)?;
-            let (pod, address) = (&new.name, new.addresses.first()?);
+            let pod = &new.name;
+            let address = new.addresses.first()?;
             Some(fact!("replaced", "{node} is the new pod {pod} at {address}", node, pod, address))
         };
         Ok(before.iter().filter_map(replacement).collect())
@@ -128,7 +131,7 @@ impl Disruptions {
         let peers = {
             let roster = self.watch.roster();
             let nodes = roster.owners().filter(|(_, owner)| **owner == pod.owner);
-            BTreeMap::from_iter(nodes.filter_map(|(node, _)| Some((node, roster.pod(node)?.clone()))))
+            nodes.filter_map(|(node, _)| Some((node, roster.pod(node)?.clone()))).collect::<BTreeMap<_, _>>()
         };
         let requested = match kind {
             Disruption::Rollout => self.restart(&pod.owner),
@@ -151,8 +154,8 @@ impl Disruptions {
 
         // Kubernetes chooses the pod that a workload loses first.
         let is_of_workload = matches!(kind, Disruption::Rollout | Disruption::Scale);
-        let affected =
-            BTreeMap::from_iter(peers.into_iter().filter(|(other, _)| is_of_workload || *other == node));
+        let affected: BTreeMap<_, _> =
+            peers.into_iter().filter(|(other, _)| is_of_workload || *other == node).collect();
         locked(&self.state).before.extend(affected.clone());
 
         let limit = if doubt.is_some() { LATE_EFFECT.min(self.patience) } else { self.patience };
@@ -184,7 +187,7 @@ impl Disruptions {
         let send = |verb: &str, rest: &str, body: &Value, what: String| {
             let arguments = self.pods.arguments(verb, &format!("/{}{rest}", pod.name));
             self.send(
-                &Vec::from_iter(arguments.iter().map(String::as_str).chain(["--filename=-"])),
+                &arguments.iter().map(String::as_str).chain(["--filename=-"]).collect::<Vec<_>>(),
                 body,
                 what,
             )
@@ -218,7 +221,8 @@ impl Disruptions {
 
     fn scale_down(&self, owner: &Owner) -> Result<Sent, HarnessError> {
         let (resource, workload) = self.workload(owner)?;
-        let (metadata, spec) = (&workload["metadata"], &workload["spec"]);
+        let metadata = &workload["metadata"];
+        let spec = &workload["spec"];
         if spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" {
             return Err(skipped(format!("{owner} deletes the volumes of the pods that it scales away")));
         }
@@ -233,7 +237,8 @@ impl Disruptions {
         let before = spec["replicas"].as_u64().unwrap_or(1);
         let after = before.checked_sub(1).ok_or_else(|| skipped(format!("{owner} has no replicas")))?;
 
-        // One request changes the number and notes the old one, so that it can be restored whenever the run is killed.
+        // One request changes the number and notes the old one, so that it can be restored whenever the run
+        // is killed.
         let patch =
             scaling(&workload, after, &json!({LABEL: self.footprint.run, REPLICAS: before.to_string()}));
         locked(&self.state).is_scaled = true;
@@ -272,7 +277,8 @@ mod tests {
     use super::super::kubectl::Kubectl;
     use super::*;
 
-    /// Injects a fault into the only pod of a Deployment. `server` are further branches of the script that stands for kubectl.
+    /// Injects a fault into the only pod of a Deployment. `server` are further branches of the script that
+    /// stands for kubectl.
     fn inject(directory: &tempfile::TempDir, kind: Disruption, server: &str) -> (FaultResult, Disruptions) {
         let owner = json!({"kind": "Deployment", "name": "web", "controller": true});
         let pod = json!({"metadata": {"name": "web-1", "uid": "1", "ownerReferences": [owner]},

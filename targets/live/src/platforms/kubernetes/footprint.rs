@@ -1,4 +1,5 @@
-//! What a run creates and changes in a cluster, and its removal: at the end of the run, by its warden, or by `tribunal clean`.
+//! What a run creates and changes in a cluster, and its removal: at the end of the run, by its warden, or by
+//! `tribunal clean`.
 //!
 //! All of it has the label `tribunal` with the id of the run, and nothing else is ever removed.
 
@@ -15,7 +16,8 @@ use std::{env, fs};
 
 /// The label of a workload that is scaled down. Its value is the number of replicas to restore.
 pub const REPLICAS: &str = "tribunal-replicas";
-/// The end of the name of the pod that opens the connections of clients. It runs for as long as its controller.
+/// The end of the name of the pod that opens the connections of clients. It runs for as long as its
+/// controller.
 pub const RELAY: &str = "clients";
 /// How long after its namespace that pod is created, at the latest.
 const START_TIME: Duration = Duration::from_secs(600);
@@ -39,8 +41,8 @@ impl Footprint {
         self.kubectl.namespace() == self.run
     }
 
-    /// Returns kubectl for the privileged helpers. A run with its own namespace has a second one for them, so that the pods of the system
-    /// do not get their rights.
+    /// Returns kubectl for the privileged helpers. A run with its own namespace has a second one for them, so
+    /// that the pods of the system do not get their rights.
     pub fn of_helpers(&self) -> Kubectl {
         match self.owns_namespace() {
             true => self.kubectl.in_namespace(&format!("{}-helpers", self.run)),
@@ -67,18 +69,22 @@ impl Footprint {
     /// Returns the command that removes what is left of the run.
     pub fn clean_command(&self) -> String {
         let context = self.kubectl.context().map(|context| format!(" --kube-context {context}"));
-        let namespace =
-            (!self.owns_namespace()).then(|| format!(" --namespace {}", self.kubectl.namespace()));
+        let namespace = if !self.owns_namespace() {
+            Some(format!(" --namespace {}", self.kubectl.namespace()))
+        } else {
+            None
+        };
         format!("tribunal clean{}{}", context.unwrap_or_default(), namespace.unwrap_or_default())
     }
 
-    /// Removes what the run has created, and restores what it has scaled down. It does not wait until the pods are gone.
+    /// Removes what the run has created, and restores what it has scaled down. It does not wait until the
+    /// pods are gone.
     ///
     /// # Errors
     /// If the cluster refuses.
     pub fn remove(&self) -> Result<(), HarnessError> {
-        let (doing, own) =
-            (format!("clean up in {}", self.kubectl.place()), format!("--selector={LABEL}={}", self.run));
+        let doing = format!("clean up in {}", self.kubectl.place());
+        let own = format!("--selector={LABEL}={}", self.run);
         let delete =
             |what: &[&str]| self.kubectl.text(&doing, &[&["delete", "--wait=false"], what].concat(), "");
 
@@ -109,7 +115,8 @@ impl Footprint {
 
     fn try_to_restore(&self) -> Result<(), HarnessError> {
         for workload in permitted(|kind| self.scaled(kind))? {
-            let (metadata, now) = (&workload["metadata"], workload["spec"]["replicas"].as_u64().unwrap_or(1));
+            let metadata = &workload["metadata"];
+            let now = workload["spec"]["replicas"].as_u64().unwrap_or(1);
             let before = text(&metadata["labels"][REPLICAS]).parse::<u64>().ok();
             // Another number is the later decision of a user.
             let replicas = before.filter(|before| *before == now + 1).unwrap_or(now);
@@ -130,8 +137,8 @@ impl Footprint {
         labelled(&self.kubectl, kind, &format!("{LABEL}={},{REPLICAS}", self.run))
     }
 
-    /// Returns whether the controller has ended. The pod of its clients shows that also for one on another machine. A run that
-    /// `may_be_starting` has no such pod yet.
+    /// Returns whether the controller has ended. The pod of its clients shows that also for one on another
+    /// machine. A run that `may_be_starting` has no such pod yet.
     fn is_over(&self, may_be_starting: bool) -> bool {
         let Some(run) = RunId::parse(&self.run) else { return false };
         match self
@@ -154,7 +161,8 @@ impl Footprint {
     }
 }
 
-/// Returns the option of `kubectl patch` that sets the replicas and some labels of a workload, unless that has changed since it was read.
+/// Returns the option of `kubectl patch` that sets the replicas and some labels of a workload, unless that
+/// has changed since it was read.
 pub fn scaling(workload: &Value, replicas: u64, labels: &Value) -> String {
     let read = &workload["metadata"];
     let metadata = json!({"uid": read["uid"], "resourceVersion": read["resourceVersion"], "labels": labels});
@@ -189,7 +197,8 @@ fn records() -> Option<PathBuf> {
     Some(state.join("tribunal/kubernetes"))
 }
 
-/// Cleans up after the ended runs of this user on this machine. Returns a line for each. Without any, no cluster is contacted.
+/// Cleans up after the ended runs of this user on this machine. Returns a line for each. Without any, no
+/// cluster is contacted.
 pub fn clean_recorded() -> Vec<Result<String, HarnessError>> {
     let files = records().and_then(|directory| fs::read_dir(directory).ok()).into_iter().flatten().flatten();
     let recorded =
@@ -209,7 +218,8 @@ pub fn clean_recorded() -> Vec<Result<String, HarnessError>> {
     ended.map(clean).collect()
 }
 
-/// Cleans up after the ended runs of any machine: those with namespaces of their own, or those in the given one. Returns a line for each.
+/// Cleans up after the ended runs of any machine: those with namespaces of their own, or those in the given
+/// one. Returns a line for each.
 ///
 /// # Errors
 /// If the cluster cannot be searched.
@@ -228,7 +238,8 @@ pub fn clean_context(
 
     let mut runs = BTreeMap::new();
     for object in &objects {
-        let (metadata, is_namespace) = (&object["metadata"], namespace.is_none());
+        let metadata = &object["metadata"];
+        let is_namespace = namespace.is_none();
         let run = text(&metadata["labels"][LABEL]);
         if !is_namespace || name(object) == run {
             runs.insert(run, is_namespace && is_recent(&metadata["creationTimestamp"], START_TIME));
@@ -237,7 +248,7 @@ pub fn clean_context(
 
     let clean = |(run, may_be_starting): (&str, bool)| {
         let footprint = Footprint::new(kubectl.in_namespace(namespace.unwrap_or(run)), run.to_owned());
-        footprint.is_over(may_be_starting).then(|| footprint.clean())
+        if footprint.is_over(may_be_starting) { Some(footprint.clean()) } else { None }
     };
     Ok(runs.into_iter().filter_map(clean).collect())
 }

@@ -1,4 +1,5 @@
-//! The pods that a run adds: the relay, from which clients connect, and a privileged helper on each machine that has nodes.
+//! The pods that a run adds: the relay, from which clients connect, and a privileged helper on each machine
+//! that has nodes.
 
 use super::footprint::{Footprint, RELAY};
 use super::kubectl::Kubectl;
@@ -90,7 +91,8 @@ impl HelperPods {
         pod
     }
 
-    /// Creates the relay, and connects to it. Returns it with its address. With a `machine`, it bypasses the scheduler.
+    /// Creates the relay, and connects to it. Returns it with its address. With a `machine`, it bypasses the
+    /// scheduler.
     ///
     /// # Errors
     /// If it does not start, or has another version.
@@ -113,7 +115,8 @@ impl HelperPods {
     /// # Errors
     /// If it does not start, or has another version.
     pub fn start_helper(&self, machine: &str) -> Result<Arc<Helper>, HarnessError> {
-        let (kubectl, manifest) = (self.footprint.of_helpers(), self.manifest(Some(machine)));
+        let kubectl = self.footprint.of_helpers();
+        let manifest = self.manifest(Some(machine));
         create(&kubectl, manifest.clone()).map_err(|error| {
             error.advise("With --unprivileged, a run needs no helper, and has only the fault `pod`.")
         })?;
@@ -163,7 +166,8 @@ impl HelperPods {
 
 fn create(kubectl: &Kubectl, mut manifest: Value) -> Result<(), HarnessError> {
     let doing = format!("start the pod {}", objects::name(&manifest));
-    let (arguments, mut attempts) = (["create", "--validate=false", "--filename=-"], 0..20);
+    let arguments = ["create", "--validate=false", "--filename=-"];
+    let mut attempts = 0..20;
     loop {
         let Err(error) = kubectl.text(&doing, &arguments, &manifest.to_string()) else {
             return Ok(());

@@ -91,7 +91,8 @@ impl PodHosts {
         (relay, clients): (Arc<Helper>, IpAddr),
         setting: Setting,
     ) -> Result<Arc<PodHosts>, HarnessError> {
-        let (watch, footprint) = (claim.watch()?, claim.footprint.clone());
+        let watch = claim.watch()?;
+        let footprint = claim.footprint.clone();
         let machines =
             Machines::new(setting.is_privileged.then(|| setting.helpers.clone()), setting.seed, clients);
         let pods: BTreeMap<NodeId, Pod> = setting
@@ -99,7 +100,9 @@ impl PodHosts {
             .keys()
             .filter_map(|node| Some((*node, watch.roster().pod(*node)?.clone())))
             .collect();
-        pods.values().try_for_each(|pod| machines.helper(&pod.machine).map(drop))?;
+        for pod in pods.values() {
+            machines.helper(&pod.machine).map(drop)?;
+        }
 
         let mirror = Mirror::new(&relay);
         let shown = show(&mirror, &setting.nodes, &pods);
@@ -135,7 +138,9 @@ impl PodHosts {
         let following = Arc::downgrade(&hosts);
         *locked(&hosts.follower) = Some(thread::spawn(move || {
             while !watch.is_over() {
-                following.upgrade().iter().for_each(|hosts| hosts.follow(&mut logs));
+                for hosts in following.upgrade().iter() {
+                    hosts.follow(&mut logs);
+                }
                 sleep(POLL_INTERVAL);
             }
         }));
@@ -210,7 +215,8 @@ fn show(
     nodes: &BTreeMap<NodeId, PodNode>,
     pods: &BTreeMap<NodeId, Pod>,
 ) -> BTreeMap<NodeId, IpAddr> {
-    let (mut shown, mut closed) = (BTreeMap::new(), BTreeSet::new());
+    let mut shown = BTreeMap::new();
+    let mut closed = BTreeSet::new();
     for (node, PodNode { workload, ports, .. }) in nodes {
         let declared = pods.get(node).into_iter().flat_map(|pod| &pod.ports);
         let (address, reasons) = mirror.show(node.0 as u8, &ports.iter().chain(declared).copied().collect());
@@ -237,7 +243,7 @@ fn front(
     let failed = |why: String| HarnessError::new(format!("use service = {name:?} in [client]"), why);
     let index = all.iter().position(|service| service.name == name);
     let (index, place) = index.zip(index.and_then(services::place)).ok_or_else(|| {
-        let known = Vec::from_iter(all.iter().map(|service| &*service.name)).join(", ");
+        let known = all.iter().map(|service| &*service.name).collect::<Vec<_>>().join(", ");
         failed(format!("there is no such Service with an address of its own; Services: {known}"))
     })?;
 
@@ -266,7 +272,8 @@ impl Hosts for PodHosts {
 
     fn spawn(&self, node: NodeId, _: Command) -> io::Result<Box<dyn ChildProcess>> {
         locked(&self.ready).remove(&node);
-        let (processes, patience) = (&self.processes, self.setting.helpers.patience);
+        let processes = &self.processes;
+        let patience = self.setting.helpers.patience;
         let pod = processes.watch.wait(patience, |roster| processes.new_container(roster, node));
         let pod = pod.ok_or_else(|| io::Error::other("its pod does not run"))?;
 
@@ -288,7 +295,10 @@ impl Hosts for PodHosts {
             Some(_) => self.mirror.entrance(node.0 as u8, PORTS.control).ok()?,
             None => clients,
         };
-        locked(&self.ready).contains(&node).then_some(Addresses { peers: clients, clients, control })
+        if !locked(&self.ready).contains(&node) {
+            return None;
+        }
+        Some(Addresses { peers: clients, clients, control })
     }
 
     /// Kubernetes tells the nodes where their peers are.
@@ -312,7 +322,8 @@ impl Hosts for PodHosts {
     }
 
     fn report_lost_hosts(&self, lost: UnboundedSender<NodeId>) {
-        let (hosts, node) = (self.this.clone(), self.shown.keys().next().copied().unwrap_or(NodeId(1)));
+        let hosts = self.this.clone();
+        let node = self.shown.keys().next().copied().unwrap_or(NodeId(1));
         report_loss(node, lost, move || hosts.upgrade().map(|hosts| hosts.loss().is_some()));
     }
 

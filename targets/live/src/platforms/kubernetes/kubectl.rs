@@ -14,14 +14,17 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The time limit of one call. The option `--request-timeout` would make kubectl ignore the credentials of a pod in which it runs.
+/// The time limit of one call. The option `--request-timeout` would make kubectl ignore the credentials of a
+/// pod in which it runs.
 const TIME_LIMIT: Duration = Duration::from_secs(45);
 /// The same for a login, in which the user takes part.
 const LOGIN_TIME: Duration = Duration::from_secs(600);
-/// What a call prints while it takes longer than this is shown at once. It may be the request to log in again.
+/// What a call prints while it takes longer than this is shown at once. It may be the request to log in
+/// again.
 const SLOW: Duration = Duration::from_secs(3);
 
-/// The context and the namespace of a sweep or a run; `None` for the defaults of kubectl. They stay the same if the user selects others later.
+/// The context and the namespace of a sweep or a run; `None` for the defaults of kubectl. They stay the same
+/// if the user selects others later.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Kubectl {
     context: Option<String>,
@@ -91,7 +94,8 @@ impl Kubectl {
         self.json("read the configuration", &["config", "view", "--minify"], "").unwrap_or_default()
     }
 
-    /// Lets the credential plugin of the context, if it has one, use the terminal for a login. Only the first call does something.
+    /// Lets the credential plugin of the context, if it has one, use the terminal for a login. Only the first
+    /// call does something.
     pub fn log_in(&self) {
         static DONE: Mutex<BTreeSet<Option<String>>> = Mutex::new(BTreeSet::new());
         // Other threads wait for the login.
@@ -111,7 +115,8 @@ impl Kubectl {
 
     /// Returns where the API has the pods of the namespace.
     pub(super) fn raw_pods(&self) -> RawPods {
-        // The address of a server behind a proxy may have a path. Only newer versions of kubectl put it before that of `--raw`.
+        // The address of a server behind a proxy may have a path. Only newer versions of kubectl put it
+        // before that of `--raw`.
         let cluster = &self.configuration()["clusters"][0]["cluster"];
         let (scheme, address) =
             text(&cluster["server"]).trim_end_matches('/').split_once("://").unwrap_or_default();
@@ -197,7 +202,8 @@ impl Kubectl {
         Ok(list(&self.json(&format!("list the {kind}"), &["get", kind], "")?["items"]).cloned().collect())
     }
 
-    /// Returns those of these rights that the user lacks. Each is written as the arguments of `kubectl auth can-i`.
+    /// Returns those of these rights that the user lacks. Each is written as the arguments of
+    /// `kubectl auth can-i`.
     ///
     /// # Errors
     /// If the cluster cannot be reached.
@@ -205,14 +211,15 @@ impl Kubectl {
         let doing = format!("use {}", self.place());
         let check = |right: &'static str| {
             let output =
-                self.call(&Vec::from_iter(["auth", "can-i"].into_iter().chain(right.split(' '))), "")?;
+                self.call(&["auth", "can-i"].into_iter().chain(right.split(' ')).collect::<Vec<_>>(), "")?;
             match output.is_success || output.data.starts_with("no") {
                 true => Ok((!output.is_success).then_some(right)),
                 false => Err(HarnessError::new(&doing, cause(&output.errors))
                     .advise("Select a context whose cluster `kubectl get pods` reaches.")),
             }
         };
-        // The first call shows whether the cluster can be reached. The others are parallel, since each takes a round trip.
+        // The first call shows whether the cluster can be reached. The others are parallel, since each takes
+        // a round trip.
         let mut missing = vec![check(rights[0])?];
         thread::scope(|scope| {
             let calls: Vec<_> = rights[1..].iter().map(|right| scope.spawn(move || check(right))).collect();
@@ -246,13 +253,17 @@ fn call(mut command: Command, input: &str) -> io::Result<Output> {
     let files = [tempfile::tempfile()?, tempfile::tempfile()?];
     let mut child =
         command.stdin(Stdio::piped()).stdout(files[0].try_clone()?).stderr(files[1].try_clone()?).spawn()?;
-    let (pipe, input, begun) = (child.stdin.take(), input.to_owned(), Instant::now());
+    let pipe = child.stdin.take();
+    let input = input.to_owned();
+    let begun = Instant::now();
     thread::spawn(move || pipe.map(|mut pipe| pipe.write_all(input.as_bytes())));
 
     let mut shown = 0;
     let status = wait(&mut child, TIME_LIMIT, || {
         if begun.elapsed() > SLOW {
-            new_notices(&files[1], &mut shown).iter().for_each(|line| tracing::warn!("kubectl: {line}"));
+            for line in new_notices(&files[1], &mut shown).iter() {
+                tracing::warn!("kubectl: {line}");
+            }
         }
     })?;
     let [data, errors] = files.map(|mut file| written(&mut file));
@@ -275,7 +286,8 @@ fn wait(child: &mut Child, limit: Duration, mut meanwhile: impl FnMut()) -> io::
     }
 }
 
-/// Returns the lines after the first `shown` bytes of the error output, except the errors and warnings of kubectl itself.
+/// Returns the lines after the first `shown` bytes of the error output, except the errors and warnings of
+/// kubectl itself.
 fn new_notices(errors: &File, shown: &mut u64) -> Vec<String> {
     // The position of the file is that of kubectl.
     let mut buffer = [0; 4096];
@@ -295,8 +307,8 @@ fn messages(errors: &str) -> impl Iterator<Item = &str> {
     errors.lines().map(str::trim).filter(move |line| !line.is_empty() && !is_log(line))
 }
 
-/// Returns whether a call that has failed for this reason has certainly changed nothing. After a timeout, a broken connection or an
-/// error of the server, its request may have been executed.
+/// Returns whether a call that has failed for this reason has certainly changed nothing. After a timeout, a
+/// broken connection or an error of the server, its request may have been executed.
 pub(super) fn is_refusal(why: &str) -> bool {
     const STATUSES: [&str; 8] = [
         "Forbidden",
@@ -355,7 +367,8 @@ mod tests {
 
     #[test]
     fn a_request_to_log_in_is_shown_once_while_the_call_waits() {
-        let (mut errors, mut shown) = (tempfile::tempfile().unwrap(), 0);
+        let mut errors = tempfile::tempfile().unwrap();
+        let mut shown = 0;
         errors.write_all(b"E0101 10:00:00 retrying\nEnter the code AB-12.\nError from server: no\n").unwrap();
         assert_eq!(new_notices(&errors, &mut shown), ["Enter the code AB-12."]);
         assert!(new_notices(&errors, &mut shown).is_empty());

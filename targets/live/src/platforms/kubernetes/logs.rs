@@ -15,12 +15,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-/// The name of the file with the events of a node's pods, beside its log, and of that with the other events, above it.
+/// The name of the file with the events of a node's pods, beside its log, and of that with the other events,
+/// above it.
 const EVENTS: &str = "events.log";
-/// A container that still seems to run this long after the end of its log has lost only the connection, as by a proxy's timeout.
+/// A container that still seems to run this long after the end of its log has lost only the connection, as by
+/// a proxy's timeout.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
 
-/// The commands that append the output of containers to the logs of their nodes. They end with the thread that has started them.
+/// The commands that append the output of containers to the logs of their nodes. They end with the thread
+/// that has started them.
 pub struct Logs {
     kubectl: Kubectl,
     /// The directory with those of the nodes.
@@ -142,9 +145,11 @@ fn time(event: &Value) -> &str {
 }
 
 fn line(event: &Value) -> String {
-    let (object, count) = (&event["involvedObject"], event["count"].as_u64().filter(|count| *count > 1));
+    let object = &event["involvedObject"];
+    let count = event["count"].as_u64().filter(|count| *count > 1);
     let times = count.map(|count| format!(" ({count} times since {})", text(&event["firstTimestamp"])));
-    let (kind, name) = (text(&object["kind"]), text(&object["name"]));
+    let kind = text(&object["kind"]);
+    let name = text(&object["name"]);
     format!("{} Kubernetes: {kind} {name}: {}{}", time(event), explanation(event), times.unwrap_or_default())
 }
 

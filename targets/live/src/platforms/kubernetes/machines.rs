@@ -1,5 +1,5 @@
-//! The helpers on the machines of a cluster, as one network. A link fault is installed where its packets arrive, so each helper knows all
-//! addresses and faults, and applies them to the pods on its machine.
+//! The helpers on the machines of a cluster, as one network. A link fault is installed where its packets
+//! arrive, so each helper knows all addresses and faults, and applies them to the pods on its machine.
 
 use super::helper_pods::HelperPods;
 use super::lock::locked;
@@ -45,7 +45,7 @@ struct State {
 impl State {
     fn ask_all<T: DeserializeOwned>(&self, request: &SiteRequest) -> Result<Vec<T>, String> {
         // One that fails must not keep a repair from the others.
-        Vec::from_iter(self.helpers.values().map(|helper| helper.ask(request))).into_iter().collect()
+        self.helpers.values().map(|helper| helper.ask(request)).collect::<Vec<_>>().into_iter().collect()
     }
 }
 
@@ -54,7 +54,8 @@ impl Machines {
         Machines { pods, seed, clients, state: Mutex::default(), starting: Mutex::default() }
     }
 
-    /// Returns the helper on a machine, which is started if there is none yet; `None` in a run without privileges.
+    /// Returns the helper on a machine, which is started if there is none yet; `None` in a run without
+    /// privileges.
     ///
     /// # Errors
     /// If it does not start.
@@ -83,7 +84,8 @@ impl Machines {
         Ok(Some(helper))
     }
 
-    /// Makes a container the one of a node, and gives it the faults of its links. Returns its PID; `None` if it has ended.
+    /// Makes a container the one of a node, and gives it the faults of its links. Returns its PID; `None` if
+    /// it has ended.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -101,7 +103,8 @@ impl Machines {
         Ok(process.map(|process| process.pid))
     }
 
-    /// Tells all helpers the addresses that the nodes have now. `current` is called under the lock, so that no older ones can follow.
+    /// Tells all helpers the addresses that the nodes have now. `current` is called under the lock, so that
+    /// no older ones can follow.
     ///
     /// # Errors
     /// If one fails.
@@ -109,13 +112,16 @@ impl Machines {
         &self,
         current: impl FnOnce() -> BTreeMap<NodeId, BTreeSet<IpAddr>>,
     ) -> Result<(), String> {
-        let (mut state, mut changed) = (locked(&self.state), current());
+        let mut state = locked(&self.state);
+        let mut changed = current();
         changed.retain(|node, addresses| state.addresses.get(node) != Some(addresses));
 
         // An address may pass from one node to another.
         let cleared = changed.keys().map(|node| SiteRequest::Readdress(*node, BTreeSet::new()));
         let set = changed.iter().map(|(node, addresses)| SiteRequest::Readdress(*node, addresses.clone()));
-        cleared.chain(set).try_for_each(|request| state.ask_all::<()>(&request).map(drop))?;
+        for request in cleared.chain(set) {
+            state.ask_all::<()>(&request).map(drop)?;
+        }
         state.addresses.extend(changed);
         Ok(())
     }
@@ -152,7 +158,9 @@ impl Machines {
 
     /// Ends all helpers and their faults.
     pub fn close(&self) {
-        locked(&self.state).helpers.values().for_each(|helper| helper.close());
+        for helper in locked(&self.state).helpers.values() {
+            helper.close();
+        }
     }
 }
 

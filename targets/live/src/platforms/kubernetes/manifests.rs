@@ -25,7 +25,8 @@ impl Manifests {
     pub fn read(paths: &[PathBuf]) -> Result<Manifests, HarnessError> {
         let mut objects = Vec::new();
         for path in paths {
-            let (doing, before) = (format!("read the manifests {}", path.display()), objects.len());
+            let doing = format!("read the manifests {}", path.display());
+            let before = objects.len();
             for file in files(path).map_err(|why| HarnessError::new(&doing, why))? {
                 objects.extend(parse(&file)?);
             }
@@ -127,7 +128,8 @@ impl Manifests {
     }
 }
 
-/// Returns the file itself, or the manifests in a directory and below it, as `helm template --output-dir` writes them.
+/// Returns the file itself, or the manifests in a directory and below it, as `helm template --output-dir`
+/// writes them.
 fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
     if !fs::metadata(path).map_err(|why| why.to_string())?.is_dir() {
         return Ok(vec![path.to_owned()]);

@@ -1,9 +1,10 @@
 //! Nodes that are pods: those of manifests, those of the reference node, or ones that exist already.
 //!
-//! Kubernetes starts and replaces the pods, and a run only follows that (`watch.rs`, `roster.rs`). Everything passes through the user's
-//! `kubectl`. A privileged helper pod on each machine injects faults into the containers there (`machines.rs`), and an ordinary one opens
-//! the connections of clients. `disruptions.rs` has the faults that Kubernetes itself offers. `deployment.rs` plans what a run
-//! creates, so that it touches nothing of others.
+//! Kubernetes starts and replaces the pods, and a run only follows that (`watch.rs`, `roster.rs`). Everything
+//! passes through the user's `kubectl`. A privileged helper pod on each machine injects faults into the
+//! containers there (`machines.rs`), and an ordinary one opens the connections of clients. `disruptions.rs`
+//! has the faults that Kubernetes itself offers. `deployment.rs` plans what a run creates, so that it touches
+//! nothing of others.
 
 mod claim;
 mod confinement;

@@ -131,7 +131,8 @@ impl Owner {
         };
 
         // A Deployment has a ReplicaSet for each version of its pods.
-        let (kind, name) = (text(&owner["kind"]), text(&owner["name"]));
+        let kind = text(&owner["kind"]);
+        let name = text(&owner["name"]);
         let version = format!("-{}", text(&metadata["labels"]["pod-template-hash"]));
         match name.strip_suffix(&version).filter(|_| kind == "ReplicaSet") {
             Some(name) => Owner { kind: "Deployment".to_owned(), name: name.to_owned() },
@@ -142,7 +143,10 @@ impl Owner {
     /// Returns it as an argument of `kubectl`, if Tribunal can restart and scale it.
     pub fn resource(&self) -> Option<String> {
         let is_known = ["StatefulSet", "Deployment"].contains(&&*self.kind);
-        is_known.then(|| format!("{}.apps/{}", self.kind.to_lowercase(), self.name))
+        if !is_known {
+            return None;
+        }
+        Some(format!("{}.apps/{}", self.kind.to_lowercase(), self.name))
     }
 }
 
@@ -154,13 +158,16 @@ impl fmt::Display for Owner {
 
 impl Pod {
     pub fn of(pod: &Value) -> Pod {
-        let (metadata, spec, status) = (&pod["metadata"], &pod["spec"], &pod["status"]);
+        let metadata = &pod["metadata"];
+        let spec = &pod["spec"];
+        let status = &pod["status"];
         let states = || list(&status["containerStatuses"]).chain(list(&status["initContainerStatuses"]));
         let condition = |kind: &str| list(&status["conditions"]).find(|condition| condition["type"] == kind);
 
         let sidecars =
             list(&spec["initContainers"]).filter(|container| container["restartPolicy"] == "Always");
-        let mut names = Vec::from_iter(list(&spec["containers"]).chain(sidecars).map(|it| text(&it["name"])));
+        let mut names: Vec<_> =
+            list(&spec["containers"]).chain(sidecars).map(|it| text(&it["name"])).collect();
         names.sort_by_key(|name| metadata["annotations"]["kubectl.kubernetes.io/default-container"] != *name);
         let container =
             |name| Container::of(name, states().find(|it| it["name"] == name).unwrap_or(&Value::Null));
@@ -223,12 +230,13 @@ impl Container {
 
 /// Returns why the container with this status does not run, unless it is only being started.
 fn obstacle(status: &Value) -> Option<(Obstacle, String)> {
-    let (name, state) = (text(&status["name"]), &status["state"]);
+    let name = text(&status["name"]);
+    let state = &status["state"];
     let mut ends = [state, &status["lastState"]].into_iter().map(|state| &state["terminated"]);
     if let Some(end) = ends.find(|end| end["exitCode"].as_i64().is_some_and(|code| code != 0)) {
         let kind = if end["reason"] == "StartError" { Obstacle::Configuration } else { Obstacle::Crashing };
         let why = format!("its container {name} has exited with {} ({})", end["exitCode"], explanation(end));
-        return (!state["running"].is_object()).then_some((kind, why));
+        return if !state["running"].is_object() { Some((kind, why)) } else { None };
     }
 
     let kind = match text(&state["waiting"]["reason"]) {

@@ -47,7 +47,8 @@ pub struct Limits {
 /// # Errors
 /// If the cluster cannot be reached, or no run is possible.
 pub fn examine(pods: &HelperPods, is_unprivileged: bool) -> Result<Limits, HarnessError> {
-    let (kubectl, is_own) = (&pods.footprint.kubectl, pods.footprint.owns_namespace());
+    let kubectl = &pods.footprint.kubectl;
+    let is_own = pods.footprint.owns_namespace();
     let required = [&ALWAYS[..], if is_own { &FOR_OWN_NAMESPACE } else { &[] }].concat();
 
     // One question settles it for an administrator.
@@ -61,8 +62,8 @@ pub fn examine(pods: &HelperPods, is_unprivileged: bool) -> Result<Limits, Harne
         kubectl.missing_rights(&rights)?
     };
     let lacks = |rights: &[&'static str]| {
-        let lacking = Vec::from_iter(rights.iter().copied().filter(|right| missing.contains(right)));
-        (!lacking.is_empty()).then(|| may_not(&lacking))
+        let lacking: Vec<_> = rights.iter().copied().filter(|right| missing.contains(right)).collect();
+        if !lacking.is_empty() { Some(may_not(&lacking)) } else { None }
     };
 
     if let Some(why) = lacks(&required) {

@@ -133,12 +133,9 @@ impl PodPlatform {
                 .push(format!("StatefulSet {}, with a Service {claims}for each node", reference::WORKLOAD));
         }
         created.push(format!("a pod of {} from which clients connect", self.options.image));
-        created.extend(
-            self.limits
-                .helpers
-                .is_none()
-                .then(|| "a privileged helper pod on each machine that has nodes".to_owned()),
-        );
+        if self.limits.helpers.is_none() {
+            created.push("a privileged helper pod on each machine that has nodes".to_owned());
+        }
 
         let workloads =
             self.replicas().into_iter().map(|(name, pods)| format!("{name}, with {pods} of them"));
@@ -166,7 +163,8 @@ impl PodPlatform {
         PodPlatform { system: Some(system), ..self }
     }
 
-    /// Returns what the run must do without for lack of rights, such as `pod:evict` or `logs`, each with the reason.
+    /// Returns what the run must do without for lack of rights, such as `pod:evict` or `logs`, each with the
+    /// reason.
     pub fn missing(&self) -> &[(&'static str, String)] {
         &self.limits.others
     }
@@ -194,7 +192,9 @@ impl PodPlatform {
     /// Returns the number of nodes of each workload.
     fn replicas(&self) -> BTreeMap<String, usize> {
         let mut replicas = BTreeMap::new();
-        self.options.nodes.iter().for_each(|node| *replicas.entry(node.workload.clone()).or_default() += 1);
+        for node in self.options.nodes.iter() {
+            *replicas.entry(node.workload.clone()).or_default() += 1;
+        }
         replicas
     }
 
@@ -228,10 +228,9 @@ impl PodPlatform {
         roster: &Roster,
     ) -> Result<Vec<(NodeId, Pod)>, String> {
         let mut seats = Vec::new();
-        for workload in BTreeSet::from_iter(nodes.values().map(|node| &node.workload)) {
-            let members = Vec::from_iter(
-                nodes.iter().filter(|(_, it)| it.workload == *workload).map(|(node, _)| *node),
-            );
+        for workload in nodes.values().map(|node| &node.workload).collect::<BTreeSet<_>>() {
+            let members: Vec<_> =
+                nodes.iter().filter(|(_, it)| it.workload == *workload).map(|(node, _)| *node).collect();
             let pods = roster.of_workload(workload);
             if let Some(pod) = pods.iter().find(|pod| !pod.is_ready) {
                 return Err(format!("the pod {} is not ready", pod.name));
@@ -283,14 +282,17 @@ impl Platform for PodPlatform {
         for (what, why) in self.missing() {
             tracing::warn!("the run does without {what}, because {why}");
         }
-        let (mut claim, nodes) = (self.claim()?, self.nodes(ids));
+        let mut claim = self.claim()?;
+        let nodes = self.nodes(ids);
         let services = self.deploy(ids, rng)?;
 
-        let (watch, footprint) = (claim.watch()?, &self.helpers.footprint);
+        let watch = claim.watch()?;
+        let footprint = &self.helpers.footprint;
         let is_reference = matches!(self.options.pods, Pods::Reference);
         let concerns =
             |pod: &Pod| footprint.owns_namespace() || nodes.values().any(|it| it.workload == pod.owner.name);
-        // Only the scheduler preempts, so a relay without a suitable class goes straight to the machine of a node.
+        // Only the scheduler preempts, so a relay without a suitable class goes straight to the machine of a
+        // node.
         let machines =
             Vec::from_iter(watch.roster().pods().filter(|pod| concerns(pod)).map(|pod| pod.machine.clone()));
         let machine =
@@ -308,7 +310,9 @@ impl Platform for PodPlatform {
             return Err(HarnessError::new(format!("test the pod {}", pod.name), why)
                 .advise("Remove that, or use --unprivileged."));
         }
-        seats.iter().for_each(|(node, pod)| watch.roster().seat(*node, pod));
+        for (node, pod) in seats.iter() {
+            watch.roster().seat(*node, pod);
+        }
 
         let setting = Setting {
             helpers: self.helpers.clone(),

@@ -1,7 +1,7 @@
 //! Keeps the pods of a run from preempting others.
 //!
-//! Even a pod without a PriorityClass preempts those of a lower priority. The cluster refuses `preemptionPolicy: Never` in a pod unless its
-//! class has it, so the run may need a class of its own.
+//! Even a pod without a PriorityClass preempts those of a lower priority. The cluster refuses
+//! `preemptionPolicy: Never` in a pod unless its class has it, so the run may need a class of its own.
 
 use super::kubectl::Kubectl;
 use super::objects::name;
@@ -68,7 +68,8 @@ mod tests {
 
     #[test]
     fn pods_get_a_class_only_if_some_pod_could_have_a_lower_priority() {
-        let (high, low) = (json!({"value": 1000}), json!({"value": -5}));
+        let high = json!({"value": 1000});
+        let low = json!({"value": -5});
         let polite = json!({"metadata": {"name": "batch"}, "value": -1, "preemptionPolicy": "Never"});
         for (classes, with_right, without) in [
             (vec![high.clone()], Priority::Default, Priority::Default),

@@ -21,8 +21,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-/// The kubelet restarts a container at once, then after 10 s, 20 s and so on up to five minutes. So it is stopped only this often in a
-/// row.
+/// The kubelet restarts a container at once, then after 10 s, 20 s and so on up to five minutes. So it is
+/// stopped only this often in a row.
 const MOST_STOPS: u64 = 3;
 
 /// The processes of all nodes.
@@ -60,9 +60,14 @@ impl Processes {
 
     /// Returns the pod of a node if it runs a container that was not taken over yet.
     pub fn new_container(&self, roster: &Roster, node: NodeId) -> Option<Pod> {
-        let (pod, latest) = (roster.pod(node)?, locked(&self.latest));
+        let pod = roster.pod(node)?;
+        let latest = locked(&self.latest);
         let container = pod.running().filter(|_| pod.stays() && !pod.addresses.is_empty())?;
-        latest.get(&node).is_none_or(|taken| taken.container != container).then(|| pod.clone())
+        if latest.get(&node).is_none_or(|taken| taken.container != container) {
+            Some(pod.clone())
+        } else {
+            None
+        }
     }
 
     /// Makes the running container of this pod the process of a node.
@@ -99,16 +104,12 @@ impl Processes {
         let pod = self.watch.roster().pods().find(|pod| pod.uid == taken.pod).cloned().unwrap_or_default();
         let only_first = signal == Signal::SIGTERM;
 
-        pod.containers.into_iter().skip(1).filter(|container| container.is_running).try_for_each(
-            |container| {
-                let request = SiteRequest::SignalContainer {
-                    container: container.id,
-                    signal: signal as i32,
-                    only_first,
-                };
-                self.machines.ask(node, &request)
-            },
-        )
+        for container in pod.containers.into_iter().skip(1).filter(|container| container.is_running) {
+            let request =
+                SiteRequest::SignalContainer { container: container.id, signal: signal as i32, only_first };
+            self.machines.ask::<()>(node, &request)?;
+        }
+        Ok(())
     }
 }
 
@@ -144,11 +145,13 @@ impl ChildProcess for PodProcess {
     }
 
     fn await_exit(&self) -> io::Result<()> {
-        let (watch, Taken { pod, container, .. }) = (&self.processes.watch, &self.taken);
+        let watch = &self.processes.watch;
+        let Taken { pod, container, .. } = &self.taken;
         let end = watch.wait(Duration::from_secs(u32::MAX.into()), |roster| roster.end(pod, container));
         if let Some(end) = end {
             self.end.get_or_init(|| end);
-            // A liveness probe ends only one container of a paused pod, and the node is then no longer paused.
+            // A liveness probe ends only one container of a paused pod, and the node is then no longer
+            // paused.
             let _without_helper = self.processes.signal_others(self.node, &self.taken, Signal::SIGCONT);
         }
         Ok(())

@@ -1,4 +1,5 @@
-//! The programs that a run starts for its pods: a helper and the way to it, the reference node, and the warden on this machine.
+//! The programs that a run starts for its pods: a helper and the way to it, the reference node, and the
+//! warden on this machine.
 
 use super::footprint::Footprint;
 use crate::controller_pipe::await_controller;
@@ -85,7 +86,8 @@ fn connect() -> Result<(), Box<dyn Error>> {
     });
 
     // Standard output holds back what follows the last newline.
-    let (mut output, mut buffer) = (io::stdout().lock(), vec![0; 64 << 10]);
+    let mut output = io::stdout().lock();
+    let mut buffer = vec![0; 64 << 10];
     loop {
         match stream.read(&mut buffer)? {
             0 => return Ok(()),
@@ -94,7 +96,8 @@ fn connect() -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// Runs the reference node. All pods of a StatefulSet have the same command, so that has the arguments of each.
+/// Runs the reference node. All pods of a StatefulSet have the same command, so that has the arguments of
+/// each.
 fn node(pod: &str, commands: &str) -> Result<(), Box<dyn Error>> {
     let commands: Vec<Vec<String>> = serde_json::from_str(commands)?;
     let number: usize = pod.rsplit('-').next().unwrap_or_default().parse()?;

@@ -1,4 +1,5 @@
-//! Deploys the reference node as a StatefulSet. Its peers are addresses and no names, so each pod has a Service, which keeps its address.
+//! Deploys the reference node as a StatefulSet. Its peers are addresses and no names, so each pod has a
+//! Service, which keeps its address.
 
 use super::helper_pods::{HelperPods, USER, without_rights};
 use super::programs::{COMMAND, DATA};
@@ -14,12 +15,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 /// The name of the StatefulSet.
 pub const WORKLOAD: &str = "node";
 
-/// Checks that the claims of the nodes get new volumes, or any if the user allows that. Returns a warning if these would stay.
+/// Checks that the claims of the nodes get new volumes, or any if the user allows that. Returns a warning if
+/// these would stay.
 ///
 /// # Errors
 /// Why the nodes must do without volumes.
 pub fn check_volumes(pods: &HelperPods, allowed: &[String]) -> Result<Option<String>, String> {
-    let (storage, claim) = (Storage::of(&pods.footprint.kubectl), Value::Null);
+    let storage = Storage::of(&pods.footprint.kubectl);
+    let claim = Value::Null;
     if storage.as_ref().is_ok_and(|storage| !storage.has_default()) {
         return Err(
             "the cluster has no default StorageClass, so a replaced pod would lose its data".to_owned()

@@ -1,4 +1,5 @@
-//! Decides which pod is which node. A node outlives its pods: a replacement takes the seat of the pod that has gone.
+//! Decides which pod is which node. A node outlives its pods: a replacement takes the seat of the pod that
+//! has gone.
 
 use super::objects::{Owner, Pod};
 use history::NodeId;
@@ -14,7 +15,8 @@ pub struct Roster {
     pub nodes: BTreeMap<String, NodeId>,
     /// The Jobs of which a pod has succeeded.
     pub completed: BTreeSet<String>,
-    /// The exit code of each container of a node that has ended, by its id, and whether its pod was deleted by then.
+    /// The exit code of each container of a node that has ended, by its id, and whether its pod was deleted
+    /// by then.
     exits: BTreeMap<String, (i32, bool)>,
 }
 
@@ -43,7 +45,9 @@ impl Roster {
             }
         }
 
-        self.completed.extend((pod.owner.kind == "Job" && pod.has_succeeded).then(|| pod.owner.name.clone()));
+        if pod.owner.kind == "Job" && pod.has_succeeded {
+            self.completed.insert(pod.owner.name.clone());
+        }
         self.pods.insert(pod.uid.clone(), pod);
         self.fill_seats();
     }
@@ -94,12 +98,16 @@ impl Roster {
             return Some(End { code: Some(code), is_deleted });
         }
         let runs = self.pods.get(uid).is_some_and(|pod| pod.running() == Some(container));
-        (!runs).then(|| End { code: None, is_deleted: !self.stays(uid) })
+        if runs {
+            return None;
+        }
+        Some(End { code: None, is_deleted: !self.stays(uid) })
     }
 
-    /// Gives each node without a pod one of those of its owner that are no node, such as the surplus of a rollout.
+    /// Gives each node without a pod one of those of its owner that are no node, such as the surplus of a
+    /// rollout.
     fn fill_seats(&mut self) {
-        let vacant = Vec::from_iter(self.seats.keys().copied().filter(|node| self.pod(*node).is_none()));
+        let vacant: Vec<_> = self.seats.keys().copied().filter(|node| self.pod(*node).is_none()).collect();
         for node in vacant {
             let seat = &self.seats[&node];
             let is_free =

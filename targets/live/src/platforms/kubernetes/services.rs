@@ -42,10 +42,11 @@ impl Service {
 
     fn of(service: &Value) -> Option<Service> {
         let port = |port: &Value| {
-            let (name, target) = (text(&port["name"]).to_owned(), tcp_port(port, "targetPort"));
+            let name = text(&port["name"]).to_owned();
+            let target = tcp_port(port, "targetPort");
             Some(ServicePort { name, number: tcp_port(port, "port")?, target })
         };
-        let ports = Vec::from_iter(list(&service["spec"]["ports"]).filter_map(port));
+        let ports: Vec<_> = list(&service["spec"]["ports"]).filter_map(port).collect();
         let address = text(&service["spec"]["clusterIP"]).parse().ok().filter(|_| !ports.is_empty())?;
         Some(Service { name: name(service).to_owned(), address, ports })
     }
@@ -62,7 +63,8 @@ pub fn place(index: usize) -> Option<u8> {
     PLACES.clone().nth(index)
 }
 
-/// Opens a port of this machine for each port of these Services. Returns the environment variables with their addresses.
+/// Opens a port of this machine for each port of these Services. Returns the environment variables with their
+/// addresses.
 ///
 /// # Errors
 /// If the kernel refuses.

@@ -42,8 +42,10 @@ impl Wanted<'_> {
         watch: &Watch,
         find: impl Fn(&Roster) -> Result<T, String>,
     ) -> Result<T, HarnessError> {
-        let (begin, mut first_seen) = (Instant::now(), BTreeMap::new());
-        let (mut events, mut events_read) = (Vec::new(), begin);
+        let begin = Instant::now();
+        let mut first_seen = BTreeMap::new();
+        let mut events = Vec::new();
+        let mut events_read = begin;
         let doing = format!("start the pods in {}", kubectl.place());
 
         loop {
@@ -73,7 +75,8 @@ impl Wanted<'_> {
                 }
             }
 
-            // A workload whose pods are refused reports that only in events. In a namespace of the user, they may be old.
+            // A workload whose pods are refused reports that only in events. In a namespace of the user, they
+            // may be old.
             let is_refusal = |event: &&Value| {
                 event["reason"] == "FailedCreate" && text(&event["message"]).contains("violates")
             };

@@ -1,4 +1,5 @@
-//! Decides whether a claim gets a new volume. Kubernetes prefers any free volume of its StorageClass, even if that has a provisioner.
+//! Decides whether a claim gets a new volume. Kubernetes prefers any free volume of its StorageClass, even if
+//! that has a provisioner.
 
 use super::confinement::CLASS_ANNOTATION;
 use super::kubectl::Kubectl;
@@ -31,7 +32,8 @@ impl Storage {
         self.classes.iter().any(is_default)
     }
 
-    /// Returns how a claim could get a volume that exists before it, in words that complete "it …"; `None` if it cannot.
+    /// Returns how a claim could get a volume that exists before it, in words that complete "it …"; `None` if
+    /// it cannot.
     pub fn danger(&self, claim: &Value) -> Option<String> {
         self.classes_of(claim).into_iter().find_map(|class| {
             let is_free = |volume: &&Value| {
@@ -47,11 +49,13 @@ impl Storage {
                 self.class(class).is_some_and(|it| it["provisioner"] == "kubernetes.io/no-provisioner");
 
             free.or_else(|| {
-                is_static.then(|| {
-                    format!(
+                if is_static {
+                    Some(format!(
                         "can bind only a prepared volume, because the StorageClass {class} has no provisioner"
-                    )
-                })
+                    ))
+                } else {
+                    None
+                }
             })
         })
     }
@@ -151,7 +155,8 @@ mod tests {
         bound["spec"]["claimRef"] = json!({"namespace": "a", "name": "data"});
         bound["spec"]["persistentVolumeReclaimPolicy"] = "Retain".into();
 
-        let (storage, claim) = (storage(vec![bound]), of_class(Some("kept")));
+        let storage = storage(vec![bound]);
+        let claim = of_class(Some("kept"));
         assert_eq!(storage.danger(&claim), None);
         assert!(storage.retention(&claim).is_some() && storage.retention(&of_class(None)).is_none());
         assert_eq!([storage.retained("a"), storage.retained("b")], [vec!["orders"], vec![]]);

@@ -1,4 +1,5 @@
-//! Follows the pods of a namespace with a watch of the API. Each watch goes on from the last version that was seen, so no change is lost.
+//! Follows the pods of a namespace with a watch of the API. Each watch goes on from the last version that was
+//! seen, so no change is lost.
 
 use super::kubectl::{self, Kubectl, RawPods};
 use super::lock::locked;
@@ -36,7 +37,8 @@ pub struct Watch {
 struct Source {
     kubectl: Kubectl,
     pods: RawPods,
-    /// The latest `resourceVersion` that the roster has; `None` if the server no longer knows the changes since then.
+    /// The latest `resourceVersion` that the roster has; `None` if the server no longer knows the changes
+    /// since then.
     version: Option<String>,
 }
 
@@ -65,9 +67,11 @@ impl Watch {
 
     /// Waits at most `limit` until `find` returns something. It does not wait after the end of the watch.
     pub fn wait<T>(&self, limit: Duration, mut find: impl FnMut(&Roster) -> Option<T>) -> Option<T> {
-        let (mut roster, begin) = (self.roster(), Instant::now());
+        let mut roster = self.roster();
+        let begin = Instant::now();
         loop {
-            let (found, left) = (find(&roster), limit.saturating_sub(begin.elapsed()));
+            let found = find(&roster);
+            let left = limit.saturating_sub(begin.elapsed());
             if found.is_some() || left.is_zero() || self.is_over() {
                 return found;
             }
@@ -96,23 +100,27 @@ impl Watch {
     }
 
     fn list(&self, source: &mut Source) -> Result<(), HarnessError> {
-        let (doing, arguments) =
-            (format!("list the pods in {}", source.kubectl.place()), source.pods.arguments("get", ""));
-        let all = source.kubectl.text(&doing, &Vec::from_iter(arguments.iter().map(String::as_str)), "")?;
+        let doing = format!("list the pods in {}", source.kubectl.place());
+        let arguments = source.pods.arguments("get", "");
+        let all =
+            source.kubectl.text(&doing, &arguments.iter().map(String::as_str).collect::<Vec<_>>(), "")?;
         let all: Value = serde_json::from_str(&all).map_err(|why| HarnessError::new(doing, why))?;
         let pods = Vec::from_iter(list(&all["items"]).map(Pod::of));
-        let ids = BTreeSet::from_iter(pods.iter().map(|pod| pod.uid.clone()));
+        let ids: BTreeSet<_> = pods.iter().map(|pod| pod.uid.clone()).collect();
 
         self.change(|roster| {
             roster.retain(|uid| ids.contains(uid));
-            pods.into_iter().for_each(|pod| roster.update(pod));
+            for pod in pods {
+                roster.update(pod);
+            }
         });
         source.version = Some(text(&all["metadata"]["resourceVersion"]).to_owned());
         Ok(())
     }
 
     fn keep_following(&self, mut source: Source, patience: Duration) {
-        let (mut absent_since, mut pause) = (None, PAUSES[0]);
+        let mut absent_since = None;
+        let mut pause = PAUSES[0];
         while !self.is_over() {
             let listed = if source.version.is_none() { self.list(&mut source) } else { Ok(()) };
             let before = source.version.clone();
@@ -150,7 +158,8 @@ impl Watch {
 
     /// Passes the events of one watch to the roster. Returns why it has failed, if it has.
     fn read_events(&self, source: &mut Source) -> io::Result<Option<String>> {
-        let (mut errors, version) = (tempfile::tempfile()?, source.version.as_deref().unwrap_or_default());
+        let mut errors = tempfile::tempfile()?;
+        let version = source.version.as_deref().unwrap_or_default();
         let query =
             format!("?watch=true&allowWatchBookmarks=true&timeoutSeconds=60&resourceVersion={version}");
         let mut command = source.kubectl.command(&[]);
@@ -178,14 +187,15 @@ impl Watch {
         if failure.is_some() || self.is_over() {
             child.kill()?;
         }
-        let (status, cause) = (child.wait()?, kubectl::cause(&kubectl::written(&mut errors)?));
+        let status = child.wait()?;
+        let cause = kubectl::cause(&kubectl::written(&mut errors)?);
         Ok(failure.or((!status.success()).then_some(cause)))
     }
 
     fn apply(&self, event: &Value) {
         if event["type"] != "BOOKMARK" {
             let pod = Pod::of(&event["object"]);
-            let gone = (event["type"] == "DELETED").then(|| pod.uid.clone());
+            let gone = if event["type"] == "DELETED" { Some(pod.uid.clone()) } else { None };
             self.change(|roster| {
                 roster.update(pod);
                 roster.retain(|uid| gone.as_deref() != Some(uid));
@@ -198,7 +208,8 @@ impl Watch {
 mod tests {
     use super::*;
 
-    /// Has the pod `a` at version 1. After six failures it reports that `b` has replaced it, and then forgets its past.
+    /// Has the pod `a` at version 1. After six failures it reports that `b` has replaced it, and then forgets
+    /// its past.
     const SERVER: &str = r#"
         pod() { echo "{\"metadata\": {\"uid\": \"$1\", \"resourceVersion\": \"$2\"}}"; }
         event() { echo "{\"type\": \"$1\", \"object\": $(pod "$2" "$3")}"; }
@@ -217,7 +228,7 @@ mod tests {
     fn has_only(watch: &Watch, uid: &str) -> bool {
         watch
             .wait(Duration::from_secs(120), |roster| {
-                roster.pods().map(|pod| &*pod.uid).eq([uid]).then_some(())
+                if roster.pods().map(|pod| &*pod.uid).eq([uid]) { Some(()) } else { None }
             })
             .is_some()
     }

@@ -33,7 +33,8 @@ pub fn running_workloads(kubectl: &Kubectl, selector: Option<&str>) -> Result<Ve
         for object in list(&pods["items"]).filter(|pod| pod["metadata"]["labels"][LABEL].is_null()) {
             let pod = Pod::of(object);
             if pod.stays() && pod.owner.kind != "Job" {
-                let (name, ports) = (pod.owner.name.clone(), declared_ports(&object["spec"]));
+                let name = pod.owner.name.clone();
+                let ports = declared_ports(&object["spec"]);
                 let has_peers = is_headless || pod.owner.kind != "Deployment";
                 found
                     .entry(pod.owner)

@@ -21,8 +21,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-/// Runs nodes as processes on this machine's loopback interface. Needs no privileges, and affects only its own
-/// processes, ports and directory.
+/// Runs nodes as processes on this machine's loopback interface. Needs no privileges, and affects only its
+/// own processes, ports and directory.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LocalPlatform;
 
@@ -79,8 +79,8 @@ impl Hosts for LocalHosts {
         self.proxies.set_address(node, peers);
     }
 
-    /// Returns a proxy that closes when the process ends. So connections to a dead node are refused, even if another
-    /// process has its port by then.
+    /// Returns a proxy that closes when the process ends. So connections to a dead node are refused, even if
+    /// another process has its port by then.
     fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
         if clients.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST) {
             // The address belongs to this node alone.

@@ -24,8 +24,8 @@ pub struct TrafficState {
 }
 
 impl ProxiedLink {
-    /// Creates a link without faults. `framing` says how its streams are split into messages, and `rng` decides which
-    /// messages an impairment affects.
+    /// Creates a link without faults. `framing` says how its streams are split into messages, and `rng`
+    /// decides which messages an impairment affects.
     pub fn new(framing: Framing, rng: Rng) -> ProxiedLink {
         let state = TrafficState { rng, counts: LinkCounts::default() };
         ProxiedLink { framing, condition: watch::Sender::default(), state: Mutex::new(state) }

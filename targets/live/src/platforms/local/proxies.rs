@@ -13,8 +13,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The network of nodes that share this machine: every link between two of them runs through a proxy, which injects the
-/// link's faults.
+/// The network of nodes that share this machine: every link between two of them runs through a proxy, which
+/// injects the link's faults.
 #[derive(Debug)]
 pub struct Proxies {
     framing: Framing,
@@ -24,8 +24,9 @@ pub struct Proxies {
 }
 
 impl Proxies {
-    /// Opens a proxy for every ordered pair of nodes. `framing` says how their streams are split into messages, and `rng`
-    /// decides which messages a fault affects. Must be called within the asynchronous runtime.
+    /// Opens a proxy for every ordered pair of nodes. `framing` says how their streams are split into
+    /// messages, and `rng` decides which messages a fault affects. Must be called within the asynchronous
+    /// runtime.
     ///
     /// # Errors
     /// If the operating system provides no port.

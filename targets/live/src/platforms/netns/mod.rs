@@ -1,7 +1,7 @@
 //! Runs every node in its own network, UTS, mount and PID namespaces.
 //!
-//! Nodes are connected by a bridge. The kernel cuts and impairs links packet by packet, for IPv4 and IPv6. The
-//! controller reaches the nodes by another path, which faults never affect.
+//! Nodes are connected by a bridge. The kernel cuts and impairs links packet by packet, for IPv4 and IPv6.
+//! The controller reaches the nodes by another path, which faults never affect.
 
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
@@ -22,7 +22,8 @@ use tokio::runtime::Runtime;
 /// The PID of the init process that starts the node in each PID namespace.
 const INIT_PID: u32 = 1;
 
-/// Checks whether nodes can run in their own network, PID and mount namespaces on this machine, by creating some.
+/// Checks whether nodes can run in their own network, PID and mount namespaces on this machine, by creating
+/// some.
 ///
 /// # Errors
 /// If they cannot: why, and what to do about it.
@@ -131,8 +132,8 @@ impl Hosts for NamespaceHosts {
     /// The addresses of nodes do not change.
     fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
 
-    /// Clients connect to the node directly. Its address is not reused, and its kernel refuses connections while it
-    /// is down.
+    /// Clients connect to the node directly. Its address is not reused, and its kernel refuses connections
+    /// while it is down.
     fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
         Ok(Endpoint { address: clients, proxy: None })
     }
@@ -155,7 +156,8 @@ impl Network for NamespaceHosts {
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let mut state = self.state();
         let NetworkState { network, conditions, .. } = &mut *state;
-        let (mut cut, mut repaired) = (Vec::new(), Vec::new());
+        let mut cut = Vec::new();
+        let mut repaired = Vec::new();
         let mut impairments: Vec<(LinkFault, Vec<Link>)> = Vec::new();
         for link in links {
             let before = conditions.get(link).copied().unwrap_or_default();
@@ -179,7 +181,9 @@ impl Network for NamespaceHosts {
         for (impairment, links) in &impairments {
             network.impair(&self.pairs(links), (*impairment).into()).map_err(why)?;
         }
-        links.iter().for_each(|link| change(conditions.entry(*link).or_default()));
+        for link in links.iter() {
+            change(conditions.entry(*link).or_default());
+        }
         Ok(())
     }
 

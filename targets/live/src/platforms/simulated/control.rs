@@ -15,7 +15,8 @@ use std::path::Path;
 
 #[derive(Default)]
 pub struct SimulatedControl {
-    /// Damages and restores data. All machines share the run directory, so this process changes the files itself.
+    /// Damages and restores data. All machines share the run directory, so this process changes the files
+    /// itself.
     files: NodeFaults,
 }
 

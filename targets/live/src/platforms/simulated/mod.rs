@@ -1,7 +1,7 @@
 //! Runs every node on a machine of a world in virtual time, in which this process is the controller.
 //!
-//! The world ([`linux::virtual_time::internal::World`]) has the processes, the network, the clocks and the disks. This only sends
-//! requests to it.
+//! The world ([`linux::virtual_time::internal::World`]) has the processes, the network, the clocks and the
+//! disks. This only sends requests to it.
 
 mod control;
 mod network;
@@ -35,8 +35,8 @@ const INIT_PID: u32 = 1;
 pub struct SimulatedPlatform;
 
 impl SimulatedPlatform {
-    /// The port at which the controller must reach nodes despite all faults. It lies above the ports that Linux hands out, and far from
-    /// those that services choose.
+    /// The port at which the controller must reach nodes despite all faults. It lies above the ports that
+    /// Linux hands out, and far from those that services choose.
     pub const CONTROL_PORT: u16 = 64_817;
 }
 
@@ -153,7 +153,8 @@ impl Simulation for Machines {
         others: &[End],
         accepted_at: Option<Option<u16>>,
     ) -> Result<usize, String> {
-        let (others, accepted_only) = (others.iter().copied().map(host_of).collect(), accepted_at.is_some());
+        let others = others.iter().copied().map(host_of).collect();
+        let accepted_only = accepted_at.is_some();
         match (Request::ResetConnections { host: node.0, others, accepted_only, port: accepted_at.flatten() })
             .send()?
         {
@@ -195,7 +196,8 @@ impl Simulation for Machines {
     }
 
     fn take_packets(&self, now: &dyn Fn() -> Time) -> Vec<SentMessage> {
-        let (mut messages, mut begun) = (Vec::new(), None);
+        let mut messages = Vec::new();
+        let mut begun = None;
         while let (asked_at, Ok(Answer::Packets(of_world, packets))) = (now(), Request::TakePackets.send())
             && !packets.is_empty()
         {
@@ -206,7 +208,8 @@ impl Simulation for Machines {
             let is_of_nodes = |it: &TracedPacket| self.nodes.contains(&NodeId(it.hosts.0.max(it.hosts.1)));
             messages.extend(packets.into_iter().filter(is_of_nodes).filter_map(
                 |TracedPacket { sent, arrives, hosts, kind }| {
-                    let (from, to) = (NodeId(hosts.0), NodeId(hosts.1));
+                    let from = NodeId(hosts.0);
+                    let to = NodeId(hosts.1);
                     Some(SentMessage {
                         sent: time(sent),
                         arrives: arrives.map(time),

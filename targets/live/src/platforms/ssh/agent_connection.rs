@@ -1,8 +1,8 @@
 //! The controller's connection to an agent on a host: it sends requests, and receives answers and events.
 //!
-//! One thread owns the connection, because libssh2 sessions are not concurrent. It never blocks on one direction
-//! only, and pings the agent every second. That renews the agent's lease and detects a dead connection. The agent answers
-//! pings even while it executes a long request.
+//! One thread owns the connection, because libssh2 sessions are not concurrent. It never blocks on one
+//! direction only, and pings the agent every second. That renews the agent's lease and detects a dead
+//! connection. The agent answers pings even while it executes a long request.
 
 use super::session::Connection;
 use agent::internal::{AnyAnswer, AnyMessage, AnyNumberedRequest, AnyRequest, LOCK_TIMEOUT};
@@ -59,7 +59,8 @@ pub enum AgentEvent {
 
 type Reply = Sender<Result<AnyAnswer, String>>;
 
-/// The connection to the agent on a host. When it is dropped, the agent repairs all faults, kills the node and exits.
+/// The connection to the agent on a host. When it is dropped, the agent repairs all faults, kills the node
+/// and exits.
 #[derive(Debug)]
 pub struct AgentConnection {
     /// The agent's first message, which contains its PID and whether it runs as root.
@@ -75,8 +76,8 @@ pub struct AgentConnection {
 }
 
 impl AgentConnection {
-    /// Starts an agent on the host to which `host` is connected. `on_event` is called with the agent's events, in the thread
-    /// of the connection, so it must not wait for an answer of the agent.
+    /// Starts an agent on the host to which `host` is connected. `on_event` is called with the agent's
+    /// events, in the thread of the connection, so it must not wait for an answer of the agent.
     ///
     /// # Errors
     /// If it does not start, or has another version of the protocol.
@@ -90,7 +91,9 @@ impl AgentConnection {
         let mut channel = host.session.channel_session().map_err(|why| failed(&why))?;
         let AgentLaunch { program, home, lock, sudo, silence_timeout: silence } = launch;
         let become_root = if *sudo { "sudo -n " } else { "" };
-        let (program, home, lock) = (shell_word(program), shell_word(home), shell_word(lock));
+        let program = shell_word(program);
+        let home = shell_word(home);
+        let lock = shell_word(lock);
         let command = format!(
             "exec {become_root}{program} agent --guard --home {home} --lock {lock} --spare {} --lease {}",
             host.local_address,
@@ -138,17 +141,19 @@ impl AgentConnection {
             .spawn(move || agent_loop.serve(on_event));
         let thread = thread.map_err(|why| failed(&why))?;
         let limit = *silence + ANSWER_MARGIN;
-        let (requests, thread) = (Some(sender), Some(thread));
+        let requests = Some(sender);
+        let thread = Some(thread);
         Ok(AgentConnection { hello, requests, waker, limit, received, is_busy, thread })
     }
 
-    /// Whether the agent still has to answer a request. It executes one after the other, so a signal for the node may have to
-    /// wait.
+    /// Whether the agent still has to answer a request. It executes one after the other, so a signal for the
+    /// node may have to wait.
     pub fn is_busy(&self) -> bool {
         self.is_busy.load(Ordering::Relaxed)
     }
 
-    /// Sends the agent a request without waiting for the answer. If the connection is lost, the answer is an error.
+    /// Sends the agent a request without waiting for the answer. If the connection is lost, the answer is an
+    /// error.
     pub fn send_request(&self, request: Request) -> PendingAnswer {
         self.send_any(request.into())
     }
@@ -193,8 +198,8 @@ impl PendingAnswer {
         self.wait_with_progress(&|| {})
     }
 
-    /// Waits for the answer, which may take long on a slow connection or if the agent is busy. While data arrives, this calls
-    /// `on_progress` again and again.
+    /// Waits for the answer, which may take long on a slow connection or if the agent is busy. While data
+    /// arrives, this calls `on_progress` again and again.
     ///
     /// # Errors
     /// Why the request failed.
@@ -207,9 +212,11 @@ impl PendingAnswer {
         }
     }
 
-    /// Like [`PendingAnswer::wait_with_progress`], also for answers that are not part of the released protocol.
+    /// Like [`PendingAnswer::wait_with_progress`], also for answers that are not part of the released
+    /// protocol.
     pub(crate) fn wait_for_any(self, on_progress: &dyn Fn()) -> Result<AnyAnswer, String> {
-        let (mut received, mut last_progress) = (self.received.load(Ordering::Relaxed), Instant::now());
+        let mut received = self.received.load(Ordering::Relaxed);
+        let mut last_progress = Instant::now();
         loop {
             match self.answer.recv_timeout(PROGRESS_INTERVAL.min(self.limit)) {
                 Ok(answer) => {
@@ -359,7 +366,8 @@ impl AgentChannel {
         );
     }
 
-    /// Closes the channel. Returns the exit status of the agent, and what it printed to standard error at the end.
+    /// Closes the channel. Returns the exit status of the agent, and what it printed to standard error at the
+    /// end.
     fn wait_for_exit(&mut self) -> io::Result<(i32, String)> {
         self.channel.send_eof()?;
         self.channel.wait_eof()?;
@@ -416,7 +424,9 @@ impl AgentLoop {
 
     /// Sends and receives until all senders of requests are gone. Returns an error if the connection is lost.
     fn exchange(&mut self, on_event: &impl Fn(AgentEvent)) -> Result<(), String> {
-        let (mut received, mut last_progress, mut last_ping) = (0, Instant::now(), Instant::now());
+        let mut received = 0;
+        let mut last_progress = Instant::now();
+        let mut last_ping = Instant::now();
         loop {
             for message in self.connection.receive()? {
                 match message {
@@ -478,7 +488,8 @@ mod tests {
 
     #[test]
     fn an_answer_may_take_long_while_data_arrives() {
-        let (limit, received) = (Duration::from_millis(400), Arc::new(AtomicU64::new(0)));
+        let limit = Duration::from_millis(400);
+        let received = Arc::new(AtomicU64::new(0));
         let (reply, answer) = mpsc::channel();
         let pending = PendingAnswer { answer, limit, received: Arc::clone(&received) };
         let mut previous = Instant::now();
@@ -493,7 +504,8 @@ mod tests {
             let _too_late = reply.send(Ok(AnyAnswer::Released(Answer::Done)));
             longest_gap.max(previous.elapsed())
         });
-        let (result, longest_gap) = (pending.wait(), slow_connection.join().unwrap());
+        let result = pending.wait();
+        let longest_gap = slow_connection.join().unwrap();
         assert!(result == Ok(Answer::Done) || longest_gap >= limit, "{result:?} after {longest_gap:?}");
 
         // Nothing arrives on this connection, which stays open.

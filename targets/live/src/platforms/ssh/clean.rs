@@ -8,9 +8,9 @@ use agent::protocol::Request;
 use cluster::HarnessError;
 use history::typed::shell_word;
 
-/// Removes the data of earlier runs and the deployed program from each host, for `tribunal clean`, and then this program's
-/// directory there, unless it contains other files. Faults and processes are already gone, because agents repair them
-/// without their controller. A host on which an agent still runs is not changed.
+/// Removes the data of earlier runs and the deployed program from each host, for `tribunal clean`, and then
+/// this program's directory there, unless it contains other files. Faults and processes are already gone,
+/// because agents repair them without their controller. A host on which an agent still runs is not changed.
 ///
 /// # Errors
 /// Each host that could not be cleaned, and why. The others are clean then.
@@ -31,11 +31,12 @@ pub fn clean(hosts: &[HostLine], options: &SshOptions) -> Result<(), HarnessErro
     if left.is_empty() { Ok(()) } else { Err(HarnessError::new(doing, left.join("\n"))) }
 }
 
-/// Removes the copies of the program, its libraries and the lock files, and the directory if nothing else is in it.
+/// Removes the copies of the program, its libraries and the lock files, and the directory if nothing else is
+/// in it.
 fn remove_program(host: &HostLine, options: &SshOptions) -> Result<(), HarnessError> {
     let directory = shell_word(&options.remote_dir);
-    // The name contains a hash. An incomplete copy also has a number. A pattern without a match is no file, and too long for a
-    // name, which `rm` refuses.
+    // The name contains a hash. An incomplete copy also has a number. A pattern without a match is no file,
+    // and too long for a name, which `rm` refuses.
     let program = format!("tribunal-{}", "[0-9a-f]".repeat(32));
     let libraries = format!("tribunal-{}", "[0-9a-f]".repeat(7));
     let script = format!(

@@ -1,7 +1,7 @@
 //! Reads `ssh_config` files: which settings ssh(1) would use for a host.
 //!
-//! The first value of a keyword is used, in the order of the files, and only if its `Host` or `Match` block applies.
-//! `route.rs` decides what the settings mean for a connection.
+//! The first value of a keyword is used, in the order of the files, and only if its `Host` or `Match` block
+//! applies. `route.rs` decides what the settings mean for a connection.
 
 use super::pattern::{matches, matches_any};
 use cluster::HarnessError;
@@ -30,9 +30,9 @@ pub struct HostConfig {
 }
 
 impl HostConfig {
-    /// Reads the settings for a host, named as on ssh's command line. `given` is the file to read: with `None`, ssh's own
-    /// files are read, and with the path `none`, no file. `user` is the login name if it was set outside of these files; it
-    /// decides which `Match user` blocks apply.
+    /// Reads the settings for a host, named as on ssh's command line. `given` is the file to read: with
+    /// `None`, ssh's own files are read, and with the path `none`, no file. `user` is the login name if it
+    /// was set outside of these files; it decides which `Match user` blocks apply.
     ///
     /// # Errors
     /// If the given file cannot be read, or it cannot be determined whether a `Match` applies.
@@ -88,7 +88,10 @@ struct Reader<'a> {
 impl Reader<'_> {
     /// Reads files, each with the directory to which its `Include` paths are relative.
     fn files(&mut self, files: &[(PathBuf, PathBuf)]) -> Result<(), String> {
-        files.iter().try_for_each(|(file, directory)| self.file(file, directory, 0))
+        for (file, directory) in files.iter() {
+            self.file(file, directory, 0)?;
+        }
+        Ok(())
     }
 
     fn file(&mut self, file: &Path, directory: &Path, depth: usize) -> Result<(), String> {
@@ -127,7 +130,9 @@ impl Reader<'_> {
 
     /// Returns whether all criteria of a `Match` hold.
     fn matches(&mut self, words: &[String]) -> Result<bool, String> {
-        let (mut words, mut all, mut undecided) = (words.iter(), true, None);
+        let mut words = words.iter();
+        let mut all = true;
+        let mut undecided = None;
         while let Some(word) = words.next() {
             let (excludes, word) = word.strip_prefix('!').map_or((false, word.as_str()), |rest| (true, rest));
             let (name, value) =
@@ -188,7 +193,9 @@ fn split(line: &str) -> Result<Option<(String, Vec<String>)>, &'static str> {
 
 /// Splits arguments at spaces that are neither quoted nor escaped, up to a comment.
 fn arguments(text: &str) -> Result<Vec<String>, &'static str> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     let mut letters = text.chars().peekable();
     while let Some(letter) = letters.next() {
         match (letter, quote) {
@@ -229,7 +236,9 @@ fn expand_wildcards(path: &Path) -> Vec<PathBuf> {
     for part in path.components() {
         let part = part.as_os_str().to_string_lossy();
         if !part.contains(['*', '?']) {
-            found.iter_mut().for_each(|path| path.push(part.as_ref()));
+            for path in found.iter_mut() {
+                path.push(part.as_ref());
+            }
             continue;
         }
         let entries =

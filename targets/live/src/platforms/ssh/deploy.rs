@@ -50,11 +50,11 @@ impl AgentProgram {
         format!("{directory}/{}", self.name)
     }
 
-    /// Copies the program into `directory` on the host unless it is already there, checks that it runs, and returns
-    /// its path.
+    /// Copies the program into `directory` on the host unless it is already there, checks that it runs, and
+    /// returns its path.
     ///
-    /// Its name contains a hash of its content, and it gets that name only when it is complete. So a program is
-    /// copied to a host once, however many runs there are.
+    /// Its name contains a hash of its content, and it gets that name only when it is complete. So a program
+    /// is copied to a host once, however many runs there are.
     ///
     /// # Errors
     /// If the directory belongs to another user, the disk is full, or the program does not run there.
@@ -66,10 +66,11 @@ impl AgentProgram {
             self.portable.linked_to(&folder).map_err(|why| failed(why.to_string()).advise(STATIC))?;
         let libraries =
             self.portable.libraries.iter().map(|(name, content)| (format!("{folder}/{name}"), content));
-        let files = Vec::from_iter(libraries.chain([(place.clone(), &program)]));
+        let files: Vec<_> = libraries.chain([(place.clone(), &program)]).collect();
 
         // One command for everything, because each command starts the login shell, which may be slow.
-        let (quoted_path, quoted_directory) = (shell_word(&place), shell_word(directory));
+        let quoted_path = shell_word(&place);
+        let quoted_directory = shell_word(directory);
         let mut command =
             format!("umask 077; mkdir -p {quoted_directory} && test -O {quoted_directory} && uname -sm");
         if files.len() > 1 {

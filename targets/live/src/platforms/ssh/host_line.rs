@@ -1,7 +1,7 @@
 //! Reads the hosts of a cluster from a file.
 //!
-//! The file has one host per line; `#` begins a comment. A line is a name alone, as in Jepsen's `--nodes-file`; a
-//! name and an address; or an address and a name, as in `/etc/hosts`. Settings follow.
+//! The file has one host per line; `#` begins a comment. A line is a name alone, as in Jepsen's
+//! `--nodes-file`; a name and an address; or an address and a name, as in `/etc/hosts`. Settings follow.
 //!
 //! ```text
 //! n1
@@ -23,10 +23,11 @@ pub struct HostLine {
     pub name: String,
     /// The address or name of the host's sshd. Faults never affect this connection.
     pub control: String,
-    /// The name to look up in `ssh_config` and `known_hosts`, if the line has the address first, as in `/etc/hosts`.
+    /// The name to look up in `ssh_config` and `known_hosts`, if the line has the address first, as in
+    /// `/etc/hosts`.
     pub alias: Option<String>,
-    /// The address at which clients and other nodes reach the node on this host; link faults affect this one. If not
-    /// set, it is the address of `control`.
+    /// The address at which clients and other nodes reach the node on this host; link faults affect this one.
+    /// If not set, it is the address of `control`.
     pub data: Option<IpAddr>,
     /// The login name, if this line sets it.
     pub user: Option<String>,

@@ -18,11 +18,12 @@ const UNREADABLE: [i32; 3] = [-12, -16, -48];
 /// libssh2's errors if the server rejects a key or a password.
 const REFUSED: [i32; 2] = [-18, -19];
 
-/// The beginning of libssh2's message if there is no response to a key; the code is the same as for a rejection.
+/// The beginning of libssh2's message if there is no response to a key; the code is the same as for a
+/// rejection.
 const NO_ANSWER: &str = "Waiting for";
 
-/// What was accepted last, by user, host and port. It is tried first, because servers limit failed attempts and every
-/// host is connected to several times.
+/// What was accepted last, by user, host and port. It is tried first, because servers limit failed attempts
+/// and every host is connected to several times.
 static ACCEPTED: Mutex<BTreeMap<(String, String, u16), Identity>> = Mutex::new(BTreeMap::new());
 
 /// A credential that is tried.
@@ -70,8 +71,8 @@ pub enum AttemptResult {
     LoggedIn,
     /// The login has failed: no key and no password is left to try.
     Refused,
-    /// The server closed the connection, as it does after some failed attempts. The remaining identities can be tried
-    /// on another connection.
+    /// The server closed the connection, as it does after some failed attempts. The remaining identities can
+    /// be tried on another connection.
     Disconnected,
 }
 
@@ -81,7 +82,8 @@ struct AgentKeys {
     keys: Vec<PublicKey>,
 }
 
-/// A login to one host. It may take several connections, because servers close a connection after some failed attempts.
+/// A login to one host. It may take several connections, because servers close a connection after some failed
+/// attempts.
 pub struct Login<'a> {
     route: &'a Route,
     options: &'a SshOptions,
@@ -94,7 +96,8 @@ impl<'a> Login<'a> {
     /// Prepares a login to the host of `route`: reads the key files, but does not connect.
     pub fn new(route: &'a Route, options: &'a SshOptions) -> Login<'a> {
         let named: Vec<PathBuf> = options.key.iter().chain(&route.keys).cloned().collect();
-        let (mut files, mut failures) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut failures = Vec::new();
         for path in if named.is_empty() { default_keys() } else { named } {
             match KeyFile::read(&path) {
                 Ok(file) => files.push(file),
@@ -143,7 +146,8 @@ impl<'a> Login<'a> {
                     return AttemptResult::LoggedIn;
                 }
                 Err(Failure::Disconnected) => {
-                    // Some servers respond before they close the connection. Then this identity was not checked.
+                    // Some servers respond before they close the connection. Then this identity was not
+                    // checked.
                     if index > 0 {
                         self.tried.remove(&identity);
                     } else {
@@ -161,8 +165,9 @@ impl<'a> Login<'a> {
         AttemptResult::Refused
     }
 
-    /// Returns the identities that were not tried yet, in order: the key from the command line; the ssh-agent's keys,
-    /// those with a known file first; key files, encrypted ones last, because they may need a prompt; the password.
+    /// Returns the identities that were not tried yet, in order: the key from the command line; the
+    /// ssh-agent's keys, those with a known file first; key files, encrypted ones last, because they may need
+    /// a prompt; the password.
     fn order(&self, agent_keys: Option<&AgentKeys>, methods: &str) -> Vec<Identity> {
         let held: Vec<&[u8]> =
             agent_keys.iter().flat_map(|agent| agent.keys.iter().map(PublicKey::blob)).collect();

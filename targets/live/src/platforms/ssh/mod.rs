@@ -1,11 +1,11 @@
 //! # Hosts that are reached over SSH
 //!
-//! The program is copied to each host once. One SSH channel runs it there as the agent, which starts the node and
-//! injects its faults. The agent repairs everything if it loses its controller. Clients connect to the nodes
-//! directly.
+//! The program is copied to each host once. One SSH channel runs it there as the agent, which starts the node
+//! and injects its faults. The agent repairs everything if it loses its controller. Clients connect to the
+//! nodes directly.
 //!
-//! A lost connection is an error of the harness, not of the system under test: the agent kills the node and repairs the
-//! host, and after a reconnect everything is restored.
+//! A lost connection is an error of the harness, not of the system under test: the agent kills the node and
+//! repairs the host, and after a reconnect everything is restored.
 
 mod agent_connection;
 mod clean;
@@ -22,7 +22,8 @@ mod remote_host;
 mod route;
 mod session;
 
-/// The reason why no node can join a cluster on hosts over SSH if all hosts are in use, and what to do about it.
+/// The reason why no node can join a cluster on hosts over SSH if all hosts are in use, and what to do about
+/// it.
 pub const NEEDS_SPARES: &str =
     "needs spare hosts: list more hosts in the file than nodes, and set the number of nodes with --nodes";
 

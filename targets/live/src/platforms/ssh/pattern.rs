@@ -1,9 +1,12 @@
 //! Patterns for host names, as in `ssh_config` and `known_hosts`: `*` and `?` are wildcards, `!` excludes.
 
-/// Returns whether a text matches a pattern, in which `*` stands for any characters and `?` for one. Case matters.
+/// Returns whether a text matches a pattern, in which `*` stands for any characters and `?` for one. Case
+/// matters.
 pub fn matches(text: &str, pattern: &str) -> bool {
-    let (text, pattern): (Vec<char>, Vec<char>) = (text.chars().collect(), pattern.chars().collect());
-    let (mut at, mut next) = (0, 0);
+    let text: Vec<char> = text.chars().collect();
+    let pattern: Vec<char> = pattern.chars().collect();
+    let mut at = 0;
+    let mut next = 0;
     // The position of the last `*`, and how much of the text it matches so far.
     let mut star: Option<(usize, usize)> = None;
     while at < text.len() {
@@ -25,8 +28,8 @@ pub fn matches(text: &str, pattern: &str) -> bool {
     pattern[next..].iter().all(|letter| *letter == '*')
 }
 
-/// Returns whether a name matches one of these patterns. A pattern that begins with `!` excludes every name that matches the
-/// rest of it.
+/// Returns whether a name matches one of these patterns. A pattern that begins with `!` excludes every name
+/// that matches the rest of it.
 pub fn matches_any<'a>(name: &str, patterns: impl IntoIterator<Item = &'a str>) -> bool {
     let mut found = false;
     for pattern in patterns {

@@ -1,7 +1,7 @@
 //! Hosts that are reached over SSH, with one node on each.
 //!
-//! Links are cut and impaired at the receiving host, which drops or delays packets from the data addresses of other
-//! hosts. Other traffic is not affected, so the controller's connections keep working.
+//! Links are cut and impaired at the receiving host, which drops or delays packets from the data addresses of
+//! other hosts. Other traffic is not affected, so the controller's connections keep working.
 
 use super::{AgentProgram, HostLine, RemoteHost, SshOptions, probe};
 use crate::control::node_control::NodeControl;
@@ -30,9 +30,10 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::block_in_place;
 
-/// The platform of `--on ssh`: hosts that are reached over SSH, one for each node. Each runs an agent, a copy of this
-/// program, which uses only [`SshOptions::remote_dir`] and its own processes, mounts and packet filter table. At the end the
-/// agent removes the node and all faults; the copy of the program stays for later runs.
+/// The platform of `--on ssh`: hosts that are reached over SSH, one for each node. Each runs an agent, a copy
+/// of this program, which uses only [`SshOptions::remote_dir`] and its own processes, mounts and packet
+/// filter table. At the end the agent removes the node and all faults; the copy of the program stays for
+/// later runs.
 #[derive(Debug)]
 pub struct SshPlatform {
     lines: Vec<HostLine>,
@@ -46,8 +47,8 @@ impl SshPlatform {
         SshPlatform { lines, options, abilities: OnceLock::new() }
     }
 
-    /// Returns which faults are available on all hosts. Hosts that cannot be reached are ignored here: the start of
-    /// the cluster reports them.
+    /// Returns which faults are available on all hosts. Hosts that cannot be reached are ignored here: the
+    /// start of the cluster reports them.
     fn probe_hosts(&self) -> BTreeMap<FaultKind, Result<(), String>> {
         let abilities = probe(&self.lines, &self.options).unwrap_or_default();
         let reached = |host: &str| {
@@ -69,14 +70,15 @@ impl Platform for SshPlatform {
         rng: &Rng,
     ) -> Result<(Runtime, Arc<dyn Hosts>), HarnessError> {
         let runtime = runtime()?;
-        let (options, deployment) =
-            (Arc::new(self.options.clone()), Arc::new(AgentProgram::load(self.options.program.as_deref())?));
+        let options = Arc::new(self.options.clone());
+        let deployment = Arc::new(AgentProgram::load(self.options.program.as_deref())?);
         let run = run_name();
         let mut hosts = BTreeMap::new();
         for (node, line) in nodes.iter().zip(&self.lines) {
             // Each node has one directory, so that nothing is left when that is removed.
             let home = format!("{}/runs/{run}-{node}", options.remote_dir);
-            let (shared, seed) = ((Arc::clone(&options), Arc::clone(&deployment)), link_seed(rng, *node));
+            let shared = (Arc::clone(&options), Arc::clone(&deployment));
+            let seed = link_seed(rng, *node);
             hosts.insert(*node, Arc::new(RemoteHost::new((*node, line.clone()), shared, home, seed)?));
         }
         refuse_shared_addresses(&hosts)?;
@@ -107,11 +109,13 @@ impl Platform for SshPlatform {
     }
 }
 
-/// Checks that every node has an address of its own. All nodes use the same ports, and link faults apply to whole addresses.
+/// Checks that every node has an address of its own. All nodes use the same ports, and link faults apply to
+/// whole addresses.
 fn refuse_shared_addresses(hosts: &BTreeMap<NodeId, Arc<RemoteHost>>) -> Result<(), HarnessError> {
     let mut names = BTreeMap::new();
     for host in hosts.values() {
-        let (name, address) = (&host.line.name, host.listen);
+        let name = &host.line.name;
+        let address = host.listen;
         if let Some(other) = names.insert(address, name) {
             let why = format!("{other} and {name} have the same address, {address}");
             return Err(HarnessError::new("run a node on each host", why).advise(
@@ -122,14 +126,15 @@ fn refuse_shared_addresses(hosts: &BTreeMap<NodeId, Arc<RemoteHost>>) -> Result<
     Ok(())
 }
 
-/// Returns a name that no other run on these hosts has. The agent recognises directories by it ([`agent::is_run_directory`]).
+/// Returns a name that no other run on these hosts has. The agent recognises directories by it
+/// ([`agent::is_run_directory`]).
 fn run_name() -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     format!("{}-{}", now.as_millis(), std::process::id())
 }
 
-/// Returns the random seed for faults of the links to a node. With the same seed, several nodes would lose the same packets
-/// of a sender.
+/// Returns the random seed for faults of the links to a node. With the same seed, several nodes would lose
+/// the same packets of a sender.
 fn link_seed(rng: &Rng, node: NodeId) -> u64 {
     rng.split(&format!("network of {node}")).bits()
 }
@@ -173,8 +178,8 @@ impl SshHosts {
         self.links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Link faults apply only to packets from a host's data address. Returns the reasons why packets from these nodes to the given
-    /// addresses may have another source address.
+    /// Link faults apply only to packets from a host's data address. Returns the reasons why packets from
+    /// these nodes to the given addresses may have another source address.
     fn wrong_sources(&self, destinations: BTreeMap<NodeId, Vec<IpAddr>>) -> Vec<String> {
         let port = Some(self.options.ports.peers);
         let sent = destinations.into_iter().map(|(node, at)| {
@@ -197,7 +202,8 @@ impl Hosts for SshHosts {
     fn placement(&self, node: NodeId) -> Placement {
         let peers = self.hosts.iter().filter(|(peer, _)| **peer != node);
         let peers = peers.map(|(peer, host)| (*peer, SocketAddr::new(host.listen, self.options.ports.peers)));
-        let (listen, ports) = (self.host(node).listen, self.options.ports);
+        let listen = self.host(node).listen;
+        let ports = self.options.ports;
         Placement { peers: peers.collect(), listen, ports, parent: 0 }
     }
 
@@ -227,7 +233,9 @@ impl Hosts for SshHosts {
     }
 
     fn report_lost_hosts(&self, sender: UnboundedSender<NodeId>) {
-        self.hosts.values().for_each(|host| host.watch(sender.clone()));
+        for host in self.hosts.values() {
+            host.watch(sender.clone());
+        }
     }
 
     fn is_connected(&self, node: NodeId) -> bool {
@@ -313,7 +321,8 @@ impl Network for SshHosts {
             let condition = conditions.entry(*link).or_default();
             unchanged.entry(*link).or_insert(*condition);
             change(condition);
-            let (from, to) = (self.host(link.from).listen, self.host(link.to).listen);
+            let from = self.host(link.from).listen;
+            let to = self.host(link.to).listen;
             let faults = protocol::SourceFaults { cut: condition.cut, policy: condition.impairment.into() };
             orders.entry(link.to).or_default().insert(from, faults);
             if *condition != LinkCondition::default() {

@@ -21,8 +21,9 @@ pub struct HostAbility {
     pub able: Result<(), String>,
 }
 
-/// Checks on every host which faults can be injected there. This copies the program to the host and injects nothing.
-/// The results are in the order of the hosts; if a host cannot be used at all, each of its results says why.
+/// Checks on every host which faults can be injected there. This copies the program to the host and injects
+/// nothing. The results are in the order of the hosts; if a host cannot be used at all, each of its results
+/// says why.
 ///
 /// # Errors
 /// If the program to deploy cannot be read.
@@ -53,8 +54,8 @@ fn probe_host(host: &HostLine, options: &SshOptions, deployment: &AgentProgram) 
     }
 }
 
-/// Copies the program to a host and starts an agent there, but no node. `home` is the name of the agent's directory in this
-/// program's directory on the host; [`Request::Wipe`] removes it.
+/// Copies the program to a host and starts an agent there, but no node. `home` is the name of the agent's
+/// directory in this program's directory on the host; [`Request::Wipe`] removes it.
 ///
 /// # Errors
 /// If the host cannot be used, or another agent is running there.

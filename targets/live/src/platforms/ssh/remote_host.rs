@@ -84,8 +84,8 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl RemoteHost {
-    /// Creates a host that is not connected yet. `home` is the node's directory on the host, and `seed` the random seed for
-    /// link faults.
+    /// Creates a host that is not connected yet. `home` is the node's directory on the host, and `seed` the
+    /// random seed for link faults.
     ///
     /// # Errors
     /// If the name of the host cannot be resolved, or `ssh_config` has an unsupported setting.
@@ -95,10 +95,12 @@ impl RemoteHost {
         home: String,
         seed: u64,
     ) -> Result<RemoteHost, HarnessError> {
-        let (listen, active) =
-            (line.data(&options)?, Mutex::new(ActiveFaults { seed, ..ActiveFaults::default() }));
-        let (remote, events, event_arrived, log_offset) =
-            (Mutex::default(), Mutex::default(), Condvar::new(), Mutex::default());
+        let listen = line.data(&options)?;
+        let active = Mutex::new(ActiveFaults { seed, ..ActiveFaults::default() });
+        let remote = Mutex::default();
+        let events = Mutex::default();
+        let event_arrived = Condvar::new();
+        let log_offset = Mutex::default();
         Ok(RemoteHost {
             node,
             line,
@@ -195,8 +197,8 @@ impl RemoteHost {
         drop(remote);
     }
 
-    /// Reconnects after the connection was lost, and installs all faults again, because the agent has repaired them
-    /// in the meantime. The node's process is not started.
+    /// Reconnects after the connection was lost, and installs all faults again, because the agent has
+    /// repaired them in the meantime. The node's process is not started.
     ///
     /// # Errors
     /// If the host cannot be reached within the time limit of the options, or a fault cannot be installed.
@@ -208,15 +210,16 @@ impl RemoteHost {
         })
     }
 
-    /// Connects again and calls `action`. If one of them fails, for example because the connection is lost again, tries both
-    /// again, until `is_late` returns true for the time of the first attempt.
+    /// Connects again and calls `action`. If one of them fails, for example because the connection is lost
+    /// again, tries both again, until `is_late` returns true for the time of the first attempt.
     fn reconnect_and(
         self: &Arc<Self>,
         action: impl Fn() -> Result<(), HarnessError>,
         is_late: impl Fn(Instant) -> bool,
     ) -> Result<(), HarnessError> {
         let _alone = locked(&self.reconnecting);
-        let (begin, mut delay) = (Instant::now(), FIRST_DELAY);
+        let begin = Instant::now();
+        let mut delay = FIRST_DELAY;
         loop {
             self.disconnect();
             match self.connect().and_then(|()| action()) {
@@ -240,7 +243,9 @@ impl RemoteHost {
             requests.extend([Request::Mount, Request::SetDiskFaults(faults)]);
         }
         let failed = |why| HarnessError::new(format!("restore the faults of {}", self.label()), why);
-        requests.into_iter().try_for_each(|request| self.request(request).map(drop).map_err(failed))?;
+        for request in requests {
+            self.request(request).map(drop).map_err(failed)?;
+        }
 
         let model = disk.map(|_| locked(&self.active).disk_model);
         model.map_or(Ok(()), |model| {
@@ -271,7 +276,8 @@ impl RemoteHost {
         remote.ok_or("the node's host is disconnected")?.send_any(request).wait_for_any(&|| {})
     }
 
-    /// Requests the agent to set the link faults for packets from these addresses, without waiting for the answer.
+    /// Requests the agent to set the link faults for packets from these addresses, without waiting for the
+    /// answer.
     ///
     /// # Errors
     /// If it is not connected; then they are installed after the next reconnect.
@@ -310,8 +316,8 @@ impl RemoteHost {
         }
     }
 
-    /// Sets the faults of the node's lossy disk. Returns the agent's answer, which contains the disk's counters from
-    /// before.
+    /// Sets the faults of the node's lossy disk. Returns the agent's answer, which contains the disk's
+    /// counters from before.
     ///
     /// # Errors
     /// If the request fails. If the host is not connected, the faults are installed after the next reconnect.
@@ -350,7 +356,10 @@ impl RemoteHost {
 
     /// Returns the path of this program on the host if `program` is its path here; otherwise `None`.
     pub fn path_on_host(&self, program: &Path) -> Option<String> {
-        (program == self.deployment.path()).then(|| self.deployment.path_on_host(&self.options.remote_dir))
+        if program != self.deployment.path() {
+            return None;
+        }
+        Some(self.deployment.path_on_host(&self.options.remote_dir))
     }
 
     /// Removes the node's directory on the host. If the connection was lost, connects again for that.
@@ -412,7 +421,8 @@ impl ChildProcess for RemoteProcess {
             // The log is copied when the next process exits.
             return Ok(());
         }
-        let (mut file, mut begin) = (File::options().append(true).open(log)?, locked(&self.host.log_offset));
+        let mut file = File::options().append(true).open(log)?;
+        let mut begin = locked(&self.host.log_offset);
         loop {
             let piece = self.host.send_request(Request::Log(*begin));
             let piece = piece.and_then(|piece| piece.wait_with_progress(on_progress));
@@ -429,9 +439,10 @@ impl ChildProcess for RemoteProcess {
     fn connection_loss(&self) -> Option<String> {
         let events = locked(&self.host.events);
         let lost = !events.ended.contains_key(&self.pid) && events.lost.0 >= self.connection;
-        lost.then(|| {
-            format!("the agent killed it because the connection to the host was lost: {}", events.lost.1)
-        })
+        if !lost {
+            return None;
+        }
+        Some(format!("the agent killed it because the connection to the host was lost: {}", events.lost.1))
     }
 
     fn wait(&mut self) -> io::Result<ExitStatus> {

@@ -1,5 +1,5 @@
-//! Determines how one host is reached. Its line in the hosts file takes precedence, then the command line, then
-//! `ssh_config`.
+//! Determines how one host is reached. Its line in the hosts file takes precedence, then the command line,
+//! then `ssh_config`.
 
 use super::config::{HostConfig, expand_home};
 use super::{HostLine, SshOptions};
@@ -7,8 +7,8 @@ use cluster::HarnessError;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::PathBuf;
 
-/// Keywords that change how ssh connects or which keys it trusts, and that are not supported here; and the argument
-/// that disables each.
+/// Keywords that change how ssh connects or which keys it trusts, and that are not supported here; and the
+/// argument that disables each.
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("ProxyJump", "none"),
     ("ProxyCommand", "none"),
@@ -38,14 +38,15 @@ pub struct Route {
     pub names: Vec<String>,
     /// The files with host keys.
     pub known_hosts: Vec<PathBuf>,
-    /// The file to which the keys of new hosts are added; `None` if they are not recorded (`UserKnownHostsFile none`).
+    /// The file to which the keys of new hosts are added; `None` if they are not recorded
+    /// (`UserKnownHostsFile none`).
     pub new_keys: Option<PathBuf>,
     /// Whether the key of an unknown host is accepted, and added to the file `new_keys`.
     pub accept_new_hosts: bool,
     /// The private key files that `ssh_config` names (`IdentityFile`).
     pub keys: Vec<PathBuf>,
-    /// Whether to use only keys that `ssh_config` or the command line names, and no other keys of the ssh-agent
-    /// (`IdentitiesOnly`).
+    /// Whether to use only keys that `ssh_config` or the command line names, and no other keys of the
+    /// ssh-agent (`IdentitiesOnly`).
     pub only_named_keys: bool,
     /// The socket of the ssh-agent; `None` if no agent is used.
     pub agent: Option<PathBuf>,
@@ -54,8 +55,8 @@ pub struct Route {
 }
 
 impl Route {
-    /// Determines how to connect to a host, from its line in the hosts file, the options and `ssh_config`. This neither
-    /// connects to it nor queries DNS.
+    /// Determines how to connect to a host, from its line in the hosts file, the options and `ssh_config`.
+    /// This neither connects to it nor queries DNS.
     ///
     /// # Errors
     /// If `ssh_config` contains a setting that is not supported: which line, and why.
@@ -162,7 +163,8 @@ impl<'a> Finder<'a> {
         })
     }
 
-    /// Returns the names to look up in `known_hosts`. If the port is not 22, the names with the port come first.
+    /// Returns the names to look up in `known_hosts`. If the port is not 22, the names with the port come
+    /// first.
     fn names(&self) -> Vec<String> {
         if let Some(alias) = self.config.word("hostkeyalias") {
             return vec![alias.to_owned()];
@@ -204,7 +206,8 @@ impl<'a> Finder<'a> {
     /// Expands `~`, `%` tokens and `${NAME}` in a path.
     fn expand(&self, path: &str) -> Result<PathBuf, String> {
         let home = || std::env::home_dir().unwrap_or_default().display().to_string();
-        let (mut expanded, mut rest) = (String::new(), path);
+        let mut expanded = String::new();
+        let mut rest = path;
         while let Some(at) = rest.find(['%', '$']) {
             expanded.push_str(&rest[..at]);
             rest = &rest[at..];

@@ -101,7 +101,8 @@ impl Connection {
         };
         let mut channel = self.session.channel_session().map_err(|why| failed(&why))?;
         channel.exec(command).map_err(|why| failed(&why))?;
-        let (mut out, mut err) = (String::new(), String::new());
+        let mut out = String::new();
+        let mut err = String::new();
         channel.read_to_string(&mut out).map_err(|why| failed(&why))?;
         channel.stderr().read_to_string(&mut err).map_err(|why| failed(&why))?;
         // The order matters: libssh2 fails later if a channel is dropped while it is open.

@@ -1,8 +1,8 @@
 //! Locks: keys with a lease, which exist while the lock is held.
 //!
-//! The fencing token is the revision at which the key was created. etcd does not apply it by itself: a write must name it
-//! in its condition. A client that relies on the lock alone overwrites the data of a later holder if it was paused for
-//! longer than its lease.
+//! The fencing token is the revision at which the key was created. etcd does not apply it by itself: a write
+//! must name it in its condition. A client that relies on the lock alone overwrites the data of a later
+//! holder if it was paused for longer than its lease.
 
 use super::{Connection, Failure, Result, encode, integer, put, register};
 use history::{FailReason, Key, ProcessId, Reply, Value};
@@ -19,8 +19,8 @@ fn created(key: Key, revision: u64) -> Json {
 }
 
 impl Connection {
-    /// Acquires a lock for the client `by`: creates the key of the lock, and returns the fencing token. The lock
-    /// expires after `lease_ms`; with `None` it does not expire.
+    /// Acquires a lock for the client `by`: creates the key of the lock, and returns the fencing token. The
+    /// lock expires after `lease_ms`; with `None` it does not expire.
     pub(super) async fn acquire(&mut self, by: ProcessId, key: Key, lease_ms: Option<u64>) -> Result<Reply> {
         let mut request = put(&lock(key), &by.0);
         if let Some(lease_ms) = lease_ms {
@@ -52,15 +52,16 @@ impl Connection {
         self.while_held(vec![held], delete).await
     }
 
-    /// Writes a register that a lock protects, if `token` is still the fencing token of the lock. Without the option
-    /// `fencing` the token is ignored.
+    /// Writes a register that a lock protects, if `token` is still the fencing token of the lock. Without the
+    /// option `fencing` the token is ignored.
     pub(super) async fn write_guarded(&mut self, key: Key, value: Value, token: u64) -> Result<Reply> {
         let conditions = if self.options.fencing { vec![created(key, token)] } else { Vec::new() };
         let write = json!({"requestPut": put(&register(key), &value.0)});
         self.while_held(conditions, write).await
     }
 
-    /// Executes a request on conditions which require that a lock is held, and fails if one of them is not met.
+    /// Executes a request on conditions which require that a lock is held, and fails if one of them is not
+    /// met.
     async fn while_held(&mut self, conditions: Vec<Json>, request: Json) -> Result<Reply> {
         if self.execute_if(conditions, vec![request]).await?.is_met {
             Ok(Reply::Done)

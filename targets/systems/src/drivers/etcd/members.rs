@@ -34,8 +34,8 @@ impl MembersConnection {
     /// # Errors
     /// If the node has no connection to a majority, or does not respond.
     pub async fn list(&mut self) -> Result<Vec<EtcdMember>, String> {
-        // Until version 3.5, nodes list the members from their own state, which may be stale. A linearizable read brings that
-        // state up to date.
+        // Until version 3.5, nodes list the members from their own state, which may be stale. A linearizable
+        // read brings that state up to date.
         self.0.read(&register(Key(0))).await.map_err(describe)?;
         let response = self.0.post("cluster/member/list", &json!({})).await.map_err(describe)?;
         Ok(response["members"].as_array().into_iter().flatten().map(member).collect())
@@ -68,7 +68,8 @@ impl EtcdMember {
     }
 }
 
-/// Reads a member from a response. etcd leaves out what is empty or false: a member has no name before it has started.
+/// Reads a member from a response. etcd leaves out what is empty or false: a member has no name before it has
+/// started.
 fn member(member: &Json) -> EtcdMember {
     let urls = member["peerURLs"].as_array().into_iter().flatten().filter_map(Json::as_str);
     let is_started = member["name"].as_str().is_some_and(|name| !name.is_empty());

@@ -7,8 +7,8 @@
 //! | set, queue | one key for each element, below a common prefix |
 //! | lock | one key with a lease |
 //!
-//! Transactions read all their keys in one snapshot, and then write in a second request on the condition that none of
-//! these keys has changed since.
+//! Transactions read all their keys in one snapshot, and then write in a second request on the condition that
+//! none of these keys has changed since.
 
 mod lock;
 pub(crate) mod members;
@@ -240,7 +240,8 @@ impl Connection {
     /// Sends a request, and returns the response of a successful one.
     async fn post(&mut self, path: &str, request: &Json) -> Result<Json> {
         self.is_changing = is_change(path, request);
-        let (headers, body) = (self.headers.clone(), request.to_string().into());
+        let headers = self.headers.clone();
+        let body = request.to_string().into();
         let sent = self
             .http
             .send(Request { method: Method::POST, path: format!("/v3/{path}"), headers, body })
@@ -249,7 +250,8 @@ impl Connection {
             io::ErrorKind::NotConnected => Failure::Definite(FailReason::Unreachable),
             _ => Failure::Disconnected(error.to_string()),
         })?;
-        let (status, response) = (received.status, received.json.unwrap_or_default());
+        let status = received.status;
+        let response = received.json.unwrap_or_default();
         if status == 200 {
             // Every response of etcd has a header. Other fields are left out if they are false or empty.
             let is_whole = response["header"].is_object();
@@ -258,8 +260,8 @@ impl Connection {
         }
         let message = response["message"].as_str().or(response["error"].as_str()).unwrap_or(&received.text);
         let why = format!("status {status}: {}", excerpt(message));
-        // gRPC's codes for an invalid argument and for an exhausted resource. If that is the space for data, etcd may have
-        // executed the request all the same.
+        // gRPC's codes for an invalid argument and for an exhausted resource. If that is the space for data,
+        // etcd may have executed the request all the same.
         let is_definite = match response["code"].as_u64() {
             Some(3) => true,
             Some(8) => message.contains("too many requests"),
@@ -281,9 +283,11 @@ impl Connection {
         Ok(entries(&response["kvs"])?.pop().map(|(_, entry)| entry))
     }
 
-    /// Executes `requests`, at least one, at the same time, on the condition that all of `conditions` are met.
+    /// Executes `requests`, at least one, at the same time, on the condition that all of `conditions` are
+    /// met.
     async fn execute_if(&mut self, conditions: Vec<Json>, requests: Vec<Json>) -> Result<TxnResponse> {
-        // etcd leaves out what is false or empty. So there is always a request, whose result shows what was executed.
+        // etcd leaves out what is false or empty. So there is always a request, whose result shows what was
+        // executed.
         let read = |condition: &Json| json!({"requestRange": {"key": condition["key"]}});
         let otherwise: Vec<Json> = conditions.first().map(read).into_iter().collect();
         let txn = json!({"compare": conditions, "success": requests, "failure": otherwise});
@@ -350,7 +354,8 @@ impl Connection {
         keys.iter().zip(&results).map(entry).collect()
     }
 
-    /// Increases the value of a key by `by`, on the condition that no other client has changed it since it was read.
+    /// Increases the value of a key by `by`, on the condition that no other client has changed it since it
+    /// was read.
     async fn change(&mut self, key: &str, by: i64) -> Result<()> {
         for _ in 0..ATTEMPTS {
             let old = self.read(key).await.map_err(Failure::definite)?;
@@ -521,8 +526,8 @@ fn found(result: &Json) -> Result<Vec<(i64, Entry)>> {
     if range.is_object() { entries(&range["kvs"]) } else { Err(unexpected()) }
 }
 
-/// Reads a list of keys with the revisions at which they were created. An empty list is left out of responses, and so
-/// are empty values.
+/// Reads a list of keys with the revisions at which they were created. An empty list is left out of
+/// responses, and so are empty values.
 fn entries(list: &Json) -> Result<Vec<(i64, Entry)>> {
     let entry = |entry: &Json| {
         let text = |name: &str| {

@@ -1,15 +1,18 @@
-//! Puts the values of variables into a URL or a body so that the service receives them as the history records them.
+//! Puts the values of variables into a URL or a body so that the service receives them as the history records
+//! them.
 
 use minijinja::{Environment, Error, Output, State, Value};
 
-/// The characters besides letters and digits that mean themselves in a path and in a query. A slash stays, so that an argument can
-/// be a part of a path.
+/// The characters besides letters and digits that mean themselves in a path and in a query. A slash stays, so
+/// that an argument can be a part of a path.
 pub const KEPT_IN_URLS: &str = "-._~/:@,!$'()*";
 
-/// Stands before and after each value in a rendered template. It is a noncharacter of Unicode, which no text contains.
+/// Stands before and after each value in a rendered template. It is a noncharacter of Unicode, which no text
+/// contains.
 const EDGE: char = '\u{fdd0}';
 
-/// Makes the environment mark the values in what it renders, except those that a filter has escaped or called `safe`.
+/// Makes the environment mark the values in what it renders, except those that a filter has escaped or called
+/// `safe`.
 pub fn mark_values(environment: &mut Environment<'_>) {
     environment.set_formatter(|output: &mut Output, state: &State, value: &Value| -> Result<(), Error> {
         let edge = if value.is_safe() { String::new() } else { EDGE.to_string() };
@@ -60,7 +63,8 @@ pub fn in_body(marked: &str) -> String {
     })
 }
 
-/// Replaces each marked value by what `escape` returns for the text before it, the value, and the text up to the next value.
+/// Replaces each marked value by what `escape` returns for the text before it, the value, and the text up to
+/// the next value.
 fn with_values(marked: &str, escape: impl Fn(&str, &str, &str) -> String) -> String {
     let mut pieces = marked.split(EDGE);
     let mut text = pieces.next().unwrap_or_default().to_owned();

@@ -97,7 +97,8 @@ impl Http {
     /// Creates the driver after checking the operations.
     ///
     /// # Errors
-    /// If there is no operation, one needs more than a single request, or one has invalid templates or statuses.
+    /// If there is no operation, one needs more than a single request, or one has invalid templates or
+    /// statuses.
     pub fn new(options: Options, application: &Application) -> Result<Http, String> {
         let Options { mut headers, user, password, tls, value_bytes, operations: mut sections } = options;
         if let Some(user) = &user {
@@ -114,7 +115,8 @@ impl Http {
             let checked = operation.check(&sample.with(password.as_deref(), None));
             checked.map(|()| operation).map_err(|why| format!("[client.{name}] {why}"))
         };
-        let (mut operations, mut own) = (BTreeMap::new(), BTreeMap::new());
+        let mut operations = BTreeMap::new();
+        let mut own = BTreeMap::new();
         for (name, arguments) in &application.operations {
             let sample = Call::own(name, &arguments.iter().map(|argument| (argument, 1)).collect());
             let operation = read_own_section(name, sections.remove(name))?;
@@ -237,14 +239,16 @@ impl Client for Connection {
 impl Connection {
     /// Executes a call. The error is the outcome if there was no response to interpret.
     async fn execute(&mut self, call: &Call) -> Result<Outcome, Outcome> {
-        let (operations, own) = (Arc::clone(&self.driver.operations), Arc::clone(&self.driver.own));
+        let operations = Arc::clone(&self.driver.operations);
+        let own = Arc::clone(&self.driver.own);
         let operation =
             call.own_text().map_or_else(|| operations.get(&call.kind()), |(name, _)| own.get(&name));
         let Some(operation) = operation else { return self.execute_generated(call).await };
         let mut read = None;
         self.is_reading_first = operation.read_first;
         if let (Call::Cas { key, expected, .. }, true) = (call, operation.read_first) {
-            let (first, operation) = (Call::Read { key: *key }, &operations[&CallKind::Read]);
+            let first = Call::Read { key: *key };
+            let operation = &operations[&CallKind::Read];
             let response = self.request(operation, &first, None).await?;
             let failed = |why: String| Ok(Outcome::Fail(FailReason::Other(why)));
             match response::outcome(operation, &first, &response) {
@@ -259,7 +263,8 @@ impl Connection {
         Ok(response::outcome(operation, call, &response))
     }
 
-    /// Sends the request that a call contains. No redirect is followed, since it could lead to an endpoint that is not included.
+    /// Sends the request that a call contains. No redirect is followed, since it could lead to an endpoint
+    /// that is not included.
     async fn execute_generated(&mut self, call: &Call) -> Result<Outcome, Outcome> {
         let blank = self
             .driver
@@ -286,7 +291,8 @@ impl Connection {
         }
     }
 
-    /// Opens a new connection if the server has closed this one after a response. No change is open at that time.
+    /// Opens a new connection if the server has closed this one after a response. No change is open at that
+    /// time.
     async fn reopen(&mut self) -> Result<(), Outcome> {
         if !self.http.is_open() {
             let opened = HttpConnection::to_node(&self.endpoint, self.driver.tls.as_ref()).await;
@@ -328,7 +334,8 @@ impl Connection {
                 }
                 Some(_) => request.path = path_of(&location).to_owned(),
                 None => {
-                    let (status, host) = (response.status, excerpt(location.host().unwrap_or_default()));
+                    let status = response.status;
+                    let host = excerpt(location.host().unwrap_or_default());
                     let scheme = self.scheme();
                     let place = format!("{}://{host}", location.scheme_str().unwrap_or(scheme));
                     return Err(failed(format!(
@@ -345,7 +352,8 @@ impl Connection {
         if self.driver.tls.is_some() { "https" } else { "http" }
     }
 
-    /// Returns where a response sends a request that was not executed, and the node there. Requests go only to nodes.
+    /// Returns where a response sends a request that was not executed, and the node there. Requests go only
+    /// to nodes.
     fn redirect(&self, request: &Request, response: &Response) -> Option<(Option<NodeId>, Uri)> {
         let location: Uri = response.headers.get("location")?.parse().ok()?;
         // 302 may also lead to the result of a request that was executed.
@@ -362,7 +370,11 @@ impl Connection {
             }
         };
         let is_elsewhere = node != Some(self.endpoint.node);
-        (MOVED.contains(&response.status) || (is_repeated && is_elsewhere)).then_some((node, location))
+        if MOVED.contains(&response.status) || (is_repeated && is_elsewhere) {
+            Some((node, location))
+        } else {
+            None
+        }
     }
 }
 
@@ -488,8 +500,8 @@ mod tests {
             "read = { request = 'GET /' }\n\
              cas = { request = 'PUT /', read_first = true, headers = { If-Match = '{{ read.headers.etag }}' } }",
         );
-        let (driver, cas) =
-            (driver.unwrap(), Call::Cas { key: KEY, expected: Some(Value(1)), new: Value(2) });
+        let driver = driver.unwrap();
+        let cas = Call::Cas { key: KEY, expected: Some(Value(1)), new: Value(2) };
         for (head, found, expected) in [
             ("200 OK\r\nETag: 7", "1", "ok"),
             ("200 OK\r\nETag: 7", "5", "fail: the register has another value"),
@@ -515,7 +527,8 @@ mod tests {
     #[tokio::test]
     async fn a_server_may_close_the_connection_after_each_response() {
         let driver = http("write = { request = \"PUT /\" }").unwrap();
-        let (done, not_sent) = (Outcome::Ok(Reply::Done), Outcome::Fail(FailReason::Unreachable));
+        let done = Outcome::Ok(Reply::Done);
+        let not_sent = Outcome::Fail(FailReason::Unreachable);
         for (head, is_open, second) in [
             ("HTTP/1.1 200 OK", true, &done),
             ("HTTP/1.1 200 OK\r\nConnection: close", false, &not_sent),

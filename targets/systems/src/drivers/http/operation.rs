@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The variables of conditions.
 const CONDITION_VARIABLES: [&str; 7] = ["status", "body", "json", "headers", "key", "value", "expected"];
 
-/// The HTTP request for one kind of operation, such as `[client.read]`, and how to interpret the response. `request`, `body` and
-/// `headers` are templates with the variables of [`TemplateValues`].
+/// The HTTP request for one kind of operation, such as `[client.read]`, and how to interpret the response.
+/// `request`, `body` and `headers` are templates with the variables of [`TemplateValues`].
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operation {
@@ -26,11 +26,12 @@ pub struct Operation {
     /// The headers of the request, by name.
     #[serde(default)]
     pub headers: BTreeMap<String, String>,
-    /// Where the result is in the JSON of the response, such as `/data/value`. By default it is the whole response.
+    /// Where the result is in the JSON of the response, such as `/data/value`. By default it is the whole
+    /// response.
     #[serde(default)]
     pub result: String,
-    /// Statuses which mean that the object does not exist yet; for `contains`, that the value is not in the set. Then an
-    /// empty response with another successful status means that it is.
+    /// Statuses which mean that the object does not exist yet; for `contains`, that the value is not in the
+    /// set. Then an empty response with another successful status means that it is.
     #[serde(default, deserialize_with = "typed::statuses")]
     pub missing: Vec<u16>,
     /// Statuses which mean that the operation was certainly not executed.
@@ -42,7 +43,8 @@ pub struct Operation {
     pub fail_if: Option<Condition>,
     /// The condition that means the same as the statuses in `missing`.
     pub missing_if: Option<Condition>,
-    /// Whether a compare-and-set first reads the register, for services that compare versions instead of values.
+    /// Whether a compare-and-set first reads the register, for services that compare versions instead of
+    /// values.
     #[serde(default)]
     pub read_first: bool,
 }
@@ -151,7 +153,8 @@ impl TemplateValues<'_> {
         }
     }
 
-    /// Returns whether a response to the call meets a condition. It does not if the condition uses what the response lacks.
+    /// Returns whether a response to the call meets a condition. It does not if the condition uses what the
+    /// response lacks.
     pub fn meet(&self, condition: &Condition, response: &Response) -> bool {
         if (condition.uses("json") && response.json.is_none())
             || (!response.is_whole && (condition.uses("json") || condition.uses("body")))
@@ -160,8 +163,8 @@ impl TemplateValues<'_> {
         }
         let TemplateValues { key, value, expected, arguments, .. } = self;
         let value = arguments.clone().unwrap_or_else(|| (*value).into());
-        let (environment, values) =
-            (environment(), context! { key, value, expected, ..variables_of(response) });
+        let environment = environment();
+        let values = context! { key, value, expected, ..variables_of(response) };
         let result = environment.compile_expression(&condition.expression).and_then(|it| it.eval(values));
         result.is_ok_and(|result| result.is_true())
     }
@@ -188,7 +191,8 @@ impl TemplateValues<'_> {
 }
 
 impl Operation {
-    /// Checks that requests can be created and are sent as they are written, and that the result can be found.
+    /// Checks that requests can be created and are sent as they are written, and that the result can be
+    /// found.
     pub fn check(&self, values: &TemplateValues<'_>) -> Result<(), String> {
         // What a read returns is not known yet.
         let mut known = self.clone();
@@ -198,7 +202,9 @@ impl Operation {
                 Err(error) => Err(format!("{text:?}: {error}")),
             })?;
             let texts = [&mut known.request, &mut known.body].into_iter().chain(known.headers.values_mut());
-            texts.filter(|text| uses(text, "read")).for_each(|text| "PUT /".clone_into(text));
+            for text in texts.filter(|text| uses(text, "read")) {
+                "PUT /".clone_into(text);
+            }
         }
         let path = known.request(values)?.path;
         // What follows a `#` would not be sent, so that different keys could be the same object.

@@ -1,7 +1,8 @@
 //! What a response says about an operation: done, certainly not done, or neither.
 //!
-//! A status of 2xx alone proves nothing: services report errors, missed conditions and queued requests with it. So a response
-//! counts as a success only if every part of it is understood, or if the definition says how to recognise one.
+//! A status of 2xx alone proves nothing: services report errors, missed conditions and queued requests with
+//! it. So a response counts as a success only if every part of it is understood, or if the definition says
+//! how to recognise one.
 
 use super::operation::{Condition, Operation, TemplateValues};
 use crate::drivers::excerpt;
@@ -10,7 +11,8 @@ use crate::json_lines;
 use history::{Call, FailReason, Outcome, Reply, UnknownReason};
 use serde_json::Value as Json;
 
-/// The statuses by which a server reports that it has finished a request. 202 only means that it was accepted.
+/// The statuses by which a server reports that it has finished a request. 202 only means that it was
+/// accepted.
 const FINISHED: [u16; 5] = [200, 201, 203, 204, 205];
 /// The statuses by which services report a condition that was not met.
 const CONFLICTS: [u16; 2] = [409, 412];
@@ -81,12 +83,13 @@ pub fn outcome(operation: &Operation, call: &Call, response: &Response) -> Outco
     }
 }
 
-/// Returns the reply; `None` if the call certainly had no effect. The error is what leaves the outcome open, unless the status
-/// shows that.
+/// Returns the reply; `None` if the call certainly had no effect. The error is what leaves the outcome open,
+/// unless the status shows that.
 fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<Option<Reply>, String> {
     let values = TemplateValues::of(call);
     let status = response.status;
-    // What the body of a server's error lacks or denies proves nothing, unless the condition was written with the status in mind.
+    // What the body of a server's error lacks or denies proves nothing, unless the condition was written with
+    // the status in mind.
     let holds = |condition: &Option<Condition>, is_usual: bool| {
         condition.as_ref().is_some_and(|it| (is_usual || it.uses("status")) && values.meet(it, response))
     };
@@ -202,7 +205,8 @@ fn meaning(name: &str, json: &Json) -> Meaning {
     }
 }
 
-/// Returns the fields of an object with their names in lower case, or the elements of a list with the name of the list.
+/// Returns the fields of an object with their names in lower case, or the elements of a list with the name of
+/// the list.
 fn parts<'a>(name: &str, json: &'a Json) -> Vec<(String, &'a Json)> {
     match json {
         Json::Object(fields) => fields.iter().map(|(name, part)| (name.to_ascii_lowercase(), part)).collect(),
@@ -233,7 +237,8 @@ fn reports_error(name: &str, json: &Json) -> bool {
         || parts(name, json).iter().any(|(name, part)| reports_error(name, part))
 }
 
-/// Returns whether a field has an error or a text that is not understood, which may say why there is no result.
+/// Returns whether a field has an error or a text that is not understood, which may say why there is no
+/// result.
 fn has_message(name: &str, json: &Json) -> bool {
     let is_text = numbers(json.clone()).is_string() && meaning(name, json) == Meaning::Unclear;
     is_text

@@ -22,14 +22,16 @@ const SCHEMA: [&str; 3] = [
     "CREATE TABLE IF NOT EXISTS tribunal.elements (id bigint, value bigint, PRIMARY KEY (id, value))",
 ];
 
-/// Errors after which nothing was committed: duplicate keys, invalid statements, a table that is missing, a node that is
-/// not part of the cluster, a lock that was not granted in time, and a conflict between transactions.
+/// Errors after which nothing was committed: duplicate keys, invalid statements, a table that is missing, a
+/// node that is not part of the cluster, a lock that was not granted in time, and a conflict between
+/// transactions.
 const NO_EFFECT: [u16; 8] = [1022, 1047, 1062, 1064, 1146, 1205, 1213, 1290];
 
-/// The error of a conflict between transactions. Galera also reports it if the node loses its cluster during a commit, which the
-/// other nodes may have received.
+/// The error of a conflict between transactions. Galera also reports it if the node loses its cluster during
+/// a commit, which the other nodes may have received.
 const CONFLICT: u16 = 1213;
-/// Requests the number of the current membership of a Galera cluster, and the name of the replication library.
+/// Requests the number of the current membership of a Galera cluster, and the name of the replication
+/// library.
 const MEMBERSHIP: &str =
     "SHOW STATUS WHERE Variable_name IN ('wsrep_cluster_conf_id', 'wsrep_provider_name')";
 
@@ -40,7 +42,8 @@ pub struct MySql {
     /// The isolation level of every transaction.
     #[serde(deserialize_with = "typed::variant")]
     pub isolation: Isolation,
-    /// Makes each statement wait until its node has applied everything that the Galera cluster committed before.
+    /// Makes each statement wait until its node has applied everything that the Galera cluster committed
+    /// before.
     pub sync_wait: bool,
     /// The database user that clients log in as.
     pub user: String,
@@ -100,12 +103,13 @@ impl Driver for MySql {
 
 struct Connection {
     session: Session,
-    /// Whether a response was missing or malformed, so that the next one may belong to an earlier statement, or a failed
-    /// transaction is still open.
+    /// Whether a response was missing or malformed, so that the next one may belong to an earlier statement,
+    /// or a failed transaction is still open.
     is_broken: bool,
     /// Whether the last call has begun a transaction, and not yet sent `COMMIT`.
     is_uncommitted: bool,
-    /// The result of [`MEMBERSHIP`] when the connection was opened; `None` if the server is no node of Galera.
+    /// The result of [`MEMBERSHIP`] when the connection was opened; `None` if the server is no node of
+    /// Galera.
     membership: Option<Vec<String>>,
     /// Whether every statement waits for earlier commits of the cluster.
     sync_wait: bool,
@@ -143,7 +147,8 @@ impl Connection {
             Err(error) => return Err(error),
         };
         if membership.is_some() {
-            // Otherwise the node itself repeats a statement after a conflict, even if the first attempt has reached the others.
+            // Otherwise the node itself repeats a statement after a conflict, even if the first attempt has
+            // reached the others.
             session.query("SET SESSION wsrep_retry_autocommit = 0").await?;
         }
         let sync_wait = options.sync_wait;
@@ -174,7 +179,8 @@ impl Connection {
         Outcome::Unknown(UnknownReason::Other(why))
     }
 
-    /// Returns whether the membership of Galera is the same as when the connection was opened; true for other servers.
+    /// Returns whether the membership of Galera is the same as when the connection was opened; true for other
+    /// servers.
     async fn has_kept_cluster(&mut self) -> Result<bool, Error> {
         let Some(before) = self.membership.clone() else { return Ok(true) };
         // The status is current only after the node has applied all that the cluster has ordered.
@@ -203,7 +209,9 @@ impl Connection {
                 register_outcome(&self.query(&read(*key)).await?, count)
             }
             Call::Cas { key, expected: Some(expected), new } => {
-                let (key, new, old) = (key.0, new.0, expected.0);
+                let key = key.0;
+                let new = new.0;
+                let old = expected.0;
                 let update = format!("UPDATE tribunal.objects SET value = '{new}'");
                 cas_outcome(&self.query(&format!("{update} WHERE id = {key} AND value = '{old}'")).await?)
             }
@@ -242,8 +250,9 @@ impl Connection {
             Ok(Err(refusal)) => refusal,
             Err(error) => reason(&error),
         };
-        // A Galera node without a quorum refuses COMMIT and ROLLBACK alike, and the transaction stays open. Then the next START
-        // TRANSACTION on this connection would commit it, so only the end of the connection makes sure that it has no effect.
+        // A Galera node without a quorum refuses COMMIT and ROLLBACK alike, and the transaction stays open.
+        // Then the next START TRANSACTION on this connection would commit it, so only the end of the
+        // connection makes sure that it has no effect.
         let is_open = self.query("ROLLBACK").await.is_err();
         self.is_broken |= is_open;
         Ok(Outcome::Fail(failure))
@@ -328,7 +337,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_malformed_response_leaves_the_outcome_of_a_write_unknown() {
-        let (greeting, done) = (packet(b"\x0a5.7\0"), packet(&[0, 1, 0, 2, 0]));
+        let greeting = packet(b"\x0a5.7\0");
+        let done = packet(&[0, 1, 0, 2, 0]);
         let write = Call::Write { key: Key(1), value: Value(2) };
         for (response, expected) in [
             (&[0, 1, 0, 2, 0][..], "ok"),
@@ -346,7 +356,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_conflict_in_galera_is_a_failure_only_if_the_node_has_kept_its_cluster() {
-        let (greeting, done) = (packet(b"\x0a5.7\0"), packet(&[0, 1, 0, 2, 0]));
+        let greeting = packet(b"\x0a5.7\0");
+        let done = packet(&[0, 1, 0, 2, 0]);
         let membership = |number: u8| {
             let rows: [&[u8]; 7] =
                 [&[2], b"name", b"value", b"\xfe", &[1, b'a', 1, b'0' + number], b"\x01b\x06Galera", b"\xfe"];
@@ -368,7 +379,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_that_the_server_has_closed_is_not_used_again() {
-        let (greeting, done) = (packet(b"\x0a5.7\0"), packet(&[0, 1, 0, 2, 0]));
+        let greeting = packet(b"\x0a5.7\0");
+        let done = packet(&[0, 1, 0, 2, 0]);
         let write = Call::Write { key: Key(1), value: Value(2) };
         let responses = vec![done; 4];
         let (outcome, client) =
@@ -379,9 +391,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_transaction_has_no_effect_before_its_commit() {
-        let (greeting, done) = (packet(b"\x0a5.7\0"), packet(&[0, 1, 0, 2, 0]));
+        let greeting = packet(b"\x0a5.7\0");
+        let done = packet(&[0, 1, 0, 2, 0]);
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
-        // The server answers the three requests of a new connection, and then nothing, or START TRANSACTION and the write.
+        // The server answers the three requests of a new connection, and then nothing, or START TRANSACTION
+        // and the write.
         for (answered, may_have_effect) in [(3, false), (5, true)] {
             let responses = vec![done.clone(); answered];
             let client = mock_server::abandon(&MySql::default(), &greeting, &responses, &txn).await;
@@ -391,7 +405,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_with_an_open_transaction_is_not_used_again() {
-        let (greeting, done) = (packet(b"\x0a5.7\0"), packet(&[0, 1, 0, 2, 0]));
+        let greeting = packet(b"\x0a5.7\0");
+        let done = packet(&[0, 1, 0, 2, 0]);
         let not_ready = packet(b"\xff\x17\x04#08S01WSREP has not yet prepared node for application use");
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
         for (rollback, is_usable) in [(&done, true), (&not_ready, false)] {

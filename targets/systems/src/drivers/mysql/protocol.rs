@@ -1,5 +1,5 @@
-//! The protocol between clients and MySQL servers, as far as plain statements need it. Passwords are sent by the method
-//! `mysql_native_password`.
+//! The protocol between clients and MySQL servers, as far as plain statements need it. Passwords are sent by
+//! the method `mysql_native_password`.
 
 use crate::drivers::sql::Rows;
 use crate::drivers::{MAX_RESPONSE, is_open, refused_login};
@@ -10,8 +10,8 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-/// What this client understands: `FOUND_ROWS`, `PROTOCOL_41`, `TRANSACTIONS`, `SECURE_CONNECTION` and `PLUGIN_AUTH`. With the
-/// first, an update that leaves a row as it was counts it as changed.
+/// What this client understands: `FOUND_ROWS`, `PROTOCOL_41`, `TRANSACTIONS`, `SECURE_CONNECTION` and
+/// `PLUGIN_AUTH`. With the first, an update that leaves a row as it was counts it as changed.
 const CAPABILITIES: u32 = 0x0002 | 0x0200 | 0x2000 | 0x8000 | 0x8_0000;
 /// The character set `utf8mb4`.
 const CHARACTERS: u8 = 45;
@@ -107,7 +107,8 @@ impl Session {
         is_open(self.stream.get_ref())
     }
 
-    /// Executes a statement, and returns the last column of its result or, for a change, the number of changed rows.
+    /// Executes a statement, and returns the last column of its result or, for a change, the number of
+    /// changed rows.
     ///
     /// # Errors
     /// If the server refuses it, or the connection breaks.
@@ -135,7 +136,8 @@ impl Session {
             if row[0] == 0xfe && row.len() < 9 {
                 return Ok(rows);
             }
-            let (mut rest, mut last) = (row.as_slice(), None);
+            let mut rest = row.as_slice();
+            let mut last = None;
             for _ in 0..columns {
                 last = field(&mut rest)?;
             }
@@ -160,7 +162,8 @@ impl Session {
         loop {
             let [a, b, c, sequence] = self.stream.read_u32().await?.to_be_bytes();
             self.sequence = sequence.wrapping_add(1);
-            let (length, begin) = (u32::from_le_bytes([a, b, c, 0]) as usize, content.len());
+            let length = u32::from_le_bytes([a, b, c, 0]) as usize;
+            let begin = content.len();
             self.left =
                 self.left.checked_sub(length).ok_or_else(|| unexpected("a response that is too long"))?;
             content.resize(begin + length, 0);
@@ -205,7 +208,8 @@ fn check_error(message: &[u8]) -> Result<(), Error> {
     let Some(content) = message.strip_prefix(&[0xff]) else { return Ok(()) };
     let ([a, b], rest) = content.split_first_chunk().ok_or_else(|| unexpected("a short error"))?;
     let code = u16::from_le_bytes([*a, *b]);
-    // A message begins with `#` and a state of five letters, except the greeting of a server that is too busy.
+    // A message begins with `#` and a state of five letters, except the greeting of a server that is too
+    // busy.
     let text = if rest.first() == Some(&b'#') { rest.get(6..).unwrap_or_default() } else { rest };
     Err(Error::Refused { code, message: String::from_utf8_lossy(text).into_owned() })
 }

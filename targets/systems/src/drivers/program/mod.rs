@@ -1,4 +1,5 @@
-//! Clients in any language: one process for each client, which reads operations and writes results as lines of JSON.
+//! Clients in any language: one process for each client, which reads operations and writes results as lines
+//! of JSON.
 
 mod pool;
 mod process;
@@ -24,13 +25,15 @@ pub struct ClientProgram {
     tribunal: PathBuf,
     run: RunFacts,
     pools: Arc<Mutex<BTreeMap<NodeId, Arc<Pool>>>>,
-    /// The number of clients of the run, which may all turn to one node. It has no limit until they are started.
+    /// The number of clients of the run, which may all turn to one node. It has no limit until they are
+    /// started.
     all_clients: Arc<AtomicUsize>,
 }
 
 impl ClientProgram {
-    /// Creates the driver. `command` is the program and the arguments that start a client; they may contain variables.
-    /// `tribunal` is the path of this program, which makes sure that the client programs end with it.
+    /// Creates the driver. `command` is the program and the arguments that start a client; they may contain
+    /// variables. `tribunal` is the path of this program, which makes sure that the client programs end with
+    /// it.
     pub fn new(command: Vec<String>, tribunal: PathBuf) -> ClientProgram {
         let all_clients = Arc::new(AtomicUsize::new(usize::MAX));
         ClientProgram { command, tribunal, run: RunFacts::default(), pools: Arc::default(), all_clients }
@@ -52,7 +55,8 @@ impl ClientProgram {
     }
 
     fn start(&self, endpoint: &ClientEndpoint) -> BoxFuture<io::Result<Program>> {
-        let (driver, endpoint) = (self.clone(), endpoint.clone());
+        let driver = self.clone();
+        let endpoint = endpoint.clone();
         let enrolment = self.pool(endpoint.node).enrol();
         Box::pin(async move {
             Program::start(&driver.command, &driver.tribunal, &endpoint, &driver.run, enrolment).await
@@ -134,7 +138,10 @@ impl Client for Connection {
     }
 
     fn why_unsent(&self) -> Option<String> {
-        self.program.is_none().then(|| history::internal::PROGRAM_IS_STARTING.to_owned())
+        if self.program.is_some() {
+            return None;
+        }
+        Some(history::internal::PROGRAM_IS_STARTING.to_owned())
     }
 
     fn is_usable(&self) -> bool {
@@ -163,7 +170,8 @@ mod tests {
     }
 
     impl Script {
-        /// The script runs `before` ahead of its setup and `each` for each operation, in which `say TYPE` responds.
+        /// The script runs `before` ahead of its setup and `each` for each operation, in which `say TYPE`
+        /// responds.
         fn new(before: &str, each: &str) -> Script {
             let home = tempfile::tempdir().unwrap();
             // The shell runs this file in place of `tribunal agent --tie PID -- COMMAND`.
@@ -269,7 +277,8 @@ mod tests {
         script.driver.start_clients(vec![(script.endpoint.clone(), 3)]).await;
 
         // As with `--late-answers`, the clients keep their programs after the timeout.
-        let (mut overdue, begin) = (Vec::new(), Instant::now());
+        let mut overdue = Vec::new();
+        let begin = Instant::now();
         while script.starts() < 6 {
             let mut clients = [script.connect().await, script.connect().await];
             let [first, second] = &mut clients;

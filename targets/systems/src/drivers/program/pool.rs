@@ -1,10 +1,11 @@
 //! The client programs of one node that no client uses at the moment.
 //!
-//! A client ends with its first unknown outcome, but its program may take seconds to start. So programs belong to the node, and
-//! the next client takes one over.
+//! A client ends with its first unknown outcome, but its program may take seconds to start. So programs
+//! belong to the node, and the next client takes one over.
 //!
-//! While a node does not answer, each timeout asks for a further program. Starting them all would overload the machine, which
-//! causes more timeouts. So once a node has a program for every client of the run, further ones start one by one, with pauses.
+//! While a node does not answer, each timeout asks for a further program. Starting them all would overload
+//! the machine, which causes more timeouts. So once a node has a program for every client of the run, further
+//! ones start one by one, with pauses.
 
 use super::process::{Program, State};
 use std::collections::VecDeque;
@@ -119,7 +120,9 @@ impl Pool {
         programs.clients = clients;
         programs.starting += missing;
         drop(programs);
-        (0..missing).for_each(|_| self.start(start()));
+        for _ in 0..missing {
+            self.start(start());
+        }
     }
 
     /// Waits until no program is starting.
@@ -133,8 +136,8 @@ impl Pool {
         }
     }
 
-    /// Takes the first program that is or becomes idle. Starts one unless enough are starting. `all_clients` is the number of
-    /// clients of the run.
+    /// Takes the first program that is or becomes idle. Starts one unless enough are starting. `all_clients`
+    /// is the number of clients of the run.
     ///
     /// # Errors
     /// If a program does not start.
@@ -174,7 +177,8 @@ impl Pool {
         }
     }
 
-    /// Takes back the program of a client that has ended. Of those that are still busy, as many are kept as the node has clients.
+    /// Takes back the program of a client that has ended. Of those that are still busy, as many are kept as
+    /// the node has clients.
     pub fn put(self: &Arc<Self>, mut program: Program) {
         match (program.state_for_others(), Handle::try_current()) {
             (State::Idle, _) => {

@@ -18,7 +18,8 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 /// How much of the end of `client.log` is searched for the last message of a program, in bytes.
 const LOG_TAIL: u64 = 4096;
-/// How long a program may report only unknown outcomes until it is replaced: it may never connect again by itself.
+/// How long a program may report only unknown outcomes until it is replaced: it may never connect again by
+/// itself.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A running client program. It is killed when this is dropped.
@@ -33,7 +34,8 @@ pub struct Program {
     /// The number of the last request.
     id: u64,
     state: State,
-    /// Whether it was asked to acquire a lock. It may hold that in the name of its client, so no other client can take it over.
+    /// Whether it was asked to acquire a lock. It may hold that in the name of its client, so no other client
+    /// can take it over.
     has_locked: bool,
     /// Since when all its outcomes were unknown.
     unknown_since: Option<Instant>,
@@ -55,7 +57,8 @@ pub enum State {
 }
 
 impl Program {
-    /// Starts a program and lets it prepare. `tribunal` is the path of this program, which makes sure that it ends with the run.
+    /// Starts a program and lets it prepare. `tribunal` is the path of this program, which makes sure that it
+    /// ends with the run.
     pub async fn start(
         command: &[String],
         tribunal: &Path,
@@ -146,8 +149,8 @@ impl Program {
         outcome
     }
 
-    /// Writes a line to the program, and returns the line that it writes next. The error `NotConnected` means that the program had
-    /// exited before, so that it did not read the line.
+    /// Writes a line to the program, and returns the line that it writes next. The error `NotConnected` means
+    /// that the program had exited before, so that it did not read the line.
     async fn exchange(&mut self, request: &str) -> io::Result<String> {
         // If this is dropped, the program may have got a part of the line.
         self.state = State::Spent;
@@ -189,7 +192,8 @@ impl Program {
         io::Error::new(kind, format!("the client exited: {status}: {}", excerpt(reason)))
     }
 
-    /// Returns the end of what the programs of this node have written to standard error since the start of this one.
+    /// Returns the end of what the programs of this node have written to standard error since the start of
+    /// this one.
     fn log_tail(&self) -> io::Result<String> {
         let (log, before) = &self.log;
         let length = log.metadata()?.len();

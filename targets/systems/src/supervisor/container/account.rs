@@ -8,7 +8,7 @@ pub struct Account {
 
 /// Returns the fields of the line with this name or number, in the format of passwd(5) or group(5).
 fn entry<'t>(text: &'t str, name: &str) -> Vec<&'t str> {
-    let mut lines = text.lines().map(|line| Vec::from_iter(line.split(':')));
+    let mut lines = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
     lines.find(|fields| fields[0] == name || fields.get(2) == Some(&name)).unwrap_or_default()
 }
 

@@ -1,7 +1,9 @@
-//! Runs the test commands of Antithesis that a container has, or the suite of the user, when the harness requests them.
+//! Runs the test commands of Antithesis that a container has, or the suite of the user, when the harness
+//! requests them.
 //!
-//! Both use files in [`FOLDER`], which no fault affects. The harness writes the name of the Nth command, or an [`Execution`] as JSON, into `N.start`, and may create
-//! `N.kill`. The container writes `N.log`, and at last `N.exit` with the exit code.
+//! Both use files in [`FOLDER`], which no fault affects. The harness writes the name of the Nth command, or
+//! an [`Execution`] as JSON, into `N.start`, and may create `N.kill`. The container writes `N.log`, and at
+//! last `N.exit` with the exit code.
 
 use super::{Runner, code};
 use linux::virtual_time::containers::TEST_TEMPLATES;
@@ -21,7 +23,8 @@ pub use linux::virtual_time::containers::Execution;
 
 /// The folder in the directory of a container.
 pub const FOLDER: &str = "commands";
-/// The file in it with a line `TEMPLATE/NAME` for each file of a template. It exists once the container has started.
+/// The file in it with a line `TEMPLATE/NAME` for each file of a template. It exists once the container has
+/// started.
 pub const LIST: &str = "list";
 /// How often both sides look at the files.
 pub const INTERVAL: Duration = Duration::from_millis(100);
@@ -44,7 +47,8 @@ pub(super) fn serve(runner: &Arc<Runner>) -> io::Result<()> {
         .filter_map(|path| Some(format!("{}\n", path.strip_prefix(TEST_TEMPLATES).ok()?.display())))
         .collect();
 
-    let (folder, runner) = (runner.root.directory().join(FOLDER), Arc::clone(runner));
+    let folder = runner.root.directory().join(FOLDER);
+    let runner = Arc::clone(runner);
     let is_restart = folder.join(LIST).exists();
     fs::create_dir_all(&folder)?;
     fs::write(folder.join("new"), &list).and_then(|()| fs::rename(folder.join("new"), folder.join(LIST)))?;
@@ -62,7 +66,8 @@ fn follow(runner: &Runner, folder: &Path, is_restart: bool) -> io::Result<()> {
     let end = |number, code: u8| fs::write(file(number, "exit"), code.to_string());
 
     // These were meant for an earlier start of the container.
-    let (mut next, mut running) = (1, Vec::new());
+    let mut next = 1;
+    let mut running = Vec::new();
     while is_restart && file(next, "start").exists() {
         if fs::read(file(next, "exit")).unwrap_or_default().is_empty() {
             end(next, KILLED)?;
@@ -97,8 +102,8 @@ fn follow(runner: &Runner, folder: &Path, is_restart: bool) -> io::Result<()> {
 fn start(runner: &Runner, name: &str, log: &Path) -> Result<Child, Box<dyn Error>> {
     let of_template =
         |_| Execution { words: vec![format!("{TEST_TEMPLATES}/{name}")], ..Execution::default() };
-    let (mut command, log) =
-        (runner.execution(&serde_json::from_str(name).unwrap_or_else(of_template))?, File::create(log)?);
+    let mut command = runner.execution(&serde_json::from_str(name).unwrap_or_else(of_template))?;
+    let log = File::create(log)?;
     command.process_group(0);
     let started = command.stdout(log.try_clone()?).stderr(log).spawn();
     Ok(started.map_err(|why| {

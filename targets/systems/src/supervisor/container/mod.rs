@@ -1,7 +1,8 @@
-//! Does in the simulator what an engine does for one container: its dependencies, its health check, its stop and its restarts.
+//! Does in the simulator what an engine does for one container: its dependencies, its health check, its stop
+//! and its restarts.
 //!
-//! One thread enters the image, and starts all programs there. The first thread stays outside, and reports to the harness.
-//! Containers learn each other's states from files in their directories.
+//! One thread enters the image, and starts all programs there. The first thread stays outside, and reports to
+//! the harness. Containers learn each other's states from files in their directories.
 
 mod account;
 pub mod commands;
@@ -49,15 +50,15 @@ pub fn plan() -> Option<String> {
     std::env::var(VARIABLE).ok().filter(|_| is_inside())
 }
 
-/// Runs a container to its end, and returns its exit code. `node` is its [`NodeSpec`], unless it is a bystander.
-/// One without an entry point calls `run_processes` in its image.
+/// Runs a container to its end, and returns its exit code. `node` is its [`NodeSpec`], unless it is a
+/// bystander. One without an entry point calls `run_processes` in its image.
 pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, String>) -> Result<u8, String> {
     let mut container: Container = serde_json::from_str(plan).map_err(|error| error.to_string())?;
     if container.command.is_empty() {
         return Root::enter(&container).and_then(|_root| run_processes());
     }
 
-    let node = (!container.is_bystander).then(|| serde_json::from_str::<NodeSpec>(node));
+    let node = if !container.is_bystander { Some(serde_json::from_str::<NodeSpec>(node)) } else { None };
     let node = node.transpose().map_err(|error| error.to_string())?;
     if let Some(clients) = node.as_ref().and_then(|it| it.variables.address(&it.client_port)) {
         container.ports = vec![clients.port()];
@@ -84,7 +85,8 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
     ended
 }
 
-/// Waits until the containers are in their states on which this one depends. As with Compose, a restart does not wait.
+/// Waits until the containers are in their states on which this one depends. As with Compose, a restart does
+/// not wait.
 fn await_dependencies(container: &Container) -> Result<(), String> {
     let read = |directory: &Path, file| fs::read_to_string(Path::new(RUN).join(directory).join(file)).ok();
     if read(&container.directory, STARTED).is_some() {
@@ -137,7 +139,8 @@ impl Runner {
 
     /// Runs the entry point as often as the restart policy says. `ready` gets its process id.
     fn run(&self, ready: &Sender<i32>) -> Result<u8, Box<dyn Error>> {
-        let (mut signals, mut pause) = (Signals::new([SIGCHLD, SIGTERM])?, RESTART_PAUSES[0]);
+        let mut signals = Signals::new([SIGCHLD, SIGTERM])?;
+        let mut pause = RESTART_PAUSES[0];
         if self.container.is_idle || self.root.directory().join(COMPLETED).exists() {
             return self.stay_idle(ready, &mut signals);
         }
@@ -189,7 +192,8 @@ impl Runner {
         }
     }
 
-    /// Returns whether a node that ends now was meant to end. Nothing in a Compose file says that of a service which seeds data.
+    /// Returns whether a node that ends now was meant to end. Nothing in a Compose file says that of a
+    /// service which seeds data.
     fn may_be_job(&self) -> bool {
         !self.container.is_bystander && self.container.ports.is_empty() && !self.root.has_had_fault()
     }
@@ -233,7 +237,8 @@ impl Runner {
 
     /// Stops the entry point as `docker stop` does, unless it has exited.
     fn end(&self, mut child: Child) -> std::io::Result<ExitStatus> {
-        let ((signal, grace), begin) = (self.container.stop, Instant::now());
+        let (signal, grace) = self.container.stop;
+        let begin = Instant::now();
         if child.try_wait()?.is_none() {
             kill(Pid::from_raw(child.id().cast_signed()), Signal::try_from(signal)?)?;
         }
@@ -252,7 +257,8 @@ impl Runner {
 
     /// Returns whether it has become ready before an exit or a stop.
     fn await_readiness(&self, child: &mut Child) -> bool {
-        let (begin, mut reported) = (Instant::now(), Instant::now());
+        let begin = Instant::now();
+        let mut reported = Instant::now();
         while self.goes_on(child) {
             let Err((why, pause)) = self.probe(begin.elapsed()) else { return true };
             if reported.elapsed() > REPORT_INTERVAL {
@@ -264,8 +270,8 @@ impl Runner {
         false
     }
 
-    /// Returns why it is not ready at this age, and when to look again. Ports come first, because entry points often
-    /// run a temporary server without one, which passes the health check.
+    /// Returns why it is not ready at this age, and when to look again. Ports come first, because entry
+    /// points often run a temporary server without one, which passes the health check.
     fn probe(&self, age: Duration) -> Result<(), (String, Duration)> {
         let Container { ports, ports_of_image, health_check, .. } = &self.container;
         let ports = if ports.is_empty() && age < WAIT_FOR_PORT_OF_IMAGE { ports_of_image } else { ports };

@@ -20,7 +20,8 @@ use std::path::{Path, PathBuf};
 const ASSERTIONS: &str = "/.tribunal/assertions";
 const OWN_HOOKS: &str = "/.tribunal/hooks";
 
-/// The native library of Antithesis, to which its SDKs prefer to send assertions, and where only the linker still finds it.
+/// The native library of Antithesis, to which its SDKs prefer to send assertions, and where only the linker
+/// still finds it.
 const NATIVE_LIBRARY: &str = "/usr/lib/libvoidstar.so";
 const OWN_LIBRARIES: &str = "/.tribunal/lib";
 
@@ -43,7 +44,8 @@ impl Root {
             format!("cannot enter its image, which needs overlayfs and Linux 5.11: {error}")
         })?;
 
-        // Only now do the links of the image lead where they should. A volume begins with its files, before any mount hides them.
+        // Only now do the links of the image lead where they should. A volume begins with its files, before
+        // any mount hides them.
         for (number, (path, (mount, _))) in container.mounts.iter().enumerate() {
             root.fill(container, mount, path, number)
                 .map_err(|error| format!("cannot fill {}: {error}", path.display()))?;
@@ -74,7 +76,9 @@ impl Root {
 
         let top = Path::new(HOME).join("root");
         overlay(&Path::new(SOURCES).join("0"), &Path::new(HOME).join("image"), &top)?;
-        ["proc", "dev", "sys"].iter().try_for_each(|it| bind(&Path::new("/").join(it), &top.join(it)))?;
+        for it in ["proc", "dev", "sys"].iter() {
+            bind(&Path::new("/").join(it), &top.join(it))?;
+        }
         mount(Path::new("tmpfs"), &top.join("dev/shm"), MsFlags::empty(), "")?;
 
         // After the move, the paths that /proc shows to the simulator are those of the image.
@@ -87,7 +91,8 @@ impl Root {
     /// Adds the files for names, which a fault can change from outside, and those of assertions and places.
     fn add_own_files(&self, container: &Container) -> io::Result<()> {
         container.host_name.iter().try_for_each(sethostname)?;
-        let (own, host_name) = (path_of(&self.own), format!("{}\n", gethostname()?.display()));
+        let own = path_of(&self.own);
+        let host_name = format!("{}\n", gethostname()?.display());
         for (name, text, path) in [
             (cluster::HOSTS_FILE, &*container.hosts, "/etc/hosts"),
             // No name server answers, and gRPC waits a second before each further attempt.
@@ -211,7 +216,8 @@ fn bind(source: &Path, path: &Path) -> io::Result<()> {
 
 /// Lets the directory `source` appear at `path`, while changes go to `layer`.
 fn overlay(source: &Path, layer: &Path, path: &Path) -> io::Result<()> {
-    let (upper, work) = (layer.join("upper"), layer.join("work"));
+    let upper = layer.join("upper");
+    let work = layer.join("work");
     [&upper, &work, path].into_iter().try_for_each(fs::create_dir_all)?;
 
     let [lower, upper, work] = [source, &upper, &work].map(Path::display);
@@ -235,8 +241,9 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
 
     if found.is_dir() {
         fs::create_dir_all(to)?;
-        fs::read_dir(from)?
-            .try_for_each(|entry| entry.and_then(|it| copy(&it.path(), &to.join(it.file_name()))))?;
+        for entry in fs::read_dir(from)? {
+            entry.and_then(|it| copy(&it.path(), &to.join(it.file_name())))?;
+        }
     } else {
         fs::write(to, fs::read(from)?)?;
     }

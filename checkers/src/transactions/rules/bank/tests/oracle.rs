@@ -11,11 +11,14 @@ use std::collections::BTreeMap;
 
 /// Returns the history of a bank that may leave out empty accounts. Each read is wrong with this probability.
 fn random(rng: &mut Rng, errors: f64) -> History {
-    let (hides_empty, mut balances, mut history) =
-        (rng.coin(0.6), [6, rng.below(3) as i64, 0, 0], History::new());
+    let hides_empty = rng.coin(0.6);
+    let mut balances = [6, rng.below(3) as i64, 0, 0];
+    let mut history = History::new();
     for process in (0..rng.between(2, 10) as u32).map(ProcessId) {
         let (call, outcome) = if rng.coin(0.5) {
-            let (from, to, amount) = (rng.below(4), rng.below(4), rng.between(1, 6) as i64);
+            let from = rng.below(4);
+            let to = rng.below(4);
+            let amount = rng.between(1, 6) as i64;
             let applies = balances[from as usize] >= amount && rng.coin(0.9);
             if applies {
                 balances[from as usize] -= amount;
@@ -39,7 +42,8 @@ fn random(rng: &mut Rng, errors: f64) -> History {
 }
 
 fn spoil(read: &mut Vec<(Key, i64)>, rng: &mut Rng) {
-    let (at, last) = (rng.below(read.len() as u64) as usize, read.len() - 1);
+    let at = rng.below(read.len() as u64) as usize;
+    let last = read.len() - 1;
     match rng.below(5) {
         0 => read[at].1 += 1,
         1 => read[at].1 = NO_BALANCE,
@@ -53,7 +57,8 @@ fn spoil(read: &mut Vec<(Key, i64)>, rng: &mut Rng) {
 }
 
 fn verdict(history: &History) -> Verdict {
-    let (mut accounts, mut reads) = (Vec::new(), Vec::new());
+    let mut accounts = Vec::new();
+    let mut reads = Vec::new();
     for op in history.ops() {
         match (op.call, op.outcome) {
             (Call::Transfer { from, to, .. }, _) => accounts.extend([*from, *to]),

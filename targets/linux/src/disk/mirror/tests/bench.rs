@@ -38,7 +38,8 @@ impl Operation {
             Operation::Make(name, kind) => kernel::make_node(&top.join(name), kind, 0),
             Operation::Write(name, offset, text, times) => {
                 let file = open(name)?;
-                let (start, data) = (offset.unwrap_or(file.metadata()?.len()), text.repeat(times));
+                let start = offset.unwrap_or(file.metadata()?.len());
+                let data = text.repeat(times);
                 // Page by page, because newer kernels would choose larger units by the free memory.
                 let (head, tail) = data.as_bytes().split_at(data.len().min(4096 - start as usize % 4096));
                 let mut pages = tail.chunks(4096).zip((start + head.len() as u64..).step_by(4096));
@@ -66,7 +67,8 @@ impl Operation {
         let place = |name| {
             let path = top.join(name);
             let handle = File::open(path.parent().unwrap())?;
-            let (directory, name) = (id_of(&handle.metadata()?), path.file_name().unwrap().to_owned());
+            let directory = id_of(&handle.metadata()?);
+            let name = path.file_name().unwrap().to_owned();
             io::Result::Ok(Place {
                 directory,
                 name,
@@ -112,7 +114,9 @@ impl Bench {
         let top = TempDir::new().unwrap();
         let data = top.path().join("data");
         fs::create_dir(&data).unwrap();
-        before.iter().for_each(|operation| operation.execute(&data).unwrap());
+        for operation in before.iter() {
+            operation.execute(&data).unwrap();
+        }
 
         let mut mirror = Mirror::new(&data).unwrap();
         mirror.set_model(model).unwrap();
@@ -137,7 +141,9 @@ impl Bench {
     }
 
     pub fn run(&mut self, operations: &[Operation]) {
-        operations.iter().for_each(|operation| assert!(self.attempt(*operation), "{operation:?}"));
+        for operation in operations.iter() {
+            assert!(self.attempt(*operation), "{operation:?}");
+        }
     }
 
     pub fn id(&self, name: &str) -> FileId {

@@ -1,7 +1,8 @@
 //! Compares random sequences of changes, syncs and power cuts with real ext4.
 //!
-//! ext4 may write data back and commit its journal at any time. Here it does neither by itself, and both on command as far
-//! as the model has. So if both have the same files after a power cut, the model has left a state that ext4 can leave.
+//! ext4 may write data back and commit its journal at any time. Here it does neither by itself, and both on
+//! command as far as the model has. So if both have the same files after a power cut, the model has left a
+//! state that ext4 can leave.
 
 #![expect(unsafe_code, reason = "unshare(2), ioctl(2), syncfs(2), sync_file_range(2)")]
 
@@ -48,7 +49,8 @@ fn draw_step(rng: &mut Rng) -> Step {
         1 => 4096 * rng.below(4),
         _ => rng.below(14_000),
     });
-    let (letter, length) = (*rng.pick(&["t", "u", "v", "w", "x", "y", "z"]).unwrap(), length.max(1));
+    let letter = *rng.pick(&["t", "u", "v", "w", "x", "y", "z"]).unwrap();
+    let length = length.max(1);
 
     Step::Change(match rng.below(40) {
         0..5 => Make(file, libc::S_IFREG),
@@ -73,7 +75,8 @@ fn draw_step(rng: &mut Rng) -> Step {
 /// Describes each file below `top` by its number of names and its runs of equal bytes.
 fn files(top: &Path) -> BTreeMap<Name, String> {
     let describe = |name: Name| {
-        let (links, data) = (top.join(name).metadata().ok()?.nlink(), fs::read(top.join(name)));
+        let links = top.join(name).metadata().ok()?.nlink();
+        let data = fs::read(top.join(name));
         let Ok(data) = data else { return Some((name, "directory".to_owned())) };
         let runs = data.chunk_by(u8::eq).map(|run| (char::from(run[0]), run.len()));
         Some((name, format!("{links} {:?}", Vec::from_iter(runs))))
@@ -84,7 +87,10 @@ fn files(top: &Path) -> BTreeMap<Name, String> {
 impl Bench {
     fn begin(&mut self, name: Option<Name>, is_data_only: bool) -> Option<super::super::PendingSync> {
         let exists = name.is_none_or(|name| self.data.join(name).exists());
-        exists.then(|| self.mirror.begin_sync(name.map(|name| self.id(name)), is_data_only).unwrap())
+        if !exists {
+            return None;
+        }
+        Some(self.mirror.begin_sync(name.map(|name| self.id(name)), is_data_only).unwrap())
     }
 
     /// Takes a step, in which a sync takes no time. Returns whether it was possible.
@@ -100,8 +106,8 @@ impl Bench {
         true
     }
 
-    /// Returns whether a write begins behind the end of a file with an incomplete page. ext4 can write that page with the next
-    /// commit then, which the model does not.
+    /// Returns whether a write begins behind the end of a file with an incomplete page. ext4 can write that
+    /// page with the next commit then, which the model does not.
     fn skips_part_of_page(&self, step: Step) -> bool {
         let Step::Change(Write(name, Some(offset), ..)) = step else { return false };
         self.data.join(name).metadata().is_ok_and(|file| offset > file.len() && file.len() % 4096 != 0)
@@ -143,7 +149,8 @@ impl Ext4 {
         );
     }
 
-    /// `auto_da_alloc` would begin write-backs that race with the power cut. `ext4_tests` covers what it promises.
+    /// `auto_da_alloc` would begin write-backs that race with the power cut. `ext4_tests` covers what it
+    /// promises.
     fn mount(&self) {
         self.shell("mount -t ext4 -o loop,commit=600,noatime,noauto_da_alloc image mounted");
     }
@@ -151,7 +158,9 @@ impl Ext4 {
     fn reset(&self) {
         let _missing = fs::remove_dir_all(&self.top);
         fs::create_dir(&self.top).unwrap();
-        BEFORE.iter().for_each(|operation| operation.execute(&self.top).unwrap());
+        for operation in BEFORE.iter() {
+            operation.execute(&self.top).unwrap();
+        }
     }
 
     fn open(&self, name: Name) -> File {
@@ -192,7 +201,8 @@ impl Ext4 {
 
     /// Takes the steps on the model, which gets them through `bug`, and then here.
     fn follow(&self, bench: &mut Bench, steps: &[Step], bug: fn(Step) -> Step) {
-        let (mut taken, mut committed) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut committed = 0;
         for step in steps.iter().copied() {
             if !bench.skips_part_of_page(step) && bench.take(bug(step)) {
                 let state = bench.mirror.volume.state();
@@ -209,7 +219,9 @@ impl Ext4 {
 
         for (index, (step, clean)) in taken.into_iter().enumerate() {
             self.take(step);
-            clean.into_iter().for_each(|(name, _)| self.write_back(name));
+            for (name, _) in clean {
+                self.write_back(name);
+            }
             // At once, because a later commit could take later data with it.
             if index < committed {
                 self.open("").sync_all().unwrap();
@@ -219,7 +231,8 @@ impl Ext4 {
 
     /// Returns how many of the power cuts have lost something, or the first difference.
     fn compare(&self, steps: &[Step], bug: fn(Step) -> Step) -> Result<u64, String> {
-        let (mut bench, mut losses) = (Bench::new(DiskModel::Ext4, &BEFORE), 0);
+        let mut bench = Bench::new(DiskModel::Ext4, &BEFORE);
+        let mut losses = 0;
         self.reset();
         for steps in steps.split(|step| matches!(step, Step::PowerCut)).filter(|steps| !steps.is_empty()) {
             self.follow(&mut bench, steps, bug);
@@ -227,7 +240,8 @@ impl Ext4 {
             bench.take(Step::PowerCut);
             self.take(Step::PowerCut);
 
-            let (model, real) = (files(&bench.data), files(&self.top));
+            let model = files(&bench.data);
+            let real = files(&self.top);
             if model != real {
                 return Err(format!("model: {model:?}\next4:  {real:?}"));
             }
@@ -270,9 +284,11 @@ fn soak_random_steps_leave_what_real_ext4_can_leave() {
 #[test]
 fn a_sync_that_takes_time_leaves_what_it_would_have_left_at_its_beginning() {
     for seed in 0..tiers::scaled(20, 2_000) {
-        let (model, mut rng) = ([DiskModel::Ext4, DiskModel::Posix][seed as usize % 2], Rng::new(!seed));
-        let (mut quick, mut slow, mut pending) =
-            (Bench::new(model, &BEFORE), Bench::new(model, &BEFORE), Vec::new());
+        let model = [DiskModel::Ext4, DiskModel::Posix][seed as usize % 2];
+        let mut rng = Rng::new(!seed);
+        let mut quick = Bench::new(model, &BEFORE);
+        let mut slow = Bench::new(model, &BEFORE);
+        let mut pending = Vec::new();
 
         for step in draw_steps(seed) {
             while !pending.is_empty() && (matches!(step, Step::PowerCut) || rng.coin(0.2)) {
@@ -290,8 +306,10 @@ fn a_sync_that_takes_time_leaves_what_it_would_have_left_at_its_beginning() {
                 "seed {seed}"
             );
             for (name, number) in slow.numbers() {
-                let (data, volume) = (fs::read(quick.data.join(name)).unwrap(), &slow.mirror.volume);
-                let (offset, length) = (rng.below(9000) as usize, rng.below(30_000) as usize);
+                let data = fs::read(quick.data.join(name)).unwrap();
+                let volume = &slow.mirror.volume;
+                let offset = rng.below(9000) as usize;
+                let length = rng.below(30_000) as usize;
                 let part = &data[data.len().min(offset)..data.len().min(offset + length)];
                 assert!(data == fs::read(slow.data.join(name)).unwrap(), "seed {seed}: {name}");
                 assert!(volume.read(number, offset as u64, length).unwrap() == part, "seed {seed}: {name}");

@@ -57,7 +57,9 @@ fn overlapping_syncs_finish_in_any_order_or_not_at_all() {
         assert_eq!(bench.after_cut("a").unwrap(), expected, "{order:?}");
 
         bench.run(&[append("a", "4")]);
-        syncs.into_iter().flatten().for_each(|sync| bench.mirror.finish_sync(sync).unwrap());
+        for sync in syncs.into_iter().flatten() {
+            bench.mirror.finish_sync(sync).unwrap();
+        }
         assert_eq!(bench.after_cut("a").unwrap(), expected, "a sync from before a power cut has no effect");
     }
 }
@@ -112,7 +114,8 @@ fn a_power_cut_keeps_attributes() {
     ] {
         let mut bench =
             Bench::new(Ext4, &[&FILES[..], &[Link("a", "d/link"), Make("empty", S_IFDIR)]].concat());
-        let (path, key) = (bench.data.join(name), "user.key".as_ref());
+        let path = bench.data.join(name);
+        let key = "user.key".as_ref();
         bench.run(&[append("a", "lost")]);
         // Not every file system for temporary files has extended attributes.
         let value = kernel::set_attribute(&path, key, b"value", 0).ok().map(|()| b"value".to_vec());
@@ -122,7 +125,8 @@ fn a_power_cut_keeps_attributes() {
 
         bench.run(unsynced);
         bench.mirror.cut_power(None).unwrap();
-        let (found, number) = (path.metadata().unwrap(), bench.mirror.number(bench.id(name)));
+        let found = path.metadata().unwrap();
+        let number = bench.mirror.number(bench.id(name));
         assert_eq!((found.mode() & 0o777, found.mtime(), number), (0o741, 77, before), "{unsynced:?}");
         assert_eq!(kernel::attribute(&path, key).ok(), value, "{unsynced:?}");
     }

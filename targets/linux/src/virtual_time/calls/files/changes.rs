@@ -85,7 +85,8 @@ impl Call<'_> {
         file: &Descriptor,
         act: impl FnOnce(&mut Mirror) -> io::Result<()>,
     ) -> Result<(), i32> {
-        let (host, tracee) = (self.machine.host, self.tracee.0);
+        let host = self.machine.host;
+        let tracee = self.tracee.0;
         let is_layer = || {
             let about = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.file.as_raw_fd())).ok()?;
             let id = about.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim();
@@ -113,10 +114,14 @@ impl Call<'_> {
 }
 
 impl FileWrite<'_> {
-    /// Returns whether only the data is synced, if the write includes a sync. `flags` are those of the descriptor.
+    /// Returns whether only the data is synced, if the write includes a sync. `flags` are those of the
+    /// descriptor.
     pub fn sync(&self, flags: i32) -> Option<bool> {
         let is_synced = flags & libc::O_DSYNC != 0 || self.options & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
-        is_synced.then_some(flags & libc::O_SYNC != libc::O_SYNC && self.options & libc::RWF_SYNC == 0)
+        if !is_synced {
+            return None;
+        }
+        Some(flags & libc::O_SYNC != libc::O_SYNC && self.options & libc::RWF_SYNC == 0)
     }
 
     /// Lets `execute` write the bytes, and returns their number.
@@ -132,7 +137,8 @@ impl FileWrite<'_> {
         let offset = if is_appended { Some(metadata.len()) } else { self.offset };
         let offset = offset.or_else(|| file.stream_position().ok()).unwrap_or(0);
 
-        let (range, is_direct) = (offset..offset.saturating_add(self.length), flags & libc::O_DIRECT != 0);
+        let range = offset..offset.saturating_add(self.length);
+        let is_direct = flags & libc::O_DIRECT != 0;
         call.change(Change::Write { file: metadata, path: path_of(file), range, is_direct }, execute)
     }
 }
@@ -165,7 +171,8 @@ pub(in super::super) fn write(call: &mut Call<'_>, write: &FileWrite<'_>) -> Out
 
 /// Handles any call that writes. One that includes a sync has its effect when the disk has had its time.
 pub(in super::super) fn copy(call: &mut Call<'_>, write: &FileWrite<'_>) -> Outcome {
-    let (file, flags) = (write.file.id, write.file.flags());
+    let file = write.file.id;
+    let flags = write.file.flags();
     let sync = write.sync(flags);
     if sync.is_some() && call.waited.is_none() {
         let time = syncs::duration(call, Some(file));
@@ -204,7 +211,8 @@ pub fn fallocate(call: &mut Call<'_>, number: i32, mode: i32, offset: u64, lengt
     let is_known = mode & !(ZEROING | libc::FALLOC_FL_KEEP_SIZE) == 0;
     require(is_known || call.shared.files.disk_of(descriptor.id).is_none(), libc::EOPNOTSUPP)?;
 
-    let (range, extends) = (offset..offset.saturating_add(length), mode & libc::FALLOC_FL_KEEP_SIZE == 0);
+    let range = offset..offset.saturating_add(length);
+    let extends = mode & libc::FALLOC_FL_KEEP_SIZE == 0;
     let file = descriptor.file.metadata().ok().filter(|_| descriptor.kind == Kind::File);
     call.make(file.map(|file| Change::Allocate { file, range, zeroes: mode & ZEROING != 0, extends }))
 }

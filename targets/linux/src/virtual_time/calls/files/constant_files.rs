@@ -1,4 +1,5 @@
-//! The files in `/proc` and `/sys` that describe this machine or count its work. A program that opens one gets those of its sandbox.
+//! The files in `/proc` and `/sys` that describe this machine or count its work. A program that opens one
+//! gets those of its sandbox.
 
 use crate::virtual_time::calls::system::{RELEASE, VERSION};
 use crate::virtual_time::calls::time::TICK;
@@ -65,8 +66,11 @@ pub fn open(call: &mut Call<'_>, directory: i32, path: &Path, flags: i32) -> Opt
     {
         return hosts_in_new_order(call, path).map(|text| provide(call, &text, flags));
     }
-    let base = (path.is_relative() && directory != libc::AT_FDCWD)
-        .then(|| format!("/proc/{}/fd/{directory}", call.tracee.0));
+    let base = if path.is_relative() && directory != libc::AT_FDCWD {
+        Some(format!("/proc/{}/fd/{directory}", call.tracee.0))
+    } else {
+        None
+    };
     let path = base.and_then(|base| std::fs::read_link(base).ok()).unwrap_or_default().join(path);
     let path = path.to_str().filter(|path| path.starts_with("/proc/") || path.starts_with("/sys/"))?;
 
@@ -86,13 +90,17 @@ pub fn open(call: &mut Call<'_>, directory: i32, path: &Path, flags: i32) -> Opt
     Some(text.ok_or(libc::ENOENT).and_then(|text| provide(call, &(text + "\n"), flags)))
 }
 
-/// Returns the names of a container with the replicas in another order, as the name server of an engine gives them; `None` without any.
+/// Returns the names of a container with the replicas in another order, as the name server of an engine gives
+/// them; `None` without any.
 fn hosts_in_new_order(call: &mut Call<'_>, path: &Path) -> Option<String> {
     let text = std::fs::read_to_string(super::paths::path_of(&call.find(libc::AT_FDCWD, path)?)).ok()?;
     let (mut replicas, others): (Vec<&str>, Vec<&str>) =
         text.lines().partition(|line| line.ends_with(crate::virtual_time::containers::REPLICA));
     call.shared.names_rng.shuffle(&mut replicas);
-    (!replicas.is_empty()).then(|| [others, replicas].concat().join("\n") + "\n")
+    if replicas.is_empty() {
+        return None;
+    }
+    Some([others, replicas].concat().join("\n") + "\n")
 }
 
 fn provide(call: &mut Call<'_>, text: &str, flags: i32) -> Outcome {
@@ -105,8 +113,9 @@ fn provide(call: &mut Call<'_>, text: &str, flags: i32) -> Outcome {
 }
 
 fn of_machine(call: &mut Call<'_>, path: &str) -> Option<String> {
-    let (processors, uptime) = (call.machine.profile.processors, call.scheduler.shown);
-    let each = |line: &dyn Fn(u32) -> String| Vec::from_iter((0..processors).map(line)).join("\n");
+    let processors = call.machine.profile.processors;
+    let uptime = call.scheduler.shown;
+    let each = |line: &dyn Fn(u32) -> String| (0..processors).map(line).collect::<Vec<_>>().join("\n");
     Some(match path {
         "proc/cpuinfo" => each(&|number| {
             format!(
@@ -114,7 +123,8 @@ fn of_machine(call: &mut Call<'_>, path: &str) -> Option<String> {
             )
         }),
         "proc/stat" => {
-            let (idle, booted) = (" 0".repeat(10), call.scheduler.clocks.wall_offset / SECOND);
+            let idle = " 0".repeat(10);
+            let booted = call.scheduler.clocks.wall_offset / SECOND;
             format!("cpu {idle}\n{}\nbtime {booted}", each(&|number| format!("cpu{number}{idle}")))
         }
         "proc/uptime" => format!("{}.{:02} 0.00", uptime / SECOND, uptime % SECOND / TICK),
@@ -150,7 +160,8 @@ fn uuid(bits: u128) -> String {
     [0..8, 8..12, 12..16, 16..20, 20..32].map(|range| &digits[range]).join("-")
 }
 
-/// Returns a file of the process or thread with this name in `/proc`. Ids, names and signals are true, and sizes constant.
+/// Returns a file of the process or thread with this name in `/proc`. Ids, names and signals are true, and
+/// sizes constant.
 fn of_process(call: &mut Call<'_>, process: &str, name: &str) -> Option<String> {
     let own = if process == "self" { call.scheduler.process(call.thread.leader).id } else { call.thread.id };
     let id = process.parse().unwrap_or(own);
@@ -166,7 +177,7 @@ fn of_process(call: &mut Call<'_>, process: &str, name: &str) -> Option<String> 
     *kept = kept.take().or_else(|| real("stat"));
     let stat = text(kept.as_ref()?)?;
     let (head, fields) =
-        stat.rsplit_once(") ").map(|(head, rest)| (head, Vec::from_iter(rest.split(' '))))?;
+        stat.rsplit_once(") ").map(|(head, rest)| (head, rest.split(' ').collect::<Vec<_>>()))?;
     let state = match call.scheduler.threads.iter().find(|thread| thread.id == id) {
         _ if fields[0] == "Z" => "Z (zombie)",
         _ if id == call.thread.id => "R (running)",
@@ -176,8 +187,9 @@ fn of_process(call: &mut Call<'_>, process: &str, name: &str) -> Option<String> 
 
     Some(match name {
         "stat" => {
-            let (lineage, threads, zeros) =
-                (fields.get(1..4)?.join(" "), fields.get(17)?, |count| " 0".repeat(count));
+            let lineage = fields.get(1..4)?.join(" ");
+            let threads = fields.get(17)?;
+            let zeros = |count| " 0".repeat(count);
             format!(
                 "{head}) {} {lineage} 0 -1{} 20 0 {threads} 0 0 4096000 1000{} 17{}",
                 &state[..1],

@@ -1,4 +1,5 @@
-//! The calls that list directories. On ext4 the order depends on a secret of the file system, and here on the seed.
+//! The calls that list directories. On ext4 the order depends on a secret of the file system, and here on the
+//! seed.
 //!
 //! As there, the position of an entry is a hash of its name, so it stays valid while others come and go.
 #![expect(unsafe_code, reason = "getdents64(2)")]
@@ -36,17 +37,22 @@ fn list(call: &mut Call<'_>, number: i32, buffer: u64, room: u32, convert: fn(&m
         return Ok(Step::Return(0));
     }
 
-    let (appearances, mut entries) = (&mut call.shared.files.appearances, read_all(file).map_err(number_of)?);
-    let mut placed = Vec::from_iter(entries.iter_mut().map(|entry| match name(entry) {
-        b"." => (0, entry),
-        b".." => (1, entry),
-        other => (2 + appearances.hash(other) % (END - 2), entry),
-    }));
+    let appearances = &mut call.shared.files.appearances;
+    let mut entries = read_all(file).map_err(number_of)?;
+    let mut placed: Vec<_> = entries
+        .iter_mut()
+        .map(|entry| match name(entry) {
+            b"." => (0, entry),
+            b".." => (1, entry),
+            other => (2 + appearances.hash(other) % (END - 2), entry),
+        })
+        .collect();
     placed.retain(|(own, _)| *own >= position);
     placed.sort_unstable_by(|one, other| one.0.cmp(&other.0).then_with(|| name(one.1).cmp(name(other.1))));
 
     // Entries with one position must be returned together.
-    let (mut bytes, mut groups) = (Vec::new(), placed.chunk_by_mut(|one, other| one.0 == other.0).peekable());
+    let mut bytes = Vec::new();
+    let mut groups = placed.chunk_by_mut(|one, other| one.0 == other.0).peekable();
     let size = |group: &[(u64, &mut Vec<u8>)]| group.iter().map(|(_, entry)| entry.len()).sum::<usize>();
     while let Some(group) = groups.next_if(|group| bytes.len() + size(group) <= room as usize) {
         position = groups.peek().map_or(END, |next| next[0].0);

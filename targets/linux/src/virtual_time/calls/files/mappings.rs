@@ -1,4 +1,5 @@
-//! The calls that map files: code, which gets breakpoints, and data, which a program can then change without a call.
+//! The calls that map files: code, which gets breakpoints, and data, which a program can then change without
+//! a call.
 
 use super::paths::path_of;
 use crate::virtual_time::calls::{Call, Outcome, Step};
@@ -18,7 +19,8 @@ pub fn mmap(
     if flags & libc::MAP_ANONYMOUS != 0 || !is_shared && access & libc::PROT_EXEC == 0 {
         return Ok(Step::Execute);
     }
-    let (descriptor, address) = (call.descriptor(number)?, call.execute()?);
+    let descriptor = call.descriptor(number)?;
+    let address = call.execute()?;
     if is_shared {
         call.in_layer(&descriptor, |disk| disk.release_mapped(descriptor.id))?;
         call.note_access(&descriptor);
@@ -31,7 +33,9 @@ pub fn mmap(
 
     if !is_shared {
         instructions::prepare(call.tracee, address..address + length, offset, &descriptor.file);
-        call.scheduler.process(call.thread.leader).program.iter_mut().for_each(|it| it.has_new_code = true);
+        for it in call.scheduler.process(call.thread.leader).program.iter_mut() {
+            it.has_new_code = true;
+        }
     } else if let Some((_, disk)) = call.shared.files.disk_of(descriptor.id) {
         if access & libc::PROT_WRITE == 0 {
             call.machine.protected.insert((address, descriptor.id), address + length);
@@ -42,7 +46,8 @@ pub fn mmap(
     Ok(Step::Execute)
 }
 
-/// Handles a call that makes memory writable. It may be that of another process, or no longer mapped, which only costs time.
+/// Handles a call that makes memory writable. It may be that of another process, or no longer mapped, which
+/// only costs time.
 pub fn mprotect(call: &mut Call<'_>, address: u64, length: u64) -> Outcome {
     let before_end = call.machine.protected.range(..(address.saturating_add(length), (0, 0)));
     for key in Vec::from_iter(before_end.filter(|(_, end)| **end > address).map(|(key, _)| *key)) {

@@ -1,4 +1,5 @@
-//! The calls on files. The files are the kernel's; the handlers record what changes, and hide what differs between runs.
+//! The calls on files. The files are the kernel's; the handlers record what changes, and hide what differs
+//! between runs.
 
 pub mod attributes;
 pub mod changes;

@@ -1,4 +1,5 @@
-//! Lets both ends open a named pipe. Each would wait in the kernel for the other, but only one thread runs at a time.
+//! Lets both ends open a named pipe. Each would wait in the kernel for the other, but only one thread runs at
+//! a time.
 #![expect(unsafe_code, reason = "tee(2)")]
 
 use super::paths::path_of;
@@ -58,7 +59,8 @@ pub fn open(call: &mut Call<'_>, handle: &File, (directory, path): (i32, u64), f
 
 fn has_had_writer(reader: &File) -> io::Result<bool> {
     let (_other_end, sink) = io::pipe()?;
-    // SAFETY: no memory is involved. The call takes nothing, and returns 0 only for an empty pipe without writers.
+    // SAFETY: no memory is involved. The call takes nothing, and returns 0 only for an empty pipe without
+    // writers.
     let copied = unsafe { libc::tee(reader.as_raw_fd(), sink.as_raw_fd(), 1, libc::SPLICE_F_NONBLOCK) };
     Ok(copied != 0 || streams::events(reader, 0) != 0)
 }

@@ -54,7 +54,11 @@ fn open_path(call: &mut Call<'_>, directory: i32, (address, path): (u64, PathBuf
         }
         Some(_) if is_nameless => return create_nameless(call),
         Some((file, _)) => {
-            (file.is_file() && flags & libc::O_TRUNC != 0).then_some(Change::Resize { file, length: 0 })
+            if file.is_file() && flags & libc::O_TRUNC != 0 {
+                Some(Change::Resize { file, length: 0 })
+            } else {
+                None
+            }
         }
         None if flags & libc::O_CREAT == 0 => None,
         None => place_of_new(call, directory, path).map(Change::Create),

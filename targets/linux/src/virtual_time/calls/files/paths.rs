@@ -68,8 +68,10 @@ impl Call<'_> {
 
     /// Returns the entry of a directory that has a path. Only the directory must exist.
     pub(super) fn place(&mut self, directory: i32, path: &Path) -> Option<Place> {
-        let (handle, name) = (self.find(directory, path.parent()?)?, path.file_name()?.to_owned());
-        let (directory, path) = (id_of(&handle.metadata().ok()?), path_of(&handle).join(&name));
+        let handle = self.find(directory, path.parent()?)?;
+        let name = path.file_name()?.to_owned();
+        let directory = id_of(&handle.metadata().ok()?);
+        let path = path_of(&handle).join(&name);
         Some(Place { directory, name, before: fs::symlink_metadata(&path).ok(), path, _handle: handle })
     }
 
@@ -83,7 +85,8 @@ fn open_without_links(base: &File, path: &Path) -> io::Result<File> {
     // The flags, the mode and the way to resolve.
     let how = [(libc::O_PATH | libc::O_CLOEXEC) as u64, 0, libc::RESOLVE_NO_SYMLINKS];
 
-    // SAFETY: the text ends with a null, `how` has the layout of `open_how`, and nothing else owns a new descriptor.
+    // SAFETY: the text ends with a null, `how` has the layout of `open_how`, and nothing else owns a new
+    // descriptor.
     unsafe {
         match libc::syscall(libc::SYS_openat2, base.as_raw_fd(), path.as_ptr(), &how, size_of_val(&how)) {
             ..0 => Err(io::Error::last_os_error()),

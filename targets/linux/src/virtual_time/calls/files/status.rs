@@ -6,10 +6,11 @@ use crate::virtual_time::calls::{Call, Outcome, Step};
 use crate::virtual_time::schedule::clock::SECOND;
 use crate::virtual_time::storage::{Sighting, Stamp, nanoseconds};
 
-/// The fields of `statfs` after the type: 256 GiB in blocks of 4 KiB, of which half are free; as many of 16 million files; no id;
-/// the longest name; and the size of a fragment.
+/// The fields of `statfs` after the type: 256 GiB in blocks of 4 KiB, of which half are free; as many of 16
+/// million files; no id; the longest name; and the size of a fragment.
 const SPACE: [u64; 9] = [4096, 1 << 26, 1 << 25, 1 << 25, 1 << 24, 1 << 23, 0, 255, 4096];
-/// The file systems that are the same on each machine: those of `/proc`, `/sys`, `/dev/shm`, terminals, pipes and sockets.
+/// The file systems that are the same on each machine: those of `/proc`, `/sys`, `/dev/shm`, terminals, pipes
+/// and sockets.
 const USUAL_TYPES: [u64; 6] = [0x9fa0, 0x6265_6572, 0x0102_1994, 0x1cd1, 0x5049_5045, 0x534f_434b];
 const EXT4: u64 = 0xef53;
 /// The first of two fields in a word.
@@ -18,7 +19,8 @@ const LOW: u64 = 0xffff_ffff;
 const TIMES_OF_STAT: [Stamp; 3] = [Stamp::Accessed, Stamp::Modified, Stamp::Changed];
 const TIMES_OF_STATX: [Stamp; 4] = [Stamp::Accessed, Stamp::Born, Stamp::Changed, Stamp::Modified];
 
-/// Also handles `fstatfs`. Servers derive their limits from the free space, which anything on this machine can change.
+/// Also handles `fstatfs`. Servers derive their limits from the free space, which anything on this machine
+/// can change.
 pub fn statfs(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
     call.execute()?;
     let [kind] = call.words(result)?;
@@ -69,7 +71,8 @@ pub fn statx(
     call.write_words(result, words).map(|()| Step::Execute)
 }
 
-/// Replaces the times of a file, each of which has seconds and nanoseconds. Returns the numbers that it shows.
+/// Replaces the times of a file, each of which has seconds and nanoseconds. Returns the numbers that it
+/// shows.
 fn disguise(call: &mut Call<'_>, file: FileId, mode: u32, stamps: &[Stamp], times: &mut [u64]) -> FileId {
     let is_regular = mode & libc::S_IFMT == libc::S_IFREG;
     let seen = Sighting { file, is_regular, host: call.machine.host, now: call.file_time() };

@@ -1,5 +1,5 @@
-//! The calls that make data durable. Each covers what was written before it, has its effect when its virtual time is over, and
-//! never reaches the real disk.
+//! The calls that make data durable. Each covers what was written before it, has its effect when its virtual
+//! time is over, and never reaches the real disk.
 
 use crate::disk::internal::{FileId, PendingSync};
 use crate::virtual_time::calls::{Call, Outcome, Step, require};

@@ -40,7 +40,8 @@ pub fn encode(address: SocketAddr, is_ipv6: bool) -> Vec<u8> {
     [&(family as u16).to_ne_bytes()[..], &address.port().to_be_bytes(), &rest].concat()
 }
 
-/// Writes as much of a value as fits at `address`, unless that is null. The room is at `length`, which gets the whole length.
+/// Writes as much of a value as fits at `address`, unless that is null. The room is at `length`, which gets
+/// the whole length.
 pub fn write(tracee: Tracee, value: &[u8], address: u64, length: u64) -> Result<(), i32> {
     if address == 0 {
         return Ok(());

@@ -1,4 +1,5 @@
-//! The calls that send and receive several messages. Each message is handled as by a call of its own that does not wait.
+//! The calls that send and receive several messages. Each message is handled as by a call of its own that
+//! does not wait.
 
 use crate::virtual_time::calls::transfer::{MAX_BUFFERS, Transfer};
 use crate::virtual_time::calls::{Call, Outcome, Step, reads, result_of, writes};
@@ -16,7 +17,8 @@ pub fn sendmmsg(call: &mut Call<'_>, number: i32, messages: u64, count: u32, fla
     repeat(call, number, messages, count, flags, (libc::SYS_sendmsg, writes::sendmsg, POLLOUT))
 }
 
-/// Linux looks at the time limit only after a message, so a call with one returns what has arrived with its first.
+/// Linux looks at the time limit only after a message, so a call with one returns what has arrived with its
+/// first.
 pub fn recvmmsg(
     call: &mut Call<'_>,
     number: i32,
@@ -38,7 +40,9 @@ fn repeat(
     (single, handler, event): Single,
 ) -> Outcome {
     let end = Transfer::new(call, number, Vec::new())?.on_socket(flags, [0, 0])?;
-    let (mut done, waited, flags) = (call.done(), call.waited.take(), flags & !MSG_WAITFORONE | MSG_DONTWAIT);
+    let mut done = call.done();
+    let waited = call.waited.take();
+    let flags = flags & !MSG_WAITFORONE | MSG_DONTWAIT;
 
     while (done as u64) < MAX_BUFFERS.min(count.into()) {
         // Only the first message counts for crash points.

@@ -18,11 +18,14 @@ const LONGEST: u64 = 128 << 10;
 /// The index of the loopback device, which has all addresses of a machine.
 const DEVICE: [u8; 4] = 1i32.to_ne_bytes();
 
-/// Returns the messages that the options of a socket request, in the order of Linux. `arrived` is a time of day.
+/// Returns the messages that the options of a socket request, in the order of Linux. `arrived` is a time of
+/// day.
 pub fn requested(socket: &Socket, datagram: &Datagram, arrived: u64) -> Vec<Message> {
     let mut messages = Vec::new();
     let mut offer = |level, option, kind, parts: &[&[u8]]| {
-        messages.extend((socket.option(level, option) != 0).then(|| (level, kind, parts.concat())));
+        if socket.option(level, option) != 0 {
+            messages.push((level, kind, parts.concat()));
+        }
     };
     for (name, unit) in [(libc::SO_TIMESTAMP, 1_000), (libc::SO_TIMESTAMPNS, 1)] {
         offer(
@@ -58,14 +61,17 @@ pub fn requested(socket: &Socket, datagram: &Datagram, arrived: u64) -> Vec<Mess
     messages
 }
 
-/// Writes as much of the messages as fits into the buffer of the `msghdr` at `header`. Returns `MSG_CTRUNC` or 0.
+/// Writes as much of the messages as fits into the buffer of the `msghdr` at `header`. Returns `MSG_CTRUNC`
+/// or 0.
 pub fn write(
     call: &Call<'_>,
     header: u64,
     [address, room]: [u64; 2],
     messages: &[Message],
 ) -> Result<i32, i32> {
-    let (mut bytes, mut flags, room) = (Vec::new(), 0, if address == 0 { 0 } else { room as usize });
+    let mut bytes = Vec::new();
+    let mut flags = 0;
+    let room = if address == 0 { 0 } else { room as usize };
     for (level, kind, data) in messages {
         let length = (HEADER + data.len()).min(room - bytes.len());
         if length < HEADER + data.len() {
@@ -95,7 +101,8 @@ pub fn read(call: &Call<'_>, [address, length]: [u64; 2]) -> Result<Envelope, i3
         call.tracee.bytes(address, length as usize).ok_or(libc::EFAULT)?
     };
 
-    let (mut envelope, mut rest) = (Envelope::default(), &bytes[..]);
+    let mut envelope = Envelope::default();
+    let mut rest = &bytes[..];
     while rest.len() >= HEADER {
         let length = usize::from_ne_bytes(field(rest, 0)?);
         let data = rest.get(HEADER..length).ok_or(EINVAL)?;

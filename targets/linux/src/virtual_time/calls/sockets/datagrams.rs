@@ -1,4 +1,5 @@
-//! Sends and receives datagrams. The channel of their socket has only a token for each, which makes it readable.
+//! Sends and receives datagrams. The channel of their socket has only a token for each, which makes it
+//! readable.
 
 use super::addresses;
 use super::control::{self, Message};
@@ -12,7 +13,8 @@ const FLAGS: u64 = 48;
 
 pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
     call.fail_with_error(id, transfer)?;
-    let (is_peek, now) = (transfer.has(libc::MSG_PEEK), call.shared.network.now);
+    let is_peek = transfer.has(libc::MSG_PEEK);
+    let now = call.shared.network.now;
     let socket = call.shared.network.existing(id)?;
     let Role::Datagrams(queue) = &mut socket.role else { return Ok(Step::Execute) };
     let Some(datagram) = (if is_peek { queue.front().cloned() } else { queue.pop_front() }) else {
@@ -29,7 +31,8 @@ pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcom
     let messages = control::requested(socket, &datagram, arrived);
     let is_ipv6 = socket.is_ipv6;
     let sender = addresses::encode(call.shared.network.as_fixed(datagram.from), is_ipv6);
-    let (whole, length) = (datagram.bytes.len(), datagram.bytes.len().min(transfer.length()));
+    let whole = datagram.bytes.len();
+    let length = datagram.bytes.len().min(transfer.length());
 
     transfer.scatter(call, 0, &datagram.bytes[..length])?;
     describe(call, transfer, &sender, &messages, if length < whole { libc::MSG_TRUNC } else { 0 })?;
@@ -57,8 +60,8 @@ pub fn send(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
     }
     let [name, length] = transfer.name;
     let to = (name != 0).then(|| call.address_for(id, name, length)).transpose()?;
-    let (envelope, bytes) =
-        (Envelope { to, ..control::read(call, transfer.control)? }, transfer.gather(call, 0)?);
+    let envelope = Envelope { to, ..control::read(call, transfer.control)? };
+    let bytes = transfer.gather(call, 0)?;
     let datagram = call.shared.network.datagram(id, &envelope, bytes)?;
 
     call.fail_with_error(id, transfer)?;

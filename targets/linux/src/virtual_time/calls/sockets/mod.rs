@@ -1,4 +1,5 @@
-//! The calls that create sockets and connections. TCP and UDP are those of the world, and all others the kernel's.
+//! The calls that create sockets and connections. TCP and UDP are those of the world, and all others the
+//! kernel's.
 
 mod addresses;
 pub mod batches;
@@ -75,7 +76,8 @@ impl Call<'_> {
         self.fitting(id, addresses::read(self.tracee, address, length)?.ok_or(libc::EAFNOSUPPORT)?)
     }
 
-    /// Returns an address in its own form if it is mapped from IPv4, and fails if a socket takes none of its family.
+    /// Returns an address in its own form if it is mapped from IPv4, and fails if a socket takes none of its
+    /// family.
     fn fitting(&mut self, id: SocketId, address: SocketAddr) -> Result<SocketAddr, i32> {
         let socket = self.shared.network.existing(id)?;
         require(socket.is_ipv6 || address.is_ipv4(), libc::EAFNOSUPPORT)?;

@@ -1,4 +1,5 @@
-//! The options of sockets, and their requests of `ioctl`. Most options have no effect on the network, and are only remembered.
+//! The options of sockets, and their requests of `ioctl`. Most options have no effect on the network, and are
+//! only remembered.
 
 use super::addresses;
 use crate::virtual_time::calls::{Call, Outcome, Step, require, result_of};
@@ -8,7 +9,8 @@ use libc::{EINVAL, ENOPROTOOPT, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_U
 
 /// The options that mean the same for the Unix socket which the program really has.
 pub(super) const OF_KERNEL: [i32; 3] = [libc::SO_RCVTIMEO, libc::SO_SNDTIMEO, libc::SO_OOBINLINE];
-/// The options that promise something which the network does not do. A program that gets an error does without them.
+/// The options that promise something which the network does not do. A program that gets an error does
+/// without them.
 const REFUSED: [(i32, i32); 7] = [
     (SOL_SOCKET, libc::SO_ZEROCOPY),
     (SOL_SOCKET, libc::SO_TIMESTAMPING),

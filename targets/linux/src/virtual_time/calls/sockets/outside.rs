@@ -1,4 +1,5 @@
-//! Keeps programs from the Unix sockets of this machine, such as that of Docker. Their files are visible, and no namespace confines them.
+//! Keeps programs from the Unix sockets of this machine, such as that of Docker. Their files are visible, and
+//! no namespace confines them.
 
 use super::{Call, Outcome, Step};
 use crate::disk::internal::id_of;
@@ -13,7 +14,8 @@ use std::path::PathBuf;
 const ALLOWED: &str = "TRIBUNAL_ALLOW_SOCKETS";
 
 impl Call<'_> {
-    /// Returns the path in a `sockaddr_un`. An abstract address has none, and belongs to the network namespace.
+    /// Returns the path in a `sockaddr_un`. An abstract address has none, and belongs to the network
+    /// namespace.
     fn socket_path(&self, [address, length]: [u64; 2]) -> Option<PathBuf> {
         let mut bytes = vec![0; (length as u32 as usize).min(size_of::<libc::sockaddr_un>())];
         if address == 0 || !self.tracee.read(address, &mut bytes) {
@@ -21,13 +23,16 @@ impl Call<'_> {
         }
         let path =
             bytes.strip_prefix(&(libc::AF_UNIX as u16).to_ne_bytes())?.split(|byte| *byte == 0).next()?;
-        (!path.is_empty()).then(|| PathBuf::from(OsStr::from_bytes(path)))
+        if path.is_empty() {
+            return None;
+        }
+        Some(PathBuf::from(OsStr::from_bytes(path)))
     }
 
     fn socket_file(&mut self, name: [u64; 2]) -> Option<(PathBuf, Metadata)> {
         let path = self.socket_path(name)?;
         let file = self.find(libc::AT_FDCWD, &path)?.metadata().ok()?;
-        file.file_type().is_socket().then_some((path, file))
+        if file.file_type().is_socket() { Some((path, file)) } else { None }
     }
 
     /// Lets the kernel bind a socket, and notes its file as one of the test.
@@ -48,7 +53,8 @@ impl Call<'_> {
         Ok(Step::Execute)
     }
 
-    /// Fails if an address is that of a socket which no program of the test has made, and which the user has not named.
+    /// Fails if an address is that of a socket which no program of the test has made, and which the user has
+    /// not named.
     pub(in super::super) fn stay_inside(&mut self, name: [u64; 2]) -> Result<(), i32> {
         let Some((path, file)) = self.socket_file(name) else { return Ok(()) };
         let allowed = std::env::var_os(ALLOWED).unwrap_or_default();

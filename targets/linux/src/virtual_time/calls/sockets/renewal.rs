@@ -1,4 +1,5 @@
-//! Lets a program use a TCP socket again after its end. Its channel cannot be revived, so a new one takes the place of that.
+//! Lets a program use a TCP socket again after its end. Its channel cannot be revived, so a new one takes the
+//! place of that.
 
 use crate::virtual_time::calls::Call;
 use crate::virtual_time::calls::transfer::Transfer;
@@ -7,7 +8,8 @@ use crate::virtual_time::trace::tracee::Tracee;
 use crate::virtual_time::trace::vdso::SCRATCH;
 
 impl Call<'_> {
-    /// Like [`Call::socket`], for a call that begins to use a socket. Copies of a descriptor that is renewed stay spent.
+    /// Like [`Call::socket`], for a call that begins to use a socket. Copies of a descriptor that is renewed
+    /// stay spent.
     pub(super) fn renewed_socket(&mut self, number: i32) -> Result<(Transfer, Option<SocketId>), i32> {
         let (end, id) = self.socket(number)?;
         let is_spent = |socket: &Socket| matches!(socket.role, Role::Fresh) && socket.has_ended_writing();
@@ -45,9 +47,10 @@ impl Call<'_> {
 
 /// Returns each set of `epoll` that has a descriptor, with its `epoll_event` there (proc_pid_fdinfo(5)).
 fn registrations(tracee: Tracee, number: u64) -> Vec<(u64, Vec<u8>)> {
-    let event = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
+    let event = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
         ["tfd:", watched, "events:", events, "data:", data, ..] if watched.parse() == Ok(number) => {
-            let (events, data) = (u32::from_str_radix(events, 16).ok()?, u64::from_str_radix(data, 16).ok()?);
+            let events = u32::from_str_radix(events, 16).ok()?;
+            let data = u64::from_str_radix(data, 16).ok()?;
             Some([&events.to_ne_bytes()[..], &data.to_ne_bytes()].concat())
         }
         _ => None,

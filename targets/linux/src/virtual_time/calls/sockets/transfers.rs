@@ -1,7 +1,7 @@
 //! Sends and receives on the connections of the network.
 //!
-//! The supervisor takes the bytes that a program sends. The kernel gives it those that it receives, unless TCP would answer in
-//! another way than a Unix socket.
+//! The supervisor takes the bytes that a program sends. The kernel gives it those that it receives, unless
+//! TCP would answer in another way than a Unix socket.
 
 use super::datagrams;
 use crate::virtual_time::calls::transfer::Transfer;
@@ -38,25 +38,29 @@ pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcom
 
 /// Lets the supervisor answer a read as TCP does.
 fn receive_past_channel(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
-    let (is_peek, before) = (transfer.has(MSG_PEEK), if transfer.has(MSG_PEEK) { 0 } else { call.done() });
+    let is_peek = transfer.has(MSG_PEEK);
+    let before = if transfer.has(MSG_PEEK) { 0 } else { call.done() };
     let has_ended = call.shared.network.existing(id)?.has_ended_reading();
     let stream = call.shared.network.take_back_output(id, &transfer.descriptor.file).ok_or(libc::ENOTCONN)?;
-    let (settings, has_peer_ended) = (stream.connection.settings, stream.connection.has_peer_ended);
+    let settings = stream.connection.settings;
+    let has_peer_ended = stream.connection.has_peer_ended;
 
     let unread = &mut stream.connection.unread;
-    let bytes = Vec::from_iter(unread.iter().take(transfer.length() - before).copied());
+    let bytes: Vec<_> = unread.iter().take(transfer.length() - before).copied().collect();
     unread.drain(..if is_peek { 0 } else { bytes.len() });
     if !transfer.has(MSG_TRUNC) {
         transfer.scatter(call, before, &bytes)?;
     }
 
-    let (done, most) = (before + bytes.len(), settings.receive_buffer / 2);
+    let done = before + bytes.len();
+    let most = settings.receive_buffer / 2;
     let enough = transfer.length().min(match transfer.has(MSG_WAITALL) {
         true if is_peek => most,
         true => usize::MAX,
         false => settings.low_water,
     });
-    // What has arrived before an error can still be read. After the end of the stream, the error is only for writers.
+    // What has arrived before an error can still be read. After the end of the stream, the error is only for
+    // writers.
     if done == 0 && enough > 0 && !has_peer_ended {
         call.fail_with_error(id, transfer)?;
     }
@@ -65,9 +69,14 @@ fn receive_past_channel(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) 
         false => transfer.wait(call, POLLIN, done),
     };
 
-    let awaited =
-        matches!(outcome, Ok(Step::Wait(_))).then(|| most.min(enough - if is_peek { 0 } else { done }));
-    call.shared.network.existing(id)?.stream().into_iter().for_each(|stream| stream.awaited = awaited);
+    let awaited = if matches!(outcome, Ok(Step::Wait(_))) {
+        Some(most.min(enough - if is_peek { 0 } else { done }))
+    } else {
+        None
+    };
+    for stream in call.shared.network.existing(id)?.stream() {
+        stream.awaited = awaited;
+    }
     call.shared.network.serve(id);
     if let Ok(Step::Return(_)) = outcome {
         datagrams::describe(call, transfer, &[], &[], 0)?;
@@ -103,7 +112,9 @@ pub fn send(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
     let step =
         if is_datagram { datagrams::send(call, id, transfer) } else { send_bytes(call, id, transfer) }?;
     if transfer.has(MSG_OOB) && matches!(step, Step::Return(1..)) {
-        call.shared.network.take_all_input(id).into_iter().for_each(|connection| connection.mark_urgent());
+        for connection in call.shared.network.take_all_input(id) {
+            connection.mark_urgent();
+        }
     }
     call.shared.network.deliver_locally(id);
     Ok(step)

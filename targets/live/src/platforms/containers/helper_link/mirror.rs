@@ -1,5 +1,6 @@
-//! Lets programs of this machine reach containers that are in another network. Each place there, such as the container of a
-//! node, has a number and gets a loopback address, whose ports lead to its own through the helper.
+//! Lets programs of this machine reach containers that are in another network. Each place there, such as the
+//! container of a node, has a number and gets a loopback address, whose ports lead to its own through the
+//! helper.
 
 use super::Helper;
 use super::streams::Streams;
@@ -45,13 +46,14 @@ impl Mirror {
         places.extend(to.map(|to| (place, to)));
     }
 
-    /// Opens the ports of a place under the same numbers. Returns the address for commands, and a reason for each port that
-    /// they cannot use.
+    /// Opens the ports of a place under the same numbers. Returns the address for commands, and a reason for
+    /// each port that they cannot use.
     pub fn show(&self, place: u8, ports: &BTreeSet<u16>) -> (IpAddr, Vec<String>) {
         let failure = |port: &u16| Some((*port, self.listen(place, *port, *port).err()?));
-        let failures = Vec::from_iter(ports.iter().filter_map(failure));
+        let failures: Vec<_> = ports.iter().filter_map(failure).collect();
 
-        // A program that listens on all addresses would get what is meant for the place. TCP never connects to a multicast address.
+        // A program that listens on all addresses would get what is meant for the place. TCP never connects
+        // to a multicast address.
         match failures.iter().find(|(_, error)| error.kind() == ErrorKind::AddrInUse) {
             Some((port, _)) => {
                 let nowhere = Ipv4Addr::new(224, 0, 0, place);
@@ -85,7 +87,8 @@ impl Mirror {
         }
 
         let listener = Arc::new(TcpListener::bind((self.address(place), port))?);
-        let (accepting, streams) = (Arc::clone(&listener), Arc::clone(&self.streams));
+        let accepting = Arc::clone(&listener);
+        let streams = Arc::clone(&self.streams);
         let places = Arc::clone(&self.places);
         let address = move || places.lock().unwrap_or_else(PoisonError::into_inner).get(&place).copied();
         thread::Builder::new().spawn(move || {

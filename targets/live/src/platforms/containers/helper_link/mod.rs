@@ -1,6 +1,6 @@
-//! The connection to a helper: this program in a container, which executes the requests of a `Site` and carries the connections of
-//! clients. It opens no port. Everything passes through the standard input and output of the command that reaches it, and it ends when its
-//! input does.
+//! The connection to a helper: this program in a container, which executes the requests of a `Site` and
+//! carries the connections of clients. It opens no port. Everything passes through the standard input and
+//! output of the command that reaches it, and it ends when its input does.
 
 mod channel;
 mod mirror;
@@ -33,8 +33,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often it is checked whether a helper is lost.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Sends a node to `lost` while `is_lost` returns true. The receiver stops its work when the sender is dropped, so this goes on until
-/// `is_lost` returns `None` at the end of the run.
+/// Sends a node to `lost` while `is_lost` returns true. The receiver stops its work when the sender is
+/// dropped, so this goes on until `is_lost` returns `None` at the end of the run.
 pub fn report_loss(
     node: NodeId,
     lost: UnboundedSender<NodeId>,
@@ -42,7 +42,7 @@ pub fn report_loss(
 ) {
     thread::spawn(move || {
         while let Some(is_lost) = is_lost() {
-            let _over = is_lost.then(|| lost.send(node));
+            let _over = if is_lost { Some(lost.send(node)) } else { None };
             sleep(POLL_INTERVAL);
         }
     });
@@ -89,7 +89,8 @@ impl Helper {
             streams: Streams::new(sender.clone()),
             end: OnceLock::new(),
         });
-        let (reader, errors) = (Arc::clone(&shared), thread::spawn(move || io::read_to_string(errors)));
+        let reader = Arc::clone(&shared);
+        let errors = thread::spawn(move || io::read_to_string(errors));
         thread::spawn(move || {
             reader.receive(output);
             reader.close(&errors.join().ok().and_then(Result::ok).unwrap_or_default());
@@ -109,7 +110,8 @@ impl Helper {
     /// # Errors
     /// If that fails, or the helper does not answer.
     pub fn execute(&self, request: &SiteRequest) -> Result<Value, String> {
-        let (number, (report, answer)) = (self.numbers.fetch_add(1, Ordering::Relaxed), mpsc::channel());
+        let number = self.numbers.fetch_add(1, Ordering::Relaxed);
+        let (report, answer) = mpsc::channel();
         self.shared.waiting().insert(number, report);
         if let Some(why) = self.loss() {
             return Err(why);
@@ -161,8 +163,8 @@ impl Helper {
     /// Ends the helper and its faults.
     pub fn close(&self) {
         self.sender.close();
-        let (mut client, begin) =
-            (self.client.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let mut client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        let begin = Instant::now();
         while matches!(client.try_wait(), Ok(None)) && begin.elapsed() < EXIT_TIMEOUT {
             sleep(Duration::from_millis(20));
         }
@@ -190,8 +192,8 @@ impl Shared {
 
     /// Fails all requests and connections. `errors` is what the command has printed.
     fn close(&self, errors: &str) {
-        let lines =
-            Vec::from_iter(errors.lines().filter(|line| !line.is_empty() && !line.contains("--help")));
+        let lines: Vec<_> =
+            errors.lines().filter(|line| !line.is_empty() && !line.contains("--help")).collect();
         let why = if lines.is_empty() { String::new() } else { format!(": {}", lines.join("; ")) };
         self.end.get_or_init(|| format!("the helper container has ended{why}"));
 

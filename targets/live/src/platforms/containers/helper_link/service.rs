@@ -9,7 +9,8 @@ use std::thread;
 /// Serves the controller until the input ends or fails. Then ends all faults.
 pub fn serve(mut input: impl Read, output: impl Write + Send + 'static) {
     crate::process::allow_open_files();
-    let (site, sender) = (Site::default(), Sender::new(output));
+    let site = Site::default();
+    let sender = Sender::new(output);
     let streams = Streams::new(sender.clone());
 
     // Each request has a thread, because one may wait for the repair that another brings.
@@ -20,7 +21,8 @@ pub fn serve(mut input: impl Read, output: impl Write + Send + 'static) {
                 continue;
             }
 
-            let (site, sender) = (&site, &sender);
+            let site = &site;
+            let sender = &sender;
             scope.spawn(move || {
                 let request = serde_json::from_slice(&bytes).map_err(Into::into);
                 let answer = request.and_then(|request| site.execute(request)).map_err(|why| why.to_string());

@@ -1,5 +1,5 @@
-//! Carries TCP connections through the channel. Both sides work alike: what a socket receives becomes frames, and frames are written to
-//! their socket.
+//! Carries TCP connections through the channel. Both sides work alike: what a socket receives becomes frames,
+//! and frames are written to their socket.
 
 use super::channel::{Frame, Sender};
 use nix::sys::socket::{setsockopt, sockopt};
@@ -14,8 +14,8 @@ use std::time::Instant;
 /// The open connections of one side.
 pub struct Streams {
     sender: Sender,
-    /// What is to be written to each socket: data, or nothing for the end. A connection that is removed here is reset. The queues
-    /// have no limit, because one stalled connection must not hold up the others.
+    /// What is to be written to each socket: data, or nothing for the end. A connection that is removed here
+    /// is reset. The queues have no limit, because one stalled connection must not hold up the others.
     open: Mutex<BTreeMap<u32, mpsc::Sender<Vec<u8>>>>,
     numbers: AtomicU32,
     /// When the other side has last sent data.

@@ -1,4 +1,5 @@
-//! A Compose file as Compose resolves it, and its changes for a run: names of the run, fixed addresses, one service for each node.
+//! A Compose file as Compose resolves it, and its changes for a run: names of the run, fixed addresses, one
+//! service for each node.
 
 use super::json::{fields, fields_mut, items, remove, text};
 use super::{isolation, sources};
@@ -52,8 +53,8 @@ const NETWORK_KEYS: [&str; 7] =
     ["name", "driver", "driver_opts", "internal", "ipam", "enable_ipv6", "attachable"];
 
 impl ComposeFile {
-    /// Lets Compose read a file, and those that `docker compose up` would apply to it. `command` is that of the engine, such as
-    /// `docker`.
+    /// Lets Compose read a file, and those that `docker compose up` would apply to it. `command` is that of
+    /// the engine, such as `docker`.
     ///
     /// # Errors
     /// If Compose is missing, or refuses the file.
@@ -90,8 +91,9 @@ impl ComposeFile {
         })
     }
 
-    /// Like [`ComposeFile::read_all`], but returns the last result if it is of the last seconds and the files are the same. A test
-    /// looks at its system many times, and each start of Compose takes a tenth of a second.
+    /// Like [`ComposeFile::read_all`], but returns the last result if it is of the last seconds and the files
+    /// are the same. A test looks at its system many times, and each start of Compose takes a tenth of a
+    /// second.
     ///
     /// # Errors
     /// Those of [`ComposeFile::read`].
@@ -112,8 +114,8 @@ impl ComposeFile {
             .inspect(|file| *last = Some((key, Instant::now(), file.clone())))
     }
 
-    /// Keeps the services away from what belongs to the user. Warns of what they can still change, and of all that differs from
-    /// `docker compose up`; of each thing once, however many runs this process makes.
+    /// Keeps the services away from what belongs to the user. Warns of what they can still change, and of all
+    /// that differs from `docker compose up`; of each thing once, however many runs this process makes.
     ///
     /// # Errors
     /// If a run would change things that are not its own.
@@ -178,9 +180,10 @@ impl ComposeFile {
 
         let inactive: Vec<&str> = all.lines().filter(|name| !active.iter().any(|it| it == name)).collect();
         let names = inactive.join(",");
-        (!inactive.is_empty()).then(|| {
-            format!("the services of inactive profiles do not run; COMPOSE_PROFILES={names} starts them")
-        })
+        if inactive.is_empty() {
+            return None;
+        }
+        Some(format!("the services of inactive profiles do not run; COMPOSE_PROFILES={names} starts them"))
     }
 
     /// Returns a variable of the environment, or of `.env`.
@@ -250,14 +253,16 @@ impl ComposeFile {
             options.extend(
                 fields(&network["driver_opts"]).map(|(name, value)| format!("--opt={name}={}", text(value))),
             );
-            options.extend((network["internal"] == true).then(|| "--internal".to_owned()));
+            if network["internal"] == true {
+                options.push("--internal".to_owned());
+            }
             Ok(Network { key: key.clone(), subnet: range["subnet"].as_str().map(str::to_owned), options })
         };
         fields(&self.model["networks"]).map(network).collect()
     }
 
-    /// Returns the file for the run with this name. `nodes` has the names of the containers of each service that are nodes, and
-    /// `subnets` the range of addresses of each network.
+    /// Returns the file for the run with this name. `nodes` has the names of the containers of each service
+    /// that are nodes, and `subnets` the range of addresses of each network.
     pub(super) fn for_run(
         &self,
         run: &str,
@@ -275,7 +280,9 @@ impl ComposeFile {
                 continue;
             };
             remove(&mut service, "scale");
-            service.get_mut("deploy").into_iter().for_each(|deploy| drop(remove(deploy, "replicas")));
+            for deploy in service.get_mut("deploy") {
+                drop(remove(deploy, "replicas"));
+            }
             for (container, key) in containers.iter().zip(replicas(name, nodes)) {
                 let mut replica = service.clone();
                 replica["container_name"] = json!(container);
@@ -323,7 +330,10 @@ fn warning(line: &str) -> Option<String> {
         line.split_once(" msg=").and_then(|(_, quoted)| serde_json::from_str::<String>(quoted).ok());
     // Most files have a `version`, which means nothing.
     let is_relevant = !line.trim().is_empty() && !line.contains("is obsolete");
-    is_relevant.then(|| format!("Compose: {}", message.as_deref().unwrap_or(line)))
+    if !is_relevant {
+        return None;
+    }
+    Some(format!("Compose: {}", message.as_deref().unwrap_or(line)))
 }
 
 /// Gives a name of the run to each image that is built even if the user has one with its name.
@@ -368,15 +378,18 @@ fn as_own(name: &str, mut service: Value, run: &str, nodes: &BTreeMap<String, Ve
             .flat_map(|(name, how)| replicas(name, nodes).into_iter().map(|name| (name, how.clone())));
         *awaited = Value::Object(each.collect());
     }
-    ["container_name", "profiles"].into_iter().for_each(|key| drop(remove(&mut service, key)));
+    for key in ["container_name", "profiles"] {
+        drop(remove(&mut service, key));
+    }
     service
 }
 
-/// Returns the highest address of a subnet such as `10.78.4.0/24` that is not taken. The engine itself begins with the lowest.
+/// Returns the highest address of a subnet such as `10.78.4.0/24` that is not taken. The engine itself begins
+/// with the lowest.
 fn free_address(subnet: &str, taken: &[String]) -> Option<String> {
     let (first, bits) = subnet.split_once('/')?;
-    let (first, size) =
-        (first.parse::<Ipv4Addr>().ok()?.to_bits(), u32::MAX.checked_shr(bits.parse().ok()?)?);
+    let first = first.parse::<Ipv4Addr>().ok()?.to_bits();
+    let size = u32::MAX.checked_shr(bits.parse().ok()?)?;
     // The last but one is a common gateway.
     let mut addresses =
         (2..size.saturating_sub(1)).rev().map(|host| Ipv4Addr::from_bits(first | host).to_string());

@@ -1,4 +1,5 @@
-//! The containers of a project as the hosts of a cluster. All of them are removed at the end, so no fault needs an undo log.
+//! The containers of a project as the hosts of a cluster. All of them are removed at the end, so no fault
+//! needs an undo log.
 
 use super::project::Project;
 use crate::control::namespaces::NamespaceRequest;
@@ -62,24 +63,29 @@ impl ComposeHosts {
         seed: u64,
     ) -> Result<ComposeHosts, String> {
         let mirror = access.helper_in_other_network().map(Mirror::new);
-        let (mut services, mut closed) = (BTreeMap::new(), Vec::new());
+        let mut services = BTreeMap::new();
+        let mut closed = Vec::new();
 
         for (node, service, name) in project.nodes() {
             let info = ContainerInfo::of(&engine, &name)?;
-            let (attachments, sockets) = (info.attachments(), access.sockets(&info)?);
+            let attachments = info.attachments();
+            let sockets = access.sockets(&info)?;
             let (sockets, first) =
                 sockets.zip(attachments.first()).ok_or_else(|| format!("{service} has just exited"))?;
 
             let ports: BTreeSet<u16> =
                 sockets.listening.iter().filter(|at| !at.ip().is_loopback()).map(SocketAddr::port).collect();
-            mirror.iter().for_each(|mirror| mirror.lead(node.0 as u8, Some(first.address)));
+            for mirror in mirror.iter() {
+                mirror.lead(node.0 as u8, Some(first.address));
+            }
             let (address, reasons) = mirror
                 .as_ref()
                 .map_or((first.address, Vec::new()), |mirror| mirror.show(node.0 as u8, &ports));
             closed.extend(reasons.iter().map(|reason| format!("{service} {reason}")));
 
             // A killed container must stay down until it is started here.
-            let (restart_policy, stop) = (info.restart_policy(), info.graceful_stop());
+            let restart_policy = info.restart_policy();
+            let stop = info.graceful_stop();
             restart_policy.as_ref().map(|_| engine.run(&["update", "--restart", "no", &name])).transpose()?;
             services.insert(node, Service { name, attachments, address, restart_policy, stop });
         }
@@ -130,7 +136,10 @@ impl Hosts for ComposeHosts {
     fn known_addresses(&self, node: NodeId) -> Option<Addresses> {
         let clients =
             SocketAddr::new(self.service(node).address, self.project.client_port(node).unwrap_or_default());
-        self.project.is_ready(node).then_some(Addresses { peers: clients, clients, control: clients })
+        if !self.project.is_ready(node) {
+            return None;
+        }
+        Some(Addresses { peers: clients, clients, control: clients })
     }
 
     fn address_for_commands(&self, node: NodeId) -> Option<IpAddr> {
@@ -174,7 +183,8 @@ impl Hosts for ComposeHosts {
     }
 
     fn command_on_host(&self, config: &NodeConfig, _: NodeCommand) -> io::Result<NodeCommand> {
-        // All output of a project belongs to the run. The engine's machine may have another time than this one.
+        // All output of a project belongs to the run. The engine's machine may have another time than this
+        // one.
         let is_new = !self.attached_commands().contains_key(&config.node);
         let now = if is_new { 0 } else { self.wall_clock(config.node).map_err(io::Error::other)? };
         Ok(output_command(

@@ -1,7 +1,7 @@
 //! Keeps a project of a run away from the data, images and containers of the user.
 //!
-//! Each way out of a project is closed if the services work without it, refused if it leads into another container, and otherwise
-//! named before anything starts.
+//! Each way out of a project is closed if the services work without it, refused if it leads into another
+//! container, and otherwise named before anything starts.
 
 use super::json::{fields, fields_mut, items, remove, text};
 use serde_json::{Value, json};
@@ -36,7 +36,8 @@ pub(super) fn isolate(file: &mut Value) -> Result<Vec<String>, String> {
     Ok(notes)
 }
 
-/// Replaces each volume that stands for a directory, a device or a share by an empty one, unless no service can write to it.
+/// Replaces each volume that stands for a directory, a device or a share by an empty one, unless no service
+/// can write to it.
 fn empty_volumes(file: &mut Value) -> Vec<String> {
     let is_elsewhere = |volume: &Value| {
         let has_driver = volume["driver"].as_str().is_some_and(|driver| driver != "local");
@@ -57,7 +58,9 @@ fn empty_volumes(file: &mut Value) -> Vec<String> {
         let is_local = volume["driver"].as_str().is_none_or(|driver| driver == "local");
         if is_local && mounts.iter().all(|mount| mount["read_only"] == true) {
             // Otherwise the engine fills an empty directory with the files of the image.
-            mounts.iter_mut().for_each(|mount| mount["volume"]["nocopy"] = json!(true));
+            for mount in mounts.iter_mut() {
+                mount["volume"]["nocopy"] = json!(true);
+            }
             continue;
         }
 
@@ -70,8 +73,8 @@ fn empty_volumes(file: &mut Value) -> Vec<String> {
     notes
 }
 
-/// Makes a service refer to the run's containers where it names those of the user's own stack. `own` has the service of each
-/// `container_name`.
+/// Makes a service refer to the run's containers where it names those of the user's own stack. `own` has the
+/// service of each `container_name`.
 fn use_own_containers(service: &mut Value, own: &BTreeMap<String, String>) -> Result<(), String> {
     if !service["provider"].is_null() {
         return Err(
@@ -108,7 +111,10 @@ fn leave_no_builds(service: &mut Value) -> Option<String> {
     let build = service.get_mut("build")?;
     let removed: Vec<&str> =
         ["tags", "cache_to"].into_iter().filter(|key| remove(build, key).is_some()).collect();
-    (!removed.is_empty()).then(|| format!("is built without `{}`", removed.join("` and `")))
+    if removed.is_empty() {
+        return None;
+    }
+    Some(format!("is built without `{}`", removed.join("` and `")))
 }
 
 /// Removes a logging driver that sends the output elsewhere, or discards it.
@@ -141,7 +147,9 @@ fn ways_out(service: &Value) -> Vec<String> {
     let mut keys: Vec<String> =
         shared.chain(allowed).map(|key| format!("`{key}: {}`", text(&service[key]))).collect();
     keys.extend(items(&service["external_links"]).next().map(|_| "`external_links`".to_owned()));
-    keys.extend(text(&service["extra_hosts"]).contains("host-gateway").then(|| "`host-gateway`".to_owned()));
+    if text(&service["extra_hosts"]).contains("host-gateway") {
+        keys.push("`host-gateway`".to_owned());
+    }
     if !keys.is_empty() {
         ways.push(format!("can reach this machine or its other containers by {}", keys.join(", ")));
     }

@@ -15,7 +15,7 @@ impl ServiceContainer {
     /// Returns all containers of a run, also those that have exited; none if the engine does not respond.
     pub fn all(engine: &Engine, run: RunId) -> Vec<ServiceContainer> {
         let ids = engine.run(&["ps", "--all", "--quiet", "--filter", &format!("label={LABEL}={run}")]);
-        let all = ids.and_then(|ids| ContainerInfo::of_all(engine, &Vec::from_iter(ids.lines())));
+        let all = ids.and_then(|ids| ContainerInfo::of_all(engine, &ids.lines().collect::<Vec<_>>()));
         all.unwrap_or_default().into_iter().map(ServiceContainer).collect()
     }
 

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
-/// Creates the containers of a Compose file, with empty volumes, and removes them at the end. Needs root, and a container engine
-/// with Compose on this machine.
+/// Creates the containers of a Compose file, with empty volumes, and removes them at the end. Needs root, and
+/// a container engine with Compose on this machine.
 #[derive(Debug, Clone)]
 pub struct ComposePlatform {
     /// The container engine's command, such as `docker`.
@@ -43,7 +43,8 @@ pub struct ComposeRun {
 }
 
 impl ComposeRun {
-    /// Finds out whether this process can reach the containers of the engine. If not, `program` runs in a helper container.
+    /// Finds out whether this process can reach the containers of the engine. If not, `program` runs in a
+    /// helper container.
     pub fn new(platform: ComposePlatform, program: PathBuf) -> ComposeRun {
         let helper = engine_location::obstacle(&Engine::new(&platform.command)).map(|why| (why, program));
         ComposeRun { platform, selection: Default::default(), overrides: Vec::new(), logs: None, helper }

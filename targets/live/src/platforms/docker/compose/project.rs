@@ -1,5 +1,5 @@
-//! The containers, networks, volumes and images that a run creates from a Compose file. All have its name and label, so they are
-//! removed like its other objects, also after a kill.
+//! The containers, networks, volumes and images that a run creates from a Compose file. All have its name and
+//! label, so they are removed like its other objects, also after a kill.
 
 use super::file::ComposeFile;
 use super::output::ServiceContainer;
@@ -18,7 +18,8 @@ use std::time::{Duration, Instant};
 
 /// The time limit for pulling and building images, and for the start of services that wait for each other.
 const UP_TIMEOUT: Duration = Duration::from_secs(1800);
-/// How long a service may take to listen if the file declares no port of it. It may be a worker, which never listens.
+/// How long a service may take to listen if the file declares no port of it. It may be a worker, which never
+/// listens.
 const GRACE: Duration = Duration::from_secs(3);
 /// The same if its image declares one.
 const GRACE_WITH_PORT: Duration = Duration::from_secs(15);
@@ -49,7 +50,8 @@ pub struct Project {
     logs: Option<PathBuf>,
 }
 
-/// The Compose file of the run, beside the output of its services. It exists only during a run whose suite is started by Compose.
+/// The Compose file of the run, beside the output of its services. It exists only during a run whose suite is
+/// started by Compose.
 pub const FILE_FOR_SUITES: &str = "compose.json";
 
 /// What a test uses of a Compose file.
@@ -81,8 +83,8 @@ impl Project {
         Ok(serde_json::to_writer(private, &file)?)
     }
 
-    /// Starts all services of these files, and waits at most `limit` until those of the `nodes` are ready. The output of services is
-    /// kept in `logs`.
+    /// Starts all services of these files, and waits at most `limit` until those of the `nodes` are ready.
+    /// The output of services is kept in `logs`.
     ///
     /// # Errors
     /// If that fails: why. Nothing is left then.
@@ -162,7 +164,8 @@ impl Project {
         }
     }
 
-    /// Keeps the output of the services that are no nodes, and warns of those that have failed, which nothing else shows.
+    /// Keeps the output of the services that are no nodes, and warns of those that have failed, which nothing
+    /// else shows.
     pub fn keep_other_logs(&self) {
         let (Some(logs), nodes) = (&self.logs, self.containers()) else { return };
         let all = ServiceContainer::all(&self.engine, self.run);
@@ -176,11 +179,13 @@ impl Project {
         }
     }
 
-    /// Creates the networks of a file, and returns the range of addresses of each. Only such a network allows fixed addresses.
+    /// Creates the networks of a file, and returns the range of addresses of each. Only such a network allows
+    /// fixed addresses.
     fn create_networks(&self, file: &ComposeFile) -> Result<BTreeMap<String, String>, String> {
         let mut subnets = BTreeMap::new();
         for network in file.networks()? {
-            let (name, label) = (self.run.object_name(&network.key), format!("{LABEL}={}", self.run));
+            let name = self.run.object_name(&network.key);
+            let label = format!("{LABEL}={}", self.run);
             let options: Vec<&str> = network.options.iter().map(String::as_str).collect();
             let subnet = if let Some(subnet) = network.subnet {
                 let create = ["network", "create", "--label", &label, "--subnet", &subnet, &name];
@@ -195,13 +200,16 @@ impl Project {
         Ok(subnets)
     }
 
-    /// Waits until all nodes are ready at the same time. The engine still restarts those that exit because others are not.
+    /// Waits until all nodes are ready at the same time. The engine still restarts those that exit because
+    /// others are not.
     fn await_nodes(&mut self, limit: Duration) -> Result<(), String> {
-        let (begin, names) = (Instant::now(), self.containers());
+        let begin = Instant::now();
+        let names = self.containers();
         loop {
             let infos =
                 ContainerInfo::of_all(&self.engine, &names.iter().map(String::as_str).collect::<Vec<_>>())?;
-            let (mut late, mut listening) = (None, Vec::new());
+            let mut late = None;
+            let mut listening = Vec::new();
             for ((id, ServiceNode { service, .. }), info) in self.nodes.iter().zip(infos) {
                 let log = || self.engine.log_tail(&self.container(*id));
                 match info.exit_code() {

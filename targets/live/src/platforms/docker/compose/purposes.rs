@@ -1,9 +1,11 @@
-//! Guesses what each service is for, since a Compose file does not say that. A run prints the result, and `[roles]` overrides it.
+//! Guesses what each service is for, since a Compose file does not say that. A run prints the result, and
+//! `[roles]` overrides it.
 
 use super::file::ComposeFile;
 use super::json::{fields, text};
 
-/// The beginnings of the words in the names of services that end by themselves, and the words of those that make the load.
+/// The beginnings of the words in the names of services that end by themselves, and the words of those that
+/// make the load.
 const OF_JOBS: [&str; 9] =
     ["seed", "init", "migrat", "setup", "create", "bootstrap", "provision", "fixture", "prestart"];
 const OF_CLIENTS: [&str; 10] =
@@ -25,17 +27,22 @@ pub enum Purpose {
 }
 
 impl ComposeFile {
-    /// Returns what a service is for. `has_only_tests` is whether its image has test commands, and declares no port.
+    /// Returns what a service is for. `has_only_tests` is whether its image has test commands, and declares
+    /// no port.
     ///
-    /// It is a job if another waits for its completion, or if it has a name such as `migrate` and neither a port nor a health check.
-    /// It is a client if it has no port, and has a name such as `tests` or test commands for Antithesis.
+    /// It is a job if another waits for its completion, or if it has a name such as `migrate` and neither a
+    /// port nor a health check. It is a client if it has no port, and has a name such as `tests` or test
+    /// commands for Antithesis.
     #[doc(hidden)]
     pub fn purpose(&self, name: &str, has_only_tests: bool) -> Purpose {
-        let (all, service) = (self.services(), &self.model["services"][name]);
+        let all = self.services();
+        let service = &self.model["services"][name];
         let Some(listed) = all.iter().find(|it| it.name == name) else { return Purpose::Server };
-        let words = Vec::from_iter(
-            name.split(|it: char| !it.is_alphabetic()).filter(|it| !it.is_empty()).map(str::to_lowercase),
-        );
+        let words: Vec<_> = name
+            .split(|it: char| !it.is_alphabetic())
+            .filter(|it| !it.is_empty())
+            .map(str::to_lowercase)
+            .collect();
 
         let mut marks = fields(&service["labels"]).chain(fields(&service["annotations"]));
         let is_excluded = marks.any(|(key, value)| key.starts_with(EXCLUSION) && !text(value).is_empty());
@@ -69,12 +76,11 @@ impl ComposeFile {
     fn is_called(&self, name: &str) -> bool {
         let service = &self.model["services"][name];
         let addresses = fields(&service["networks"]).map(|(_, it)| &it["ipv4_address"]);
-        let names = Vec::from_iter(
-            addresses
-                .chain([&service["hostname"], &service["container_name"]])
-                .filter_map(|it| it.as_str())
-                .chain([name]),
-        );
+        let names: Vec<_> = addresses
+            .chain([&service["hostname"], &service["container_name"]])
+            .filter_map(|it| it.as_str())
+            .chain([name])
+            .collect();
 
         let others = fields(&self.model["services"]).filter(|(other, _)| *other != name);
         let mut settings = others

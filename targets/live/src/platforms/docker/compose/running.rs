@@ -17,11 +17,13 @@ pub(super) const SERVICE: &str = "com.docker.compose.service";
 /// The label of containers that run a single command (`docker compose run`).
 const ONE_OFF: &str = "com.docker.compose.oneoff";
 
-/// Returns the names of the running containers that Docker Compose has started from `file`, or from a list of files with
-/// colons, ordered by service and number: `n2` comes before `n10`. If `project` is given, only its containers count.
+/// Returns the names of the running containers that Docker Compose has started from `file`, or from a list of
+/// files with colons, ordered by service and number: `n2` comes before `n10`. If `project` is given, only its
+/// containers count.
 ///
 /// # Errors
-/// If the file does not exist, a container is not running, or the file belongs to several projects: with the remedy.
+/// If the file does not exist, a container is not running, or the file belongs to several projects: with the
+/// remedy.
 pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result<Vec<String>, String> {
     let given = super::sources::split(file);
     let paths = given.iter().map(|file| file.canonicalize()).collect::<Result<Vec<_>, _>>();
@@ -68,7 +70,8 @@ pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result
     }
     let (running, stopped): (Vec<_>, Vec<_>) = own.iter().partition(|container| container.is_running());
     if !stopped.is_empty() {
-        let (stopped, running) = (names(&stopped).join(", "), names(&running).join(","));
+        let stopped = names(&stopped).join(", ");
+        let running = names(&running).join(",");
         let others = if running.is_empty() {
             String::new()
         } else {

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 impl ComposeFile {
-    /// Keeps the services with these names, also of inactive profiles, and those that they depend on; all without any name.
-    /// `NAME=0` keeps a service without starting it.
+    /// Keeps the services with these names, also of inactive profiles, and those that they depend on; all
+    /// without any name. `NAME=0` keeps a service without starting it.
     ///
     /// # Errors
     /// If there is no such service.
@@ -17,7 +17,8 @@ impl ComposeFile {
         if given.is_empty() {
             return Ok(self);
         }
-        let mut due = Vec::from_iter(given.iter().map(|name| name.trim().trim_end_matches("=0").to_owned()));
+        let mut due: Vec<_> =
+            given.iter().map(|name| name.trim().trim_end_matches("=0").to_owned()).collect();
         if due.iter().any(|name| self.model["services"][name].is_null()) {
             let (all, _) =
                 config(&Engine::new(&self.command), &self.files, &["--profile=*"], &["--format", "json"])?;

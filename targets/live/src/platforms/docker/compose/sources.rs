@@ -14,7 +14,8 @@ const OVERRIDE_NAMES: [&str; 4] = [
     "docker-compose.override.yaml",
 ];
 
-/// Splits a list of files with colons, as in `COMPOSE_FILE`. The name of a file that exists may contain colons.
+/// Splits a list of files with colons, as in `COMPOSE_FILE`. The name of a file that exists may contain
+/// colons.
 pub fn split(list: &Path) -> Vec<PathBuf> {
     if list.exists() { vec![list.to_owned()] } else { env::split_paths(list).collect() }
 }
@@ -24,7 +25,8 @@ pub(super) fn complete(engine: &Engine, given: &[PathBuf]) -> (Vec<PathBuf>, Opt
     let [file] = given else { return (given.to_vec(), None) };
     if let Some(listed) = listed_in_variable(engine, file) {
         let names: Vec<String> = listed.iter().map(|file| file.display().to_string()).collect();
-        let note = (listed.len() > 1).then(|| format!("COMPOSE_FILE selects {}", names.join(", ")));
+        let note =
+            if listed.len() > 1 { Some(format!("COMPOSE_FILE selects {}", names.join(", "))) } else { None };
         return ([given, &listed[1..]].concat(), note);
     }
 
@@ -48,7 +50,8 @@ fn listed_in_variable(engine: &Engine, file: &Path) -> Option<Vec<PathBuf>> {
     };
     let list = env::var("COMPOSE_FILE").ok().or_else(in_env_file)?;
 
-    let (wanted, bases) = (file.canonicalize().ok()?, [directory.clone(), env::current_dir().ok()?]);
+    let wanted = file.canonicalize().ok()?;
+    let bases = [directory.clone(), env::current_dir().ok()?];
     let mut lists =
         bases.iter().map(|base| Vec::from_iter(env::split_paths(&list).map(|file| base.join(file))));
     lists.find(|files| files[0].canonicalize().is_ok_and(|first| first == wanted))
@@ -64,7 +67,8 @@ mod tests {
         let place = tempfile::tempdir().unwrap();
         let engine = Engine::of_script(place.path(), "echo COMPOSE_FILE=compose.yaml:ci.yaml");
         let path = |name: &str| place.path().join(name);
-        let files = |given: &[&str]| complete(&engine, &Vec::from_iter(given.iter().map(|name| path(name))));
+        let files =
+            |given: &[&str]| complete(&engine, &given.iter().map(|name| path(name)).collect::<Vec<_>>());
         fs::write(path("compose.yaml"), "").unwrap();
         assert_eq!(files(&["compose.yaml"]), (vec![path("compose.yaml")], None));
 

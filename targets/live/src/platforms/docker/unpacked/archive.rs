@@ -60,7 +60,8 @@ impl Archive {
         if path.is_dir() {
             return path.canonicalize().map(Archive::Directory);
         }
-        let (mut file, mut mark) = (File::open(path)?, [0; 5]);
+        let mut file = File::open(path)?;
+        let mut mark = [0; 5];
         if file.read_exact_at(&mut mark, 257).is_err() || mark != *b"ustar" {
             let packed = std::mem::replace(&mut file, tempfile::tempfile()?);
             let mut content = decompressed(packed)?;
@@ -89,7 +90,9 @@ impl Archive {
     }
 
     fn members(file: &File) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
-        let (mut members, mut links, length) = (BTreeMap::new(), Vec::new(), file.metadata()?.len());
+        let mut members = BTreeMap::new();
+        let mut links = Vec::new();
+        let length = file.metadata()?.len();
         for entry in tar::Archive::new(file).entries_with_seek()? {
             let entry = entry?;
             if entry.raw_file_position().saturating_add(entry.size()) > length {
@@ -119,8 +122,8 @@ impl Archive {
                 Ok(File::open(path.ok_or_else(missing)?)?.take(u64::MAX))
             }
             (Archive::Tar(file, members), name) => {
-                let (mut file, (offset, length)) =
-                    (file.try_clone()?, members.get(&name).ok_or_else(missing)?);
+                let mut file = file.try_clone()?;
+                let (offset, length) = members.get(&name).ok_or_else(missing)?;
                 file.seek(SeekFrom::Start(*offset))?;
                 Ok(file.take(*length))
             }

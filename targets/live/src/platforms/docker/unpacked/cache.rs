@@ -1,4 +1,5 @@
-//! The unpacked images in the user's cache. Each is named by its layers, and appears only when it is complete.
+//! The unpacked images in the user's cache. Each is named by its layers, and appears only when it is
+//! complete.
 
 use super::layer::hex;
 use serde_json::Value;
@@ -29,8 +30,8 @@ pub fn directory() -> io::Result<PathBuf> {
     IN_USE.get_or_init(|| opened).lock_shared().map(|()| path)
 }
 
-/// Returns the directory of the image with these digests of layers. If it is missing, `unpack` fills an empty one, and may
-/// put temporary files beside that.
+/// Returns the directory of the image with these digests of layers. If it is missing, `unpack` fills an empty
+/// one, and may put temporary files beside that.
 pub fn entry(
     cache: &Path,
     layers: &Value,
@@ -48,7 +49,8 @@ pub fn entry(
     Ok(entry)
 }
 
-/// Returns a directory with other files that follow from images, as `key` describes them. If it is missing, `make` fills an empty one.
+/// Returns a directory with other files that follow from images, as `key` describes them. If it is missing,
+/// `make` fills an empty one.
 ///
 /// # Errors
 /// If the cache cannot be used, or `make` fails.
@@ -71,6 +73,6 @@ pub fn clean() -> Vec<Result<String, String>> {
         let old = image.with_extension("old");
         fs::rename(&image, &old).map_or(image, |()| old)
     };
-    let all = Vec::from_iter(fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()));
+    let all: Vec<_> = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
     all.into_iter().filter(|it| it.is_dir()).map(withdraw).map(remove).collect()
 }

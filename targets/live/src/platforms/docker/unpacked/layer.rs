@@ -1,4 +1,5 @@
-//! Applies one layer of an image to a directory ("Image Layer Filesystem Changeset" of the OCI), and to nothing outside it.
+//! Applies one layer of an image to a directory ("Image Layer Filesystem Changeset" of the OCI), and to
+//! nothing outside it.
 
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -9,7 +10,8 @@ use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use tar::EntryType;
 
-/// What precedes the name of a file that a layer deletes, and the name by which it deletes all earlier files of a directory.
+/// What precedes the name of a file that a layer deletes, and the name by which it deletes all earlier files
+/// of a directory.
 const WHITEOUT: &str = ".wh.";
 const OPAQUE: &str = ".wh..opq";
 
@@ -22,7 +24,7 @@ impl<R: Read> Read for Hashing<R> {
 }
 
 pub fn hex(bytes: &[u8]) -> String {
-    Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))).concat()
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
 }
 
 pub use history::formats::decompressed;
@@ -37,11 +39,13 @@ pub fn below(path: &Path) -> io::Result<PathBuf> {
     parts.map(|part| if part == Component::ParentDir { Err(leads_outside(path)) } else { Ok(part) }).collect()
 }
 
-/// Returns where a path of the layer is, without links before its last part. Creates the directories above it.
+/// Returns where a path of the layer is, without links before its last part. Creates the directories above
+/// it.
 fn locate(root: &Path, path: &Path) -> io::Result<PathBuf> {
     const MAX_LINKS: usize = 40;
-    let (mut place, mut links) = (root.to_owned(), 0);
-    let mut rest = Vec::from_iter(below(path)?.iter().rev().map(ToOwned::to_owned));
+    let mut place = root.to_owned();
+    let mut links = 0;
+    let mut rest: Vec<_> = below(path)?.iter().rev().map(ToOwned::to_owned).collect();
     while let Some(part) = rest.pop() {
         // A link is followed as it will be in the container, where the image is the root.
         if part == "/" {
@@ -91,7 +95,8 @@ pub fn apply(layer: impl Read + Send, root: &Path) -> io::Result<String> {
 
     for entry in archive.entries()? {
         let mut entry = entry?;
-        let (path, kind) = (entry.path()?.into_owned(), entry.header().entry_type());
+        let path = entry.path()?.into_owned();
+        let kind = entry.header().entry_type();
         let place = locate(root, &path)?;
         let Some(directory) = place.parent().filter(|_| place != root) else { continue };
         own.extend(place.ancestors().take_while(|it| it.starts_with(root)).map(Path::to_owned));

@@ -1,4 +1,5 @@
-//! Images as directories, for the simulator and for virtual machines. They come from archives, or else from the engine.
+//! Images as directories, for the simulator and for virtual machines. They come from archives, or else from
+//! the engine.
 
 mod archive;
 pub mod cache;
@@ -42,7 +43,8 @@ impl Image {
 
     fn of_archive(path: &Path, name: &str, cache: &Path) -> io::Result<Option<Image>> {
         let archive = Archive::open(path)?;
-        // A layout that names only tags is called like its image, as in `skopeo copy docker://redis:7 oci:redis:7`.
+        // A layout that names only tags is called like its image, as in
+        // `skopeo copy docker://redis:7 oci:redis:7`.
         let last = name.rsplit('/').next().unwrap_or(name);
         let (image, tag) = last.split_once(':').unwrap_or((last, "latest"));
         let stem = path.file_name().and_then(|it| it.to_str()?.split('.').next());
@@ -97,7 +99,8 @@ pub(super) fn unpack_saved(engine: &Engine, image: &Value, to: &Path) -> io::Res
     archive.unpack(&archive.find(None)?.ok_or_else(|| io::Error::other("the engine has saved no image"))?, to)
 }
 
-/// Reads a file as an archive of images and as a layer, and unpacks it into a directory. It exists for the fuzzer.
+/// Reads a file as an archive of images and as a layer, and unpacks it into a directory. It exists for the
+/// fuzzer.
 ///
 /// # Errors
 /// If it is no layer.

@@ -12,8 +12,8 @@ use tar::EntryType;
 fn tar<'m>(members: impl IntoIterator<Item = (EntryType, &'m str, &'m [u8])>) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for (kind, name, data) in members {
-        let (mut header, (link, data)) =
-            (tar::Header::new_gnu(), if kind.is_file() { (&[][..], data) } else { (data, &[][..]) });
+        let mut header = tar::Header::new_gnu();
+        let (link, data) = if kind.is_file() { (&[][..], data) } else { (data, &[][..]) };
         header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
         header.as_old_mut().linkname[..link.len()].copy_from_slice(link);
         header.set_entry_type(kind);
@@ -126,8 +126,8 @@ fn no_path_or_link_of_a_layer_changes_anything_outside() {
             [&file, outside.path()].map(|it| it.metadata().map(|it| (it.nlink(), it.mode())).unwrap()),
         )
     };
-    let (before, lower) =
-        (state(), format!("out>{} up>../.. file>{}", outside.path().display(), file.display()));
+    let before = state();
+    let lower = format!("out>{} up>../.. file>{}", outside.path().display(), file.display());
 
     let hostile = [
         "../new",
@@ -146,14 +146,12 @@ fn no_path_or_link_of_a_layer_changes_anything_outside() {
         assert!(unpack(&image([&lower, upper])).unwrap_err().contains("leads outside the image"), "{upper}");
     }
 
-    let (words, mut rng) = (
-        [
-            &hostile[..],
-            &["file", "file/", "out/", "out", "a=out", "a=file", "a>out", "a/file", "a", ".wh.out"],
-        ]
-        .concat(),
-        Rng::new(1),
-    );
+    let words = [
+        &hostile[..],
+        &["file", "file/", "out/", "out", "a=out", "a=file", "a>out", "a/file", "a", ".wh.out"],
+    ]
+    .concat();
+    let mut rng = Rng::new(1);
     for _ in 0..tiers::scaled(200, 20_000) {
         let upper = [(); 3].map(|()| *rng.pick(&words).unwrap()).join(" ");
         let _either = unpack(&image([&lower, &upper]));
@@ -163,9 +161,12 @@ fn no_path_or_link_of_a_layer_changes_anything_outside() {
 
 #[test]
 fn an_archive_that_is_cut_off_or_damaged_gives_the_whole_image_or_none() {
-    let (archive, mut rng) = (image(["a", "b c"]), Rng::new(1));
+    let archive = image(["a", "b c"]);
+    let mut rng = Rng::new(1);
     // Two empty blocks end an archive.
-    (0..archive.len() - 1024).step_by(64).for_each(|end| assert!(unpack(&archive[..end]).is_err(), "{end}"));
+    for end in (0..archive.len() - 1024).step_by(64) {
+        assert!(unpack(&archive[..end]).is_err(), "{end}");
+    }
 
     let at = archive.windows(8).rposition(|it| it == b"contents").unwrap();
     let flipped = |at: usize| [&archive[..at], &[archive[at] ^ 1], &archive[at + 1..]].concat();

@@ -1,7 +1,7 @@
 //! Makes a copy of manifests that touches nothing outside the namespace of a run.
 //!
-//! Only the kinds and fields of `rules.rs` pass. Any other kind is left out, and any other field is removed or refused, unless the user
-//! allows it by its name.
+//! Only the kinds and fields of `rules.rs` pass. Any other kind is left out, and any other field is removed
+//! or refused, unless the user allows it by its name.
 
 mod names;
 mod rules;
@@ -48,8 +48,8 @@ impl Confined {
         let mut confiner = Confiner { allowed: manifests.allowed(), ..Confiner::default() };
         let kept = Vec::from_iter(manifests.objects().filter(|object| confiner.keeps(object, destination)));
 
-        let namespaces = BTreeSet::from_iter(kept.iter().map(|it| text(&it["metadata"]["namespace"])));
-        let namespaces = Vec::from_iter(namespaces.into_iter().filter(|namespace| !namespace.is_empty()));
+        let namespaces: BTreeSet<_> = kept.iter().map(|it| text(&it["metadata"]["namespace"])).collect();
+        let namespaces: Vec<_> = namespaces.into_iter().filter(|namespace| !namespace.is_empty()).collect();
         if namespaces.len() > 1 {
             let all = namespaces.join(", ");
             confiner
@@ -87,7 +87,8 @@ impl Confined {
         confiner.finish(in_texts)
     }
 
-    /// Returns the claims, also those that workloads and pods would create, each with the title of its object.
+    /// Returns the claims, also those that workloads and pods would create, each with the title of its
+    /// object.
     pub fn claims(&self) -> impl Iterator<Item = (String, &Value)> {
         self.objects.iter().filter(|object| is_known(object)).flat_map(|object| {
             let own = Some(object).filter(|object| object["kind"] == "PersistentVolumeClaim");
@@ -112,8 +113,8 @@ impl Confined {
         }
     }
 
-    /// Returns whether the pods are sure to need no more than the Pod Security Standard `baseline`, as far as only rules have let
-    /// their fields pass.
+    /// Returns whether the pods are sure to need no more than the Pod Security Standard `baseline`, as far as
+    /// only rules have let their fields pass.
     pub fn meets_baseline(&self) -> bool {
         self.objects.iter().filter_map(pod_spec).all(|spec| {
             let mut containers = list(&spec["containers"]).chain(list(&spec["initContainers"]));
@@ -159,7 +160,8 @@ impl Confiner<'_> {
 
     /// Returns whether an object is part of the copy, and notes why if it is not.
     fn keeps(&mut self, object: &Value, destination: &Destination) -> bool {
-        let (group, kind) = (group(object), text(&object["kind"]));
+        let group = group(object);
+        let kind = text(&object["kind"]);
         let why = match (group, kind) {
             _ if is_other_hook(object) => "a hook of Helm that is not for the installation".to_owned(),
             ("", "Namespace") => "the run has a namespace of its own".to_owned(),
@@ -182,7 +184,8 @@ impl Confiner<'_> {
         false
     }
 
-    /// Applies the rules to the fields of an object. Of a kind that only the user knows, all but the metadata passes.
+    /// Applies the rules to the fields of an object. Of a kind that only the user knows, all but the metadata
+    /// passes.
     fn filter(&mut self, object: &mut Value) {
         let shape = rules::shape(group(object), text(&object["kind"]));
 
@@ -202,7 +205,11 @@ impl Confiner<'_> {
 
     fn within(&mut self, value: &mut Value, shape: &Shape) {
         match value {
-            Value::Array(parts) => parts.iter_mut().for_each(|part| self.within(part, shape)),
+            Value::Array(parts) => {
+                for part in parts.iter_mut() {
+                    self.within(part, shape);
+                }
+            }
             Value::Object(fields) => {
                 fields.retain(|field, value| self.stays(field, value, shape.rule(field)))
             }
@@ -218,7 +225,11 @@ impl Confiner<'_> {
             Some(Rule::Reset) => return false,
             Some(Rule::OfExposure) => return self.is_exposed,
             Some(Rule::Within(shape)) => self.within(value, shape),
-            Some(Rule::Annotations) => value.as_object_mut().into_iter().for_each(|it| self.annotations(it)),
+            Some(Rule::Annotations) => {
+                for it in value.as_object_mut() {
+                    self.annotations(it);
+                }
+            }
             Some(Rule::Remove(accepts, effect)) if !accepts(value) && !self.allows(field) => {
                 self.change(format!("{field} is removed, because it {effect} (--allow {field})"));
                 return false;
@@ -237,7 +248,9 @@ impl Confiner<'_> {
         annotations.retain(|key, _| {
             let domain = key.split('/').next().unwrap_or_default();
             let stays = rules::is_harmless_annotation(key) || self.allows(key) || self.allows(domain);
-            self.removed_annotations.extend((!stays).then(|| key.clone()));
+            if !stays {
+                self.removed_annotations.insert(key.clone());
+            }
             stays
         });
     }
@@ -283,9 +296,13 @@ impl Confiner<'_> {
             all.into_iter().map(|(what, titles)| format!("{}: {what}", Vec::from_iter(titles).join(", ")))
         };
         let annotations = Vec::from_iter(self.removed_annotations).join(", ");
-        let annotations = (!annotations.is_empty()).then(|| {
-            format!("annotations for other controllers are removed: {annotations} (--allow with a key or its domain)")
-        });
+        let annotations = if !annotations.is_empty() {
+            Some(format!(
+                "annotations for other controllers are removed: {annotations} (--allow with a key or its domain)"
+            ))
+        } else {
+            None
+        };
         self.copy.changes.extend(sentences(self.changed).chain(annotations).chain(names.changes));
         self.copy.left_out.extend(sentences(self.left_out));
         self.copy.refusals.extend(sentences(self.refused));

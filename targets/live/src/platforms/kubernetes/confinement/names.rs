@@ -1,5 +1,5 @@
-//! Finds the names of Services and of the old namespace in the texts of manifests. Those of the copy's own are changed, since its pods
-//! would otherwise join or change the deployed system.
+//! Finds the names of Services and of the old namespace in the texts of manifests. Those of the copy's own
+//! are changed, since its pods would otherwise join or change the deployed system.
 
 use super::rules::is_among;
 use crate::platforms::kubernetes::objects::text;
@@ -36,7 +36,11 @@ impl Names<'_> {
         let encoded = if object["kind"] == "Secret" { "data" } else { "binaryData" };
         for (key, value) in object.as_object_mut().into_iter().flatten() {
             match value.as_object_mut().filter(|_| key == encoded) {
-                Some(entries) => entries.iter_mut().for_each(|(key, value)| self.in_encoded(key, value)),
+                Some(entries) => {
+                    for (key, value) in entries.iter_mut() {
+                        self.in_encoded(key, value);
+                    }
+                }
                 None => self.in_field(key, value, true),
             }
         }
@@ -68,12 +72,20 @@ impl Names<'_> {
         }
 
         match value {
-            Value::Array(parts) => parts.iter_mut().for_each(|part| self.in_field(key, part, may_be_address)),
+            Value::Array(parts) => {
+                for part in parts.iter_mut() {
+                    self.in_field(key, part, may_be_address);
+                }
+            }
             Value::Object(entries) if is_among(key, "data stringData") => {
-                entries.iter_mut().for_each(|(key, value)| self.in_entry(key, value));
+                for (key, value) in entries.iter_mut() {
+                    self.in_entry(key, value);
+                }
             }
             Value::Object(parts) => {
-                parts.iter_mut().for_each(|(key, part)| self.in_field(key, part, may_be_address));
+                for (key, part) in parts.iter_mut() {
+                    self.in_field(key, part, may_be_address);
+                }
             }
             Value::String(whole)
                 if Some(&**whole) == self.old
@@ -96,7 +108,8 @@ impl Names<'_> {
     /// Returns a text with the names of the copy's own Services in its namespace.
     pub fn in_text(&mut self, whole: &str) -> String {
         let is_of_name = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-        let (mut changed, mut rest) = (String::new(), whole);
+        let mut changed = String::new();
+        let mut rest = whole;
 
         while let Some(start) = rest.find(is_of_name) {
             changed += &rest[..start];
@@ -110,7 +123,7 @@ impl Names<'_> {
 
     /// Returns one name with dots, which stands between the texts `before` and `after`.
     fn in_name(&mut self, name: &str, (before, after): (&str, &str)) -> String {
-        let mut labels = Vec::from_iter(name.split('.'));
+        let mut labels: Vec<_> = name.split('.').collect();
         let svc = (1..labels.len()).find(|at| labels[*at].eq_ignore_ascii_case("svc"));
         let at = svc.unwrap_or(labels.len()) - 1;
 
@@ -222,7 +235,8 @@ mod tests {
 
     #[test]
     fn any_text_is_redirected_without_other_changes() {
-        let (mut rng, deployed) = (history::Rng::new(1), BTreeSet::new());
+        let mut rng = history::Rng::new(1);
+        let deployed = BTreeSet::new();
         let parts = ["db", ".", "svc", ".svc", "é", "-", "prod", ".prod", " ", "$", ":1"];
         for _ in 0..5000 {
             let whole: String = (0..rng.below(8)).map(|_| *rng.pick(&parts).unwrap()).collect();

@@ -242,7 +242,8 @@ const CLAIM_SPEC: Shape = Shape {
 /// The older way to name the StorageClass of a claim or a volume. It overrides the field.
 pub const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
 
-/// Returns whether no controller acts outside the namespace because of this annotation. Controllers use a domain as the prefix.
+/// Returns whether no controller acts outside the namespace because of this annotation. Controllers use a
+/// domain as the prefix.
 pub fn is_harmless_annotation(key: &str) -> bool {
     const KEYS: &str = "kubernetes.io/description kubernetes.io/change-cause kubernetes.io/service-account.name \
                         service.alpha.kubernetes.io/tolerate-unready-endpoints service.kubernetes.io/topology-mode \

@@ -31,7 +31,7 @@ fn confined(objects: &[Value], allowed: &str) -> Confined {
         services: ["orders.data".to_owned()].into(),
         replicas: [("web".to_owned(), 3)].into(),
     };
-    let allowed = Vec::from_iter(allowed.split_whitespace().map(str::to_owned));
+    let allowed: Vec<_> = allowed.split_whitespace().map(str::to_owned).collect();
     Confined::of(&Manifests::of(objects.to_vec()).allowing(&allowed), &destination)
 }
 
@@ -141,8 +141,8 @@ fn a_field_that_the_system_can_do_without_is_removed_by_name_unless_it_is_allowe
             json!({"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}),
         ),
     ] {
-        let (objects, count) =
-            (with_pods(spec), |copy: &Confined| json!(copy.objects).to_string().matches(field).count());
+        let objects = with_pods(spec);
+        let count = |copy: &Confined| json!(copy.objects).to_string().matches(field).count();
         let copy = confined(&objects, "CronJob");
         assert!(count(&copy) == 0 && copy.refusals.is_empty() && copy.changes[0].contains(field), "{copy:?}");
         assert_eq!(count(&confined(&objects, &format!("CronJob {field}"))), 4);

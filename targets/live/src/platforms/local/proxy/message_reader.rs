@@ -11,8 +11,8 @@ const LONGEST: usize = 64 << 20;
 /// How many bytes are read at a time.
 const READ: usize = 64 << 10;
 
-/// Reads a connection between nodes, and splits the stream into the system's messages or, if that is not possible, into
-/// chunks.
+/// Reads a connection between nodes, and splits the stream into the system's messages or, if that is not
+/// possible, into chunks.
 #[derive(Debug)]
 pub struct MessageReader {
     stream: OwnedReadHalf,
@@ -26,8 +26,8 @@ impl MessageReader {
         MessageReader { stream, framing, buffer: BytesMut::new() }
     }
 
-    /// Returns the next message with its length prefix, or the next chunk; `None` at the end of the stream. Dropping
-    /// the future loses no data.
+    /// Returns the next message with its length prefix, or the next chunk; `None` at the end of the stream.
+    /// Dropping the future loses no data.
     ///
     /// # Errors
     /// If the connection fails, or a length prefix is invalid.
@@ -43,7 +43,8 @@ impl MessageReader {
         }
     }
 
-    /// Returns the next message or chunk if all of it has already been read from the connection; otherwise `None`.
+    /// Returns the next message or chunk if all of it has already been read from the connection; otherwise
+    /// `None`.
     ///
     /// # Errors
     /// If a length prefix is invalid.

@@ -1,9 +1,9 @@
 //! The proxies through which all traffic between nodes, and between clients and nodes, goes.
 //!
-//! Between nodes there is one proxy for each ordered pair: `a` uses the proxy's address as `b`'s, and the proxy
-//! forwards to the real address of `b`, which may change with every restart. If the stream can be split into
-//! messages, each proxy carries one direction only, message by message. Otherwise it carries both directions of the
-//! connections that `a` opens, chunk by chunk.
+//! Between nodes there is one proxy for each ordered pair: `a` uses the proxy's address as `b`'s, and the
+//! proxy forwards to the real address of `b`, which may change with every restart. If the stream can be split
+//! into messages, each proxy carries one direction only, message by message. Otherwise it carries both
+//! directions of the connections that `a` opens, chunk by chunk.
 
 mod message_reader;
 mod transit_queue;
@@ -31,15 +31,16 @@ pub type AddressReceiver = watch::Receiver<Option<SocketAddr>>;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Opens a proxy that forwards connections to the node at `to`. `forth` has the faults of the traffic to that node, and
-/// `back` those of its answers. Must be called within the asynchronous runtime.
+/// Opens a proxy that forwards connections to the node at `to`. `forth` has the faults of the traffic to that
+/// node, and `back` those of its answers. Must be called within the asynchronous runtime.
 ///
 /// # Errors
 /// If the operating system provides no port.
 pub fn open(to: AddressReceiver, forth: Arc<ProxiedLink>, back: Arc<ProxiedLink>) -> io::Result<Proxy> {
     let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     listener.set_nonblocking(true)?;
-    let (address, listener) = (listener.local_addr()?, TcpListener::from_std(listener)?);
+    let address = listener.local_addr()?;
+    let listener = TcpListener::from_std(listener)?;
     let task = tokio::spawn(accept(listener, to, forth, back)).abort_handle();
     Ok(Proxy { address, task })
 }
@@ -61,7 +62,9 @@ async fn accept(listener: TcpListener, to: AddressReceiver, forth: Arc<ProxiedLi
                 continue;
             }
         };
-        let (to, forth, back) = (to.clone(), Arc::clone(&forth), Arc::clone(&back));
+        let to = to.clone();
+        let forth = Arc::clone(&forth);
+        let back = Arc::clone(&back);
         connections.spawn(async move {
             let carried = match forth.framing() {
                 Framing::LengthPrefixed => carry_messages(stream, to, forth).await,
@@ -74,8 +77,8 @@ async fn accept(listener: TcpListener, to: AddressReceiver, forth: Arc<ProxiedLi
     }
 }
 
-/// Carries messages in one direction. They are independent, so they can use another connection after the receiver has
-/// restarted, and need none while the link is cut.
+/// Carries messages in one direction. They are independent, so they can use another connection after the
+/// receiver has restarted, and need none while the link is cut.
 async fn carry_messages(stream: TcpStream, to: AddressReceiver, link: Arc<ProxiedLink>) -> io::Result<()> {
     let (source, _answers) = stream.into_split();
     let receiver = Receiver { to, stream: None };
@@ -123,7 +126,8 @@ impl Sink for OwnedWriteHalf {
     }
 }
 
-/// A receiver of messages. It is connected when the first one arrives, and again when its address has changed.
+/// A receiver of messages. It is connected when the first one arrives, and again when its address has
+/// changed.
 struct Receiver {
     to: AddressReceiver,
     stream: Option<(SocketAddr, TcpStream)>,
@@ -149,11 +153,15 @@ impl Sink for Receiver {
     }
 }
 
-/// Carries one direction until its source has ended and everything was delivered. The end of the source is not delivered
-/// either while a fault holds everything back: the receiver would notice the end of a process that it cannot reach.
+/// Carries one direction until its source has ended and everything was delivered. The end of the source is
+/// not delivered either while a fault holds everything back: the receiver would notice the end of a process
+/// that it cannot reach.
 async fn carry(mut source: MessageReader, mut sink: impl Sink, link: Arc<ProxiedLink>) -> io::Result<()> {
-    let (mut queue, mut changes, mut ended) = (TransitQueue::new(&link), link.watch(), false);
-    let (mut batch, mut bytes) = (Vec::new(), Vec::new());
+    let mut queue = TransitQueue::new(&link);
+    let mut changes = link.watch();
+    let mut ended = false;
+    let mut batch = Vec::new();
+    let mut bytes = Vec::new();
     loop {
         batch.extend(std::iter::from_fn(|| queue.take_due(tokio::time::Instant::now(), &link)));
         if !batch.is_empty() {

@@ -1,5 +1,5 @@
-//! Tests proxies on real sockets. Only received data, counters and minimum delays are checked, because exact times
-//! vary.
+//! Tests proxies on real sockets. Only received data, counters and minimum delays are checked, because exact
+//! times vary.
 
 use super::*;
 use crate::link::LinkCounts;
@@ -56,7 +56,8 @@ impl Bench {
         let server = server(framing == Framing::Opaque).await;
         let (address, to) = watch::channel(Some(server.address));
         let link = |seed| Arc::new(ProxiedLink::new(framing, Rng::new(seed)));
-        let (forth, back) = (link(1), link(2));
+        let forth = link(1);
+        let back = link(2);
         let proxy = open(to, Arc::clone(&forth), Arc::clone(&back)).unwrap();
         Bench { server, address, forth, back, proxy }
     }
@@ -174,7 +175,8 @@ async fn the_end_of_a_connection_does_not_pass_a_cut_link() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (_address, to) = watch::channel(Some(listener.local_addr().unwrap()));
         let link = |seed| Arc::new(ProxiedLink::new(framing, Rng::new(seed)));
-        let (forth, back) = (link(1), link(2));
+        let forth = link(1);
+        let back = link(2);
         let proxy = open(to, Arc::clone(&forth), back).unwrap();
         let mut sender = TcpStream::connect(proxy.address).await.unwrap();
         send_messages(&mut sender, 7..8).await;
@@ -209,7 +211,8 @@ async fn messages_are_lost_duplicated_and_reordered_but_never_garbled() {
     send_messages(&mut stream, 0..100).await;
     bench.until(|counts| counts.met == 100).await;
     bench.impairment(LinkFault::default());
-    let (counts, mut arrived) = (bench.forth.counts(), Vec::new());
+    let counts = bench.forth.counts();
+    let mut arrived = Vec::new();
     for _ in 0..100 - counts.lost + counts.duplicated {
         arrived.extend(bench.messages(1).await);
     }

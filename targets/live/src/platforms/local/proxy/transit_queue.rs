@@ -1,8 +1,10 @@
-//! The messages in transit on one connection, in one direction. Nothing here waits: the current time is an argument.
+//! The messages in transit on one connection, in one direction. Nothing here waits: the current time is an
+//! argument.
 //!
-//! Messages stay in order, whatever their delay, except those that are chosen for reordering. A cut link loses new
-//! messages and those in transit. A stream that cannot be split into messages would be garbled by losses. There a cut
-//! holds the bytes back, and they arrive after the repair, as TCP would retransmit them after a partition.
+//! Messages stay in order, whatever their delay, except those that are chosen for reordering. A cut link
+//! loses new messages and those in transit. A stream that cannot be split into messages would be garbled by
+//! losses. There a cut holds the bytes back, and they arrive after the repair, as TCP would retransmit them
+//! after a partition.
 
 use crate::link::{LinkCondition, LinkCounts};
 use crate::platforms::local::proxied_link::ProxiedLink;
@@ -65,8 +67,8 @@ impl TransitQueue {
         self.0.in_transit() == 0
     }
 
-    /// Accepts a message that the sender sent at the time `now`, and applies the faults of `link`, which may lose, delay
-    /// or duplicate it.
+    /// Accepts a message that the sender sent at the time `now`, and applies the faults of `link`, which may
+    /// lose, delay or duplicate it.
     pub fn admit(&mut self, now: Instant, message: Bytes, link: &ProxiedLink) {
         let condition = link.condition();
         if self.follow(condition, link) {
@@ -79,8 +81,8 @@ impl TransitQueue {
         link.state().counts += LinkCounts { met, ..self.0.counts };
     }
 
-    /// Removes and returns the next message to deliver to the receiver; `None` if none is due at the time `now`, or if a fault
-    /// of `link` holds the messages back or has lost them.
+    /// Removes and returns the next message to deliver to the receiver; `None` if none is due at the time
+    /// `now`, or if a fault of `link` holds the messages back or has lost them.
     pub fn take_due(&mut self, now: Instant, link: &ProxiedLink) -> Option<Bytes> {
         let condition = link.condition();
         self.follow(condition, link);
@@ -90,8 +92,8 @@ impl TransitQueue {
         Some(message)
     }
 
-    /// Returns when the next message has to be delivered; `None` if there is no message, or a link in this condition
-    /// holds all of them back.
+    /// Returns when the next message has to be delivered; `None` if there is no message, or a link in this
+    /// condition holds all of them back.
     pub fn next_due(&self, condition: LinkCondition) -> Option<Instant> {
         let due = self.0.next_due().filter(|_| !condition.cut && !condition.impairment.hold);
         due.map(Instant::from_std)
@@ -181,7 +183,8 @@ mod tests {
     fn lost_messages_are_counted_and_the_rest_arrives_in_order() {
         let mut bench = framed(LinkFault { loss: 300, ..LinkFault::default() });
         bench.admit(0, 0..200);
-        let (arrived, counts) = (bench.arrived(0), bench.counts());
+        let arrived = bench.arrived(0);
+        let counts = bench.counts();
         assert_eq!((arrived.len() as u64 + counts.lost, counts.met), (200, 200));
         assert!((30..90).contains(&counts.lost), "{} of 200 lost at 30 %", counts.lost);
         assert!(arrived.is_sorted());

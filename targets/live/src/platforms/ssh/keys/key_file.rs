@@ -28,8 +28,8 @@ pub struct KeyFile {
     pub path: PathBuf,
     /// Whether the file contains a private key, and whether it is encrypted.
     pub status: KeyStatus,
-    /// The public key in SSH's binary format, by which the same key is found in an ssh-agent; `None` if neither this file nor
-    /// the one beside it (`.pub`) contains it.
+    /// The public key in SSH's binary format, by which the same key is found in an ssh-agent; `None` if
+    /// neither this file nor the one beside it (`.pub`) contains it.
     pub public: Option<Vec<u8>>,
 }
 
@@ -53,7 +53,8 @@ impl KeyFile {
     }
 }
 
-/// Returns whether the private key that belongs to `public`, a public key in SSH's binary format, is on a FIDO security key.
+/// Returns whether the private key that belongs to `public`, a public key in SSH's binary format, is on a
+/// FIDO security key.
 pub fn in_hardware(public: &[u8]) -> bool {
     key_type(public).is_some_and(|kind| kind.starts_with("sk-"))
 }
@@ -79,7 +80,8 @@ fn public(text: &str) -> Option<Vec<u8>> {
     base64::decode(words.next()?).filter(|key| key_type(key) == Some(kind))
 }
 
-/// Parses the header of OpenSSH's private key format: the cipher, and the public key, which is never encrypted.
+/// Parses the header of OpenSSH's private key format: the cipher, and the public key, which is never
+/// encrypted.
 fn openssh(text: &str) -> Option<(String, Vec<u8>)> {
     let (_, body) = text.split_once("-----BEGIN OPENSSH PRIVATE KEY-----")?;
     let body: String = body.split("-----END").next()?.split_ascii_whitespace().collect();
@@ -92,7 +94,8 @@ fn openssh(text: &str) -> Option<(String, Vec<u8>)> {
         Some(field)
     };
     let cipher = String::from_utf8_lossy(field()?).into_owned();
-    let (_function, _salt) = (field()?, field()?);
+    let _function = field()?;
+    let _salt = field()?;
     // The number of keys, which is 1.
     rest = rest.get(4..)?;
     let length = u32::from_be_bytes(rest.get(..4)?.try_into().ok()?) as usize;

@@ -45,8 +45,8 @@ pub struct KnownHost {
 pub enum Trust<'a> {
     /// The files list this key for the host, so it can be trusted.
     Known,
-    /// The host is unknown. The entry, if there is one, is a certificate authority for the host; it does not make a
-    /// plain key trusted.
+    /// The host is unknown. The entry, if there is one, is a certificate authority for the host; it does not
+    /// make a plain key trusted.
     New(Option<&'a KnownHostsEntry>),
     /// The host's key differs from the known one, which this entry contains.
     Changed(&'a KnownHostsEntry),
@@ -55,8 +55,8 @@ pub enum Trust<'a> {
 }
 
 impl KnownHost {
-    /// Reads the lines of `known_hosts` files that apply to a host with these names. The first name takes precedence: lines
-    /// for other names can only confirm a key or revoke it. A missing file counts as empty.
+    /// Reads the lines of `known_hosts` files that apply to a host with these names. The first name takes
+    /// precedence: lines for other names can only confirm a key or revoke it. A missing file counts as empty.
     ///
     /// # Errors
     /// If a file cannot be read, because it could revoke a key.
@@ -73,7 +73,8 @@ impl KnownHost {
         Ok(KnownHost { entries })
     }
 
-    /// Returns its keys under its first name, or else those under its other names; and whether it was the first.
+    /// Returns its keys under its first name, or else those under its other names; and whether it was the
+    /// first.
     fn keys(&self) -> (bool, Vec<&KnownHostsEntry>) {
         let plain = || self.entries.iter().filter(|entry| entry.marker == Marker::None);
         let first: Vec<&KnownHostsEntry> = plain().filter(|entry| entry.name == 0).collect();
@@ -94,9 +95,9 @@ impl KnownHost {
         }
     }
 
-    /// Sorts host key algorithms: those with a known key come first, because a host presents only one of its keys, the
-    /// one for the first algorithm in the client's list. Certificate algorithms are left out, because certificates are
-    /// not checked here.
+    /// Sorts host key algorithms: those with a known key come first, because a host presents only one of its
+    /// keys, the one for the first algorithm in the client's list. Certificate algorithms are left out,
+    /// because certificates are not checked here.
     pub fn order<'a>(&self, algorithms: &[&'a str]) -> Vec<&'a str> {
         let (_, keys) = self.keys();
         let types: Vec<&str> = keys.iter().filter_map(|entry| key_type(&entry.key)).collect();
@@ -109,8 +110,8 @@ impl KnownHost {
     }
 }
 
-/// Appends the key of the host `name`, in SSH's binary format, to a `known_hosts` file in one write, without changing existing
-/// lines. The name is hashed if other names in the file are (`HashKnownHosts`).
+/// Appends the key of the host `name`, in SSH's binary format, to a `known_hosts` file in one write, without
+/// changing existing lines. The name is hashed if other names in the file are (`HashKnownHosts`).
 ///
 /// # Errors
 /// If the file cannot be written, or the name has characters with a special meaning in this format.
@@ -124,7 +125,8 @@ pub fn append(file: &Path, name: &str, key: &[u8]) -> io::Result<()> {
             "{own:?} contains characters with a special meaning in known_hosts files"
         )));
     }
-    let (name, text) = (name.to_lowercase(), read(file)?);
+    let name = name.to_lowercase();
+    let text = read(file)?;
     let hashed = text.split(|byte| *byte == b'\n').any(|line| line.trim_ascii_start().starts_with(b"|1|"));
     let name = if hashed { name_hash::hash(&name)? } else { name };
     let end = if text.last().is_some_and(|byte| *byte != b'\n') { "\n" } else { "" };
@@ -168,10 +170,14 @@ fn entry(line: &str, names: &[String]) -> Option<(Marker, usize, Vec<u8>)> {
     let name = names.iter().position(is_meant)?;
     let kind = words.next()?;
     let key = base64::decode(words.next()?)?;
-    (key_type(&key) == Some(kind)).then_some((marker, name, key))
+    if key_type(&key) != Some(kind) {
+        return None;
+    }
+    Some((marker, name, key))
 }
 
-/// Returns the type of a public key in SSH's binary format, such as `ssh-ed25519`; `None` if the key is malformed.
+/// Returns the type of a public key in SSH's binary format, such as `ssh-ed25519`; `None` if the key is
+/// malformed.
 pub fn key_type(key: &[u8]) -> Option<&str> {
     let length = u32::from_be_bytes(key.get(..4)?.try_into().ok()?) as usize;
     std::str::from_utf8(key.get(4..)?.get(..length)?).ok()

@@ -1,4 +1,5 @@
-//! Hashed host names in `known_hosts`: `|1|SALT|HASH`, where the hash is HMAC-SHA1 of the name with the salt as key.
+//! Hashed host names in `known_hosts`: `|1|SALT|HASH`, where the hash is HMAC-SHA1 of the name with the salt
+//! as key.
 //!
 //! The hash only hides names from readers of the file; no trust depends on its strength.
 

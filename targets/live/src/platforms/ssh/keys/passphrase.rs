@@ -12,15 +12,16 @@ use std::sync::{Mutex, PoisonError};
 /// How many wrong passphrases are accepted, as in ssh.
 const ATTEMPTS: usize = 3;
 
-/// The passphrases that decrypted a key; `None` if the user gave none. While one thread prompts, the others wait.
+/// The passphrases that decrypted a key; `None` if the user gave none. While one thread prompts, the others
+/// wait.
 static ACCEPTED_PHRASES: Mutex<BTreeMap<PathBuf, Option<String>>> = Mutex::new(BTreeMap::new());
 
 /// The error of an attempt to use a key ([`with_passphrase`]) with a passphrase that does not decrypt it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct WrongPassphrase;
 
-/// Calls `attempt` with passphrases for a key until one decrypts it, and returns the result. `given` is tried first.
-/// Then the user is prompted, if `may_ask` is set.
+/// Calls `attempt` with passphrases for a key until one decrypts it, and returns the result. `given` is tried
+/// first. Then the user is prompted, if `may_ask` is set.
 ///
 /// # Errors
 /// If none decrypts it: how to provide one.
@@ -54,7 +55,8 @@ pub fn with_passphrase<T>(
     Err(format!("{why}: run ssh-add {}, or set TRIBUNAL_SSH_PASSPHRASE", key.display()))
 }
 
-/// Prompts for a secret with the program in `SSH_ASKPASS` or on the terminal, under the same conditions as ssh.
+/// Prompts for a secret with the program in `SSH_ASKPASS` or on the terminal, under the same conditions as
+/// ssh.
 fn prompt_user(prompt: &str) -> Option<String> {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let has_display = variable("DISPLAY").or(variable("WAYLAND_DISPLAY")).is_some();
@@ -86,7 +88,8 @@ fn prompt_on_terminal(mut terminal: File, prompt: &str) -> Option<String> {
     silent.local_flags.remove(LocalFlags::ECHO | LocalFlags::ICANON | LocalFlags::ISIG);
     tcsetattr(&terminal, SetArg::TCSAFLUSH, &silent).ok()?;
     let _shown = terminal.write_all(prompt.as_bytes());
-    let (mut phrase, mut byte) = (Vec::new(), [0]);
+    let mut phrase = Vec::new();
+    let mut byte = [0];
     let ended = loop {
         match terminal.read(&mut byte) {
             Ok(1) => match byte[0] {

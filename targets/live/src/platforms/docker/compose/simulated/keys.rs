@@ -1,4 +1,5 @@
-//! Sorts the keys of a Compose file: the simulator applies one, names it as without effect, or refuses it. Unknown keys are refused.
+//! Sorts the keys of a Compose file: the simulator applies one, names it as without effect, or refuses it.
+//! Unknown keys are refused.
 
 use super::super::json::{fields, items, text};
 use serde_json::Value;
@@ -20,18 +21,24 @@ fn is_among(list: &str, key: &str) -> bool {
 
 /// Returns a sentence for each key without effect, or else one with all that are refused.
 pub fn check(file: &Value) -> Result<Vec<String>, String> {
-    let (mut refusals, mut idle) = (Vec::new(), BTreeMap::<&str, Vec<&str>>::new());
+    let mut refusals = Vec::new();
+    let mut idle = BTreeMap::<&str, Vec<&str>>::new();
     for (name, service) in fields(&file["services"]) {
         refusals.extend(refused(service).into_iter().map(|key| format!("{key} of {name}")));
-        without_effect(service).for_each(|key| idle.entry(key).or_default().push(name));
+        for key in without_effect(service) {
+            idle.entry(key).or_default().push(name);
+        }
     }
     for kind in ["volumes", "networks", "secrets", "configs"] {
         for (name, object) in fields(&file[kind]) {
-            refusals.extend((object["external"] == true).then(|| format!("`external` of {kind}.{name}")));
+            if object["external"] == true {
+                refusals.push(format!("`external` of {kind}.{name}"));
+            }
             let has_driver = object["driver"].as_str().is_some_and(|it| !is_among("local bridge", it));
             let keys = ["driver_opts", "enable_ipv6"].into_iter().filter(|key| !object[key].is_null());
-            keys.chain(has_driver.then_some("driver"))
-                .for_each(|key| idle.entry(key).or_default().push(name));
+            for key in keys.chain(has_driver.then_some("driver")) {
+                idle.entry(key).or_default().push(name);
+            }
         }
     }
 
@@ -55,7 +62,8 @@ fn refused(service: &Value) -> Vec<String> {
     keys.extend(service.pointer("/deploy/resources/reservations/devices").map(|_| "`devices`".to_owned()));
 
     for mount in items(&service["volumes"]) {
-        let (kind, source) = (text(&mount["type"]), Path::new(mount["source"].as_str().unwrap_or_default()));
+        let kind = text(&mount["type"]);
+        let source = Path::new(mount["source"].as_str().unwrap_or_default());
         let is_of_machine = ["/dev", "/proc", "/sys"].iter().any(|it| source.starts_with(it))
             || source == Path::new("/")
             || source.extension().is_some_and(|it| it == "sock")

@@ -50,7 +50,7 @@ impl SimulatedProject {
         let model =
             serde_json::from_str(&file.model.to_string().replace("$$", "$")).map_err(|it| it.to_string())?;
         let notes = keys::check(&model)?.into_iter().chain(file.notes.clone()).collect();
-        let names = Vec::from_iter(roles.iter().map(|(role, _)| role.to_owned()));
+        let names: Vec<_> = roles.iter().map(|(role, _)| role.to_owned()).collect();
         file.check(names.iter())?;
 
         let services = file.services();
@@ -71,7 +71,8 @@ impl SimulatedProject {
             ..Container::default()
         };
 
-        let containers = Vec::from_iter(nodes.chain(others).zip(1..).take(MAX_CONTAINERS + 1).map(container));
+        let containers: Vec<_> =
+            nodes.chain(others).zip(1..).take(MAX_CONTAINERS + 1).map(container).collect();
         if containers.len() > MAX_CONTAINERS {
             return Err(format!("it has more than {MAX_CONTAINERS} containers; lower `replicas`"));
         }
@@ -103,7 +104,8 @@ impl SimulatedProject {
             .purpose(&container.name, container.has(TEST_TEMPLATES) && container.ports_of_image.is_empty())
     }
 
-    /// Returns the services that the user builds, or into which they mount directories that are not just for a database to read.
+    /// Returns the services that the user builds, or into which they mount directories that are not just for
+    /// a database to read.
     pub fn own_services(&self) -> Vec<String> {
         let all = fields(&self.model["services"]);
         let built = Vec::from_iter(
@@ -121,17 +123,21 @@ impl SimulatedProject {
         own.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Unpacks the images that the cache lacks. Returns the containers, and what differs from `docker compose up`.
+    /// Unpacks the images that the cache lacks. Returns the containers, and what differs from
+    /// `docker compose up`.
     ///
     /// # Errors
     /// If an image is missing or damaged, or a service has no command.
     pub fn load(&self, engine_command: &str) -> Result<(Containers, BTreeSet<String>), String> {
-        let (engine, mut notes) = (Engine::new(engine_command), self.notes.clone());
+        let engine = Engine::new(engine_command);
+        let mut notes = self.notes.clone();
         notes.extend(self.file.inactive_profiles(&engine));
-        let (mut all, mut images) = (Containers::default(), BTreeMap::new());
+        let mut all = Containers::default();
+        let mut images = BTreeMap::new();
 
         for mut container in self.containers.clone() {
-            let (service, name) = (self.service(&container), self.name_of_image(&container.name));
+            let service = self.service(&container);
+            let name = self.name_of_image(&container.name);
             if !images.contains_key(&name) {
                 let image = self.image(&engine, &name, service, &mut notes);
                 images.insert(
@@ -162,7 +168,8 @@ impl SimulatedProject {
         Ok((all, notes))
     }
 
-    /// Returns so many machines on which the processes of a definition in the directory `home` run in an image.
+    /// Returns so many machines on which the processes of a definition in the directory `home` run in an
+    /// image.
     ///
     /// # Errors
     /// If the image is missing or damaged.
@@ -233,7 +240,9 @@ impl SimulatedProject {
             Some((_, builder)) => {
                 // These would replace other images and caches of the user.
                 let mut build = builder["build"].clone();
-                ["tags", "cache_to"].into_iter().for_each(|key| drop(remove(&mut build, key)));
+                for key in ["tags", "cache_to"] {
+                    drop(remove(&mut build, key));
+                }
                 let secrets = self.file.model.get("secrets").cloned().unwrap_or(json!({}));
                 let file = json!({"name": self.model["name"], "secrets": secrets, "services": {"image": {"image": name, "build": build}}});
                 engine
@@ -277,14 +286,14 @@ impl SimulatedProject {
 
             let number =
                 self.containers.iter().filter(|it| it.name == other.name && it.host <= other.host).count();
-            let (name, project) = (&other.name, text(&self.model["name"]));
-            let mut names =
-                Vec::from_iter([&**name].into_iter().chain(written).chain(linked).map(str::to_owned));
+            let name = &other.name;
+            let project = text(&self.model["name"]);
+            let mut names: Vec<_> =
+                [&**name].into_iter().chain(written).chain(linked).map(str::to_owned).collect();
             names.push(format!("{project}-{name}-{number}"));
             let networks = shared.clone().map(|(key, _)| text(&self.model["networks"][key]["name"]));
-            let qualified = Vec::from_iter(
-                networks.flat_map(|network| names.iter().map(move |it| format!("{it}.{network}"))),
-            );
+            let qualified: Vec<_> =
+                networks.flat_map(|network| names.iter().map(move |it| format!("{it}.{network}"))).collect();
 
             // The first name is the full name of a machine, which servers announce to their peers.
             let usual = if other.is_bystander { name.clone() } else { format!("n{}", other.host) };
@@ -294,8 +303,8 @@ impl SimulatedProject {
             let has_twin =
                 self.containers.iter().any(|it| it.name == *name && it.host != other.host && !it.is_idle);
             if shared.count() > 0 {
-                let (address, mark) =
-                    (fixed.unwrap_or(address_of(other.host)), if has_twin { REPLICA } else { "" });
+                let address = fixed.unwrap_or(address_of(other.host));
+                let mark = if has_twin { REPLICA } else { "" };
                 lines.push(format!(
                     "{address} {own} {} {} n{}{mark}",
                     names.join(" "),

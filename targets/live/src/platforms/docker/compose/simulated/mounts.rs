@@ -30,7 +30,8 @@ impl SimulatedProject {
         image: &Value,
         notes: &mut BTreeSet<String>,
     ) -> Result<(), String> {
-        let (service, mut mounts) = (self.service(container), Vec::new());
+        let service = self.service(container);
+        let mut mounts = Vec::new();
         for (path, _) in fields(&image["Volumes"]) {
             mounts.push((
                 path.into(),
@@ -89,7 +90,8 @@ impl SimulatedProject {
         };
         let is_shared = source.is_some() && self.containers.iter().filter(uses).count() > 1;
 
-        // A directory that is yet to be filled is meant for data. Its path must not change the run, so it is known by its first use.
+        // A directory that is yet to be filled is meant for data. Its path must not change the run, so it is
+        // known by its first use.
         let is_unfilled = |path| {
             fs::read_dir(path)
                 .map_or_else(|it| it.kind() == std::io::ErrorKind::NotFound, |mut it| it.next().is_none())
@@ -98,7 +100,7 @@ impl SimulatedProject {
             (Some("tmpfs"), _) => {
                 let size = volume["tmpfs"].get("size").map(|it| format!("size={}", text(it)));
                 let mode = mode(&volume["tmpfs"]["mode"]).map(|it| format!("mode={it:o}"));
-                return Ok(Mount::Memory(Vec::from_iter(size.into_iter().chain(mode)).join(",")));
+                return Ok(Mount::Memory(size.into_iter().chain(mode).collect::<Vec<_>>().join(",")));
             }
             (Some("bind"), Some(path)) if is_unfilled(path) => {
                 notes.insert(format!("{path} is missing or empty, so an empty volume takes its place"));
@@ -107,9 +109,11 @@ impl SimulatedProject {
             }
             (Some("bind"), Some(path)) => {
                 let is_changed = is_shared && volume["read_only"] != true;
-                notes.extend(is_changed.then(|| {
-                    format!("containers do not see each other's changes in {path}; use a volume for that")
-                }));
+                if is_changed {
+                    notes.insert(format!(
+                        "containers do not see each other's changes in {path}; use a volume for that"
+                    ));
+                }
                 return bind(container, path);
             }
             _ => folder(source.unwrap_or(&text(&volume["target"]))),
