@@ -20,7 +20,6 @@ impl PreparedTest {
         let spec = &test.spec;
         let faults = &self.faults;
         let run = &self.run_directory.path;
-        let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         let repeated = if test.is_built_in() { Some(self.repeated()) } else { None };
         let reproduce =
             repeated.as_ref().map(|spec| passwords::hide(&command::words(spec))).unwrap_or_default();
@@ -33,6 +32,9 @@ impl PreparedTest {
         let on = spec.on.properties();
         let has_files = on.disks != Disks::Simulated || matches!(system, SystemSpec::Defined(_));
         let cuts_power = has_files && faults.kinds.contains(&FaultKind::Crash.into());
+
+        let disk_model = spec.disk_model.unwrap_or(system.application().disk_model);
+        let has_simulated_servers = on.disks == Disks::Traced;
 
         let [(missing, other_missing), (left_out, other_left_out)] =
             [&faults.missing, &faults.left_out].map(NamedFaults::split);
@@ -73,7 +75,7 @@ impl PreparedTest {
             named_faults: NamedFaults { planned, missing: other_missing, left_out: other_left_out },
             nemesis_optional: faults.optional,
             extensible: faults.extensible.is_some(),
-            disk_model: cuts_power.then(|| spec.disk_model.unwrap_or(system.application().disk_model)),
+            disk_model: if cuts_power { Some(disk_model) } else { None },
             nodes: *nodes,
             concurrency: *concurrency,
             rate: spec.rate,
@@ -83,8 +85,8 @@ impl PreparedTest {
             seed: *seed,
             bug: bug.map(|bug| bug.name().to_owned()),
             black_box: on.is_simulated && !on.checks_invariants,
-            simulated_servers: on.disks == Disks::Traced,
-            simulator_revision: (on.disks == Disks::Traced).then_some(REVISION),
+            simulated_servers: has_simulated_servers,
+            simulator_revision: if has_simulated_servers { Some(REVISION) } else { None },
             processors: spec.processors,
             healing: !spec.no_heal,
             host: Host::here(),
@@ -105,4 +107,8 @@ impl PreparedTest {
         }
         spec
     }
+}
+
+fn millis(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }

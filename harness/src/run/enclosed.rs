@@ -1,7 +1,7 @@
 //! Runs a test in an enclosure, such as a virtual machine: the part of the host, and that of the program
 //! inside.
 
-use super::main_loop::EndReason;
+use super::engine::EndReason;
 use super::prepared::UncheckedRun;
 use super::{PreparedTest, Reporter, program};
 use crate::backends::Deployed;
@@ -80,11 +80,19 @@ impl PreparedTest {
         let files =
             inside.files().into_iter().map(|(file, name)| (file.clone(), self.run_directory.path.join(name)));
         let ambushes = strikes::parse(&spec, &self.assembly.system)?.iter().map(strikes::ambush).collect();
-        let has_requests = self.faults.kinds.iter().any(|it| it.name() == "request")
-            || spec.strikes.iter().any(|it| it.contains(":request"))
-            || super::interruptions::Interruptions::of(&self.assembly).is_some();
+        let has_request_faults = self.faults.kinds.iter().any(|kind| kind.name() == "request")
+            || spec.strikes.iter().any(|strike| strike.contains(":request"))
+            || self.assembly.interruptions().is_some();
         let kill_at_first_start =
             if let Some(FirstStart::Killed(call)) = spec.first_start { call } else { 0 };
+        let watch = if self.assembly.requested.has_places(&spec) {
+            Some(Watch { ambushes, survey: spec.survey, kill_at_first_start })
+        } else {
+            None
+        };
+        let requests =
+            if has_request_faults { Some(steps::failures(&spec, &self.assembly.system)?) } else { None };
+
         let task = Task {
             system: &spec.system,
             store: &spec.store,
@@ -102,12 +110,8 @@ impl PreparedTest {
             follows_first_run: self.spec().suite.baseline.is_some(),
             seed: self.assembly.seed,
             processors: spec.processors.unwrap_or(1),
-            watch: self.assembly.requested.has_places(&spec).then_some(Watch {
-                ambushes,
-                survey: spec.survey,
-                kill_at_first_start,
-            }),
-            requests: has_requests.then(|| steps::failures(&spec, &self.assembly.system)).transpose()?,
+            watch,
+            requests,
             branch: spec.branch.first().map(|branch| (Time::ZERO + branch.at, branch.seed)),
         };
         let guest = enclosure.load(task, &mut |notice| pass_on(notice, reporter), stop)?;
@@ -133,21 +137,17 @@ impl PreparedTest {
         self.observations = Observations::read(&self.run_directory.path);
         let place = if guest.identity().is_some() { "the virtual machine" } else { "the simulator" };
 
-        let failed = |why: String| {
-            let error = HarnessError::new(
-                format!("read the result of the test in {place}"),
-                format!("{OUTCOME}: {why}"),
-            );
-            match guest.identity() {
-                Some(_) => error.advise("console.log in the run directory has all output of the machine."),
-                None => error,
+        let result = match take_outcome(&self.run_directory.path) {
+            Ok(result) => result,
+            Err(why) => {
+                let doing = format!("read the result of the test in {place}");
+                let mut error = HarnessError::new(doing, format!("{OUTCOME}: {why}"));
+                if guest.identity().is_some() {
+                    error = error.advise("console.log in the run directory has all output of the machine.");
+                }
+                return Err(error);
             }
         };
-        let path = self.run_directory.path.join(OUTCOME);
-        let bytes = fs::read(&path).map_err(|error| failed(error.to_string()))?;
-        let _ = fs::remove_file(&path);
-        let result: GuestResult =
-            serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))?;
 
         self.early_violation = result.early_violation;
         Ok(match result.end {
@@ -171,7 +171,7 @@ impl PreparedTest {
 
         self.run_directory.write_json(observations::FILE, &self.observations)?;
         if !shares_run_directory() {
-            // The host has written its own.
+            // The host has written the description of the test already.
             let _ = fs::remove_file(self.run_directory.path.join("test.json"));
         }
 
@@ -181,10 +181,9 @@ impl PreparedTest {
             Ok(EndReason::Violated) => End::Violated,
             Ok(EndReason::Failed(error)) | Err(error) => End::Failed(error.to_string()),
         };
-        stopped.and(
-            self.run_directory
-                .write_json(OUTCOME, &GuestResult { end, early_violation: self.early_violation }),
-        )
+        let result = GuestResult { end, early_violation: self.early_violation };
+        let written = self.run_directory.write_json(OUTCOME, &result);
+        stopped.and(written)
     }
 
     /// Repeats the run in its virtual machine up to the time `until`, and opens a shell there. `on_stop` gets
@@ -202,10 +201,10 @@ impl PreparedTest {
 
         let run = &self.run_directory;
         let on_stop = Box::new(|| {
-            let history = fs::read(run.history_path());
-            history
-                .map(|history| on_stop(&history))
-                .map_err(|error| HarnessError::new("read the history", error))
+            let history =
+                fs::read(run.history_path()).map_err(|error| HarnessError::new("read the history", error))?;
+            on_stop(&history);
+            Ok(())
         });
         let opened = self.load(enclosure.as_ref(), reporter, stop).and_then(|mut guest| {
             guest.open_shell(until, &run.path, &mut |notice| pass_on(notice, reporter), stop, on_stop)
@@ -214,6 +213,14 @@ impl PreparedTest {
         let _ = fs::remove_dir_all(&run.path);
         opened
     }
+}
+
+/// Reads and removes the file in which an enclosure has reported how its run ended.
+fn take_outcome(run: &std::path::Path) -> Result<GuestResult, String> {
+    let path = run.join(OUTCOME);
+    let bytes = fs::read(&path).map_err(|error| error.to_string())?;
+    let _ = fs::remove_file(&path);
+    serde_json::from_slice(&bytes).map_err(|error| error.to_string())
 }
 
 /// Returns whether this process is inside an enclosure, and its store is the run directory that the host has
@@ -230,10 +237,13 @@ fn inside(spec: TestSpec, Interior { on, store, inputs }: Interior) -> TestSpec 
     let branch = if on.properties().replays_exactly { spec.branch.clone() } else { Vec::new() };
     // The world has the strikes and the steps. If the controller knew them, they would change the run before
     // their time.
-    let strikes = Vec::from_iter(spec.strikes.first().map(|_| strikes::NONE.to_owned()));
-    let steps = Vec::from_iter(spec.steps.first().map(|_| steps::NONE.to_owned()));
-    let first_start =
-        spec.first_start.map(|it| if let FirstStart::Killed(_) = it { FirstStart::Synced } else { it });
+    let strikes = if spec.strikes.is_empty() { Vec::new() } else { vec![strikes::NONE.to_owned()] };
+    let steps = if spec.steps.is_empty() { Vec::new() } else { vec![steps::NONE.to_owned()] };
+    // The world also kills a node during its first start.
+    let first_start = match spec.first_start {
+        Some(FirstStart::Killed(_)) => Some(FirstStart::Synced),
+        other => other,
+    };
     TestSpec { on, store, fail_fast, first_start, branch, strikes, steps, survey: None, ..spec }
         .naming_copies(&inputs)
 }

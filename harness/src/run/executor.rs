@@ -31,17 +31,18 @@ impl<'e> Executor<'e> {
         let mut prepared = Test { measures_resources: self.measures_resources, ..test.into() }.prepare()?;
         prepared.becomes_latest = false;
 
-        match self.recorded {
-            Some((recorded, is_exact)) => prepared.repeating(recorded, is_exact),
-            None => prepared,
+        if let Some((recorded, is_exact)) = self.recorded {
+            prepared = prepared.repeating(recorded, is_exact);
         }
-        .run(&mut Silent, self.stop)
+        prepared.run(&mut Silent, self.stop)
     }
 
     /// Runs a simulated test without files, which takes a fraction of the time. Returns `None` for other
     /// targets, and after an error or a panic: a run with files finds out why.
     pub fn preview(&self, test: &Test) -> Option<Simulated> {
-        let simulate = || catch_unwind(AssertUnwindSafe(|| test.simulate(self.stop))).ok()?.ok();
-        test.spec.on.properties().runs_without_files.then(simulate)?
+        if !test.spec.on.properties().runs_without_files {
+            return None;
+        }
+        catch_unwind(AssertUnwindSafe(|| test.simulate(self.stop))).ok()?.ok()
     }
 }

@@ -1,7 +1,7 @@
 //! A node that does not start again after a kill during its first start is an anomaly, and no error of the
 //! harness.
 
-use super::main_loop::EndReason;
+use super::engine::EndReason;
 use super::{Executor, PreparedTest, Reporter, Test};
 use crate::spec::{Faults, Operations, TestSpec};
 use checkers::internal::FAILED_SECOND_START;
@@ -13,7 +13,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 impl PreparedTest {
-    /// Returns how a run has ended, given how its enclosure says that it has.
+    /// Returns why a run has ended. `end` is the reason that its enclosure has reported.
     pub(super) fn judge_first_start(
         &self,
         end: EndReason,
@@ -23,7 +23,7 @@ impl PreparedTest {
         let Some((node, call)) = &self.assembly.places.explored.survey.first_start else { return Ok(end) };
         reporter
             .warning(&format!("n{node} was killed during its first start, before {call}, and started again"));
-        let has_begun = self.run_directory.history_path().metadata().is_ok_and(|it| it.len() > 0);
+        let has_begun = self.run_directory.history_path().metadata().is_ok_and(|history| history.len() > 0);
         if has_begun || !matches!(end, EndReason::Failed(_)) || !self.starts_without_kill(stop) {
             return Ok(end);
         }
@@ -40,9 +40,11 @@ impl PreparedTest {
             writer.commit()
         });
         written.map_err(|error| HarnessError::new("write the history", error))?;
-        self.run_directory.write("history.jsonl", &text).map(|()| EndReason::Violated)
+        self.run_directory.write("history.jsonl", &text)?;
+        Ok(EndReason::Violated)
     }
 
+    /// Returns whether the nodes start in a control run in which none is killed.
     fn starts_without_kill(&self, stop: &AtomicBool) -> bool {
         let calm = self.spec().clone().following(Operations::default(), Faults::List("none".to_owned()));
         let spec = TestSpec {
@@ -52,7 +54,10 @@ impl PreparedTest {
             time_limit: Duration::from_millis(10),
             ..calm
         };
-        let control = Executor::new(stop).execute(Test { spec, ..self.assembly.test.clone() });
-        control.inspect(|run| _ = std::fs::remove_dir_all(&run.run_directory.path)).is_ok()
+        let Ok(control) = Executor::new(stop).execute(Test { spec, ..self.assembly.test.clone() }) else {
+            return false;
+        };
+        let _kept = std::fs::remove_dir_all(&control.run_directory.path);
+        true
     }
 }

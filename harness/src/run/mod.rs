@@ -1,26 +1,25 @@
 //! Runs a test: assembles its parts, deploys the cluster, executes the workload under faults, and checks the
 //! history.
+//!
+//! `assembly/` completes a [`Test`] and builds its engine. `engine/` has the main loop and the phases, and
+//! `parts/` the features that hook into it. The other files surround that with a run directory, an enclosure
+//! and control runs.
 
 mod assembly;
-mod branch_points;
-mod bursts;
-pub(crate) mod by_hand;
 mod description;
 mod enclosed;
+mod engine;
 mod executor;
-pub(crate) mod extension;
 mod first_start;
-mod interruptions;
-mod late_calls;
-mod main_loop;
+mod launch;
 mod masked;
 mod online_check;
-mod pace;
-pub(crate) mod places;
+mod parts;
 mod prepared;
 mod recovery;
-mod request;
+mod released;
 mod result;
+mod simulated;
 mod suite;
 mod test;
 mod trace;
@@ -28,9 +27,12 @@ pub(crate) mod trial;
 pub(crate) mod warden;
 
 pub(crate) use crate::backends::nodes::program;
-pub use assembly::Simulated;
+pub(crate) use engine::places;
+pub use engine::{EndReason, RunConfig};
 pub(crate) use executor::Executor;
-pub use main_loop::{EndReason, Run, RunConfig, RunSummary};
+pub(crate) use parts::{by_hand, extension};
 pub use prepared::PreparedTest;
+pub use released::{Run, RunSummary};
 pub use result::{Reporter, RunResult, Silent};
+pub use simulated::Simulated;
 pub use test::Test;

@@ -3,7 +3,7 @@
 use super::assembly::{Assembly, Recording};
 use super::by_hand::{ByHand, Session};
 use super::enclosed::shares_run_directory;
-use super::main_loop::EndReason;
+use super::engine::{EndReason, history_write_error};
 use super::masked::{MaskedReporter, mask_reports};
 use super::online_check::OnlineCheck;
 use super::warden::IdleWarden;
@@ -22,7 +22,8 @@ use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
 use crate::store::{masking, portable, traffic};
 use checkers::{Budget, Report, Verdict};
-use cluster::{Cluster, HarnessError};
+use cluster::HarnessError;
+use cluster::internal::Cluster;
 use history::naming::with_nodes;
 use history::{History, Time, jsonl};
 use live::warden::Warden;
@@ -88,9 +89,10 @@ impl PreparedTest {
         let started = jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string();
         let spec = &assembly.test.spec;
         let name = format!("{}-{}", assembly.system.name(), assembly.workload.name);
-        let (run_directory, created) = match shares_run_directory() {
-            true => (RunDirectory { path: spec.store.clone() }, NewDirectories::default()),
-            false => RunDirectory::create(&spec.store, &name, &started)?,
+        let (run_directory, created) = if shares_run_directory() {
+            (RunDirectory { path: spec.store.clone() }, NewDirectories::default())
+        } else {
+            RunDirectory::create(&spec.store, &name, &started)?
         };
         let secrets = Secrets::of(spec, &assembly.system);
         secrets.hide_in_log_lines();
@@ -141,10 +143,13 @@ impl PreparedTest {
     #[must_use]
     pub(crate) fn repeating(mut self, recorded: &TestFile, is_exact: bool) -> PreparedTest {
         let faults = &mut self.faults;
-        faults.extensible.take_if(|_| !recorded.extensible);
+        if !recorded.extensible {
+            faults.extensible = None;
+        }
         faults.optional = recorded.nemesis_optional;
         faults.left_out = recorded.left_out_faults();
-        PreparedTest { recorded_machine: recorded.vm.clone().filter(|_| is_exact), ..self }
+        self.recorded_machine = if is_exact { recorded.vm.clone() } else { None };
+        self
     }
 
     /// Makes the links `latest` point to this run, unless it is one of many.
@@ -165,8 +170,8 @@ impl PreparedTest {
     ) -> Result<RunResult, HarnessError> {
         let secrets = self.secrets.clone();
         let reporter = &mut MaskedReporter { reporter, secrets: &secrets };
-        for warning in secrets.warning().iter() {
-            reporter.warning(warning);
+        if let Some(warning) = secrets.warning() {
+            reporter.warning(&warning);
         }
 
         let recorded = match self.take_deployed() {
@@ -196,8 +201,8 @@ impl PreparedTest {
         let sink = self.run_directory.begin(&file, &self.faults.plan)?;
         self.copy_inputs()?;
         let written = jsonl::Writer::new(sink).and_then(|mut writer| {
-            for entry in history.entries().iter() {
-                writer.add(entry.time, entry.event.clone()).map(drop)?;
+            for entry in history.entries() {
+                writer.add(entry.time, entry.event.clone())?;
             }
             writer.commit()
         });
@@ -228,21 +233,22 @@ impl PreparedTest {
 
         // The user's checks see the secrets. All that is stored or printed comes from the files without them.
         let (mut history, torn) = self.read_history()?;
-        let mut own = self.check_rules(&history, stop);
-        self.set_aside_leftovers(&mut own, &history, reporter, stop);
-        self.set_aside_usual_retries(&mut own, reporter, stop);
-        mask_reports(&mut own, &self.secrets);
-        let torn = self.store_checks(&own, &file, &mut history, reporter).or(torn);
+        let mut custom = self.check_rules(&history, stop);
+        self.set_aside_leftovers(&mut custom, &history, reporter, stop);
+        self.set_aside_usual_retries(&mut custom, reporter, stop);
+        mask_reports(&mut custom, &self.secrets);
+        let torn = self.store_checks(&custom, &file, &mut history, reporter).or(torn);
         if self.mask_secrets(reporter) && self.overflow().is_none() {
             history = self.read_history()?.0;
         }
 
         let analysis = with_nodes(&file.application.nodes, || {
-            let reports = [own, self.assembly.check(&history, &self.faults)?].concat();
+            let reports = [custom, self.assembly.check(&history, &self.faults)?].concat();
             let reports = rules::with_coverage(reports, &self.run_directory, &file, &history);
             Ok::<_, HarnessError>(Analysis { torn, ..Analysis::new(&history, reports) })
         })?;
-        if let (Some(early_violation), true) = (&self.early_violation, analysis.verdict != Verdict::Invalid) {
+        let is_invalid = analysis.verdict == Verdict::Invalid;
+        if !is_invalid && let Some(early_violation) = &self.early_violation {
             reporter.warning(&format!(
                 "the check of the whole history did not confirm the violation {early_violation}, which was found during \
                  the run; please report this bug"
@@ -250,18 +256,16 @@ impl PreparedTest {
         }
 
         self.assembly.places.explored.baseline =
-            rules::SuiteLog::read(&self.run_directory.path, OF_COMMAND).map(|it| it.baseline);
+            rules::SuiteLog::read(&self.run_directory.path, OF_COMMAND).map(|log| log.baseline);
         let explored = self.assembly.explored(&history);
-        self.assembly
-            .missed_strikes()
-            .filter(|_| analysis.verdict != Verdict::Invalid)
-            .iter()
-            .for_each(|it| reporter.warning(it));
+        if !is_invalid && let Some(warning) = self.assembly.missed_strikes() {
+            reporter.warning(&warning);
+        }
+
+        let ran_to_its_end = complete && self.early_violation.is_none();
         Ok(RunResult {
             test: Test { spec: self.assembly.reproducible(&self.faults), ..self.assembly.test.clone() },
-            remark: (complete && self.early_violation.is_none())
-                .then(|| self.too_slow(analysis.tally.calls))
-                .flatten(),
+            remark: if ran_to_its_end { self.too_slow(analysis.tally.calls) } else { None },
             keep_data: self.spec().keep_data || stopped.is_err(),
             failure: failure
                 .or(self.store_error.take())
@@ -300,17 +304,20 @@ impl PreparedTest {
         history: &mut History,
         reporter: &mut dyn Reporter,
     ) -> Option<String> {
-        let written =
-            if !checks.is_empty() { Some(self.run_directory.write_json(CHECKS_FILE, &checks)) } else { None };
-        let error = written.and_then(Result::err);
+        let error =
+            if checks.is_empty() { None } else { self.run_directory.write_json(CHECKS_FILE, &checks).err() };
         let is_incomplete = error.is_some() || self.overflow().is_some();
         self.store_error = self.store_error.take().or(error);
-        for error in self.store_error.iter() {
+        if let Some(error) = &self.store_error {
             reporter.warning(&error.to_string());
         }
 
+        if !is_incomplete {
+            return None;
+        }
+
         let note = "the record in the store was cut off, but all events were checked";
-        let rescued = self.sink.as_ref().filter(|_| is_incomplete)?.rescue(file, checks).and_then(|path| {
+        let rescued = self.sink.as_ref()?.rescue(file, checks).and_then(|path| {
             let copy = RunDirectory { path };
             if masking::mask(&copy, &self.secrets)? {
                 *history = analyze::read(&copy.history_path())?.0;
@@ -328,17 +335,21 @@ impl PreparedTest {
         if let Some(limits) = self.assembly.check_limits(history, self.sent_messages) {
             return vec![limits];
         }
-        let (SystemSpec::Defined(definition), checks @ [_, ..]) =
-            (&self.assembly.system, &self.assembly.checks[..])
-        else {
-            return rules::stored(&self.run_directory, &[], history);
+        let checks = &self.assembly.checks;
+        let definition = match &self.assembly.system {
+            SystemSpec::Defined(definition) if !checks.is_empty() => definition,
+            _ => return rules::stored(&self.run_directory, &[], history),
         };
 
         let budget = Budget::new(self.spec().time_budget, analyze::memory_limit_of_run());
-        let reports = rules::conclude(checks, definition, &self.run_directory, history, (&budget, stop));
-        let unstored =
-            |report: &Report| self.unstored_reports.iter().find(|it| it.checker == report.checker).cloned();
-        reports.into_iter().map(|report| unstored(&report).unwrap_or(report)).collect()
+        let mut reports = rules::conclude(checks, definition, &self.run_directory, history, (&budget, stop));
+        for report in &mut reports {
+            if let Some(unstored) = self.unstored_reports.iter().find(|other| other.checker == report.checker)
+            {
+                *report = unstored.clone();
+            }
+        }
+        reports
     }
 
     /// Tries and starts the checks that need the running system. They set `violated` at a violation.
@@ -371,17 +382,12 @@ impl PreparedTest {
         }
         let (history, _) = self.read_history()?;
         let obstacle = match end {
-            EndReason::Complete => {
-                if self.spec().no_heal {
-                    Some("--no-heal left the faults in force")
-                } else {
-                    None
-                }
-            }
+            EndReason::Complete if self.spec().no_heal => Some("--no-heal left the faults in force"),
+            EndReason::Complete => None,
             _ => Some("the run ended early"),
         };
-        let finish = || checks.finish(&history, obstacle, cluster, stop);
-        let mut reports = with_nodes(&self.assembly.application.nodes, finish);
+        let mut reports =
+            with_nodes(&self.assembly.application.nodes, || checks.finish(&history, obstacle, cluster, stop));
 
         let is_violated = reports.iter().any(|report| report.verdict == Verdict::Invalid);
         if obstacle.is_none() {
@@ -407,7 +413,7 @@ impl PreparedTest {
         let end = self.run_workload(cluster.as_mut(), sink, reporter, stop);
 
         let ended = self.session.as_ref().map_or(Ok(()), Session::end_processes);
-        let stopped = cluster.stop().and(ended);
+        let stopped = tracing::debug_span!("stop").in_scope(|| cluster.stop()).and(ended);
         self.sent_messages = cluster.count_messages();
         match &stopped {
             Ok(()) => self.release_warden(),
@@ -443,9 +449,10 @@ impl PreparedTest {
         let Some(warden) = self.warden.take() else { return };
 
         // If this process is killed before it has masked the secrets, the warden does.
-        match self.secrets.is_empty() {
-            true => warden.stop(),
-            false => self.idle_warden = IdleWarden::of(warden),
+        if self.secrets.is_empty() {
+            warden.stop();
+        } else {
+            self.idle_warden = IdleWarden::of(warden);
         }
     }
 
@@ -509,55 +516,52 @@ impl PreparedTest {
         stop: &AtomicBool,
     ) -> Result<EndReason, HarnessError> {
         reporter.progress(Time::ZERO, &Tally::default());
-        cluster.start().inspect_err(|_| reporter.status(""))?;
+        tracing::debug_span!("start").in_scope(|| cluster.start()).inspect_err(|_| reporter.status(""))?;
 
         let online_check = self.online_check(reporter);
         let planned_stop = self.planned_stop;
-        let stop_main = online_check.as_ref().map(|check| Arc::clone(&check.violation_found));
-        // Without a load that goes on, further faults would meet nothing.
+        // Without a load that goes on, further faults would meet nothing once a suite has failed.
         let has_only_suites = self.assembly.workload.name == workloads::own::NONE && self.session.is_none();
-        let stop_main = stop_main.or_else(|| has_only_suites.then(Arc::default));
+        let stop_main = match &online_check {
+            Some(check) => Some(Arc::clone(&check.violation_found)),
+            None if has_only_suites => Some(Arc::default()),
+            None => None,
+        };
         let mut checks = self
             .start_checks(cluster, &stop_main.clone().unwrap_or_default(), stop)
             .inspect_err(|_| reporter.status(""))?;
 
         self.link_latest(reporter);
         self.follow_baseline(&checks, reporter)?;
-        let by_hand = self.session.clone().map(|session| {
-            let test = (self.spec(), &self.assembly.system);
-            ByHand::start(session, test, cluster, &self.run_directory.path, |it, at| {
-                for it in cluster.orchestration().iter() {
-                    reporter.services(&it.environment);
-                }
-                reporter.nodes(&it.nodes, at.as_deref());
-            })
-        });
+        let by_hand = self.listen_for_faults(cluster, reporter)?;
 
         let mut observer = Observer::of(&self.run_directory.path, !self.spec().on.properties().is_simulated);
-        let recording = Recording {
-            sink: Box::new(sink),
-            history: None,
-            directory: Some(&self.run_directory),
-            observer: Some(&mut observer),
-            on_progress: &mut |now, tally| {
-                reporter.progress(now, tally);
-                if planned_stop.is_some_and(|stop| stop.shell <= now) {
-                    vm::stop_for_shell();
-                }
-            },
-            stop_main: stop_main.clone(),
-            copied_at: planned_stop.map(|stop| stop.branch),
-            jobs: checks.jobs(),
-            progress: Some(&mut checks.progress),
-            by_hand: by_hand.transpose()?,
-        };
-        let end = self.assembly.execute(cluster, &mut self.faults, recording, stop);
+        let writer = jsonl::Writer::new(sink).map_err(history_write_error);
+        let end = writer.and_then(|mut writer| {
+            let recording = Recording {
+                events: &mut writer,
+                directory: Some(&self.run_directory),
+                observer: &mut observer,
+                on_progress: Some(&mut |now, tally| {
+                    reporter.progress(now, tally);
+                    if planned_stop.is_some_and(|stop| stop.shell <= now) {
+                        vm::stop_for_shell();
+                    }
+                }),
+                stop_main: stop_main.clone(),
+                copied_at: planned_stop.map(|stop| stop.branch),
+                jobs: checks.jobs(),
+                progress: Some(&mut checks.progress),
+                by_hand,
+            };
+            self.assembly.execute(cluster, &mut self.faults, recording, stop)
+        });
         reporter.status("");
 
         // The checks may have seen a violation before the error.
         let end = end.unwrap_or_else(EndReason::Failed);
-        for remark in cluster.remarks().iter() {
-            reporter.warning(remark);
+        for remark in cluster.remarks() {
+            reporter.warning(&remark);
         }
         self.observations = observer.finish(cluster.take_messages());
         self.observations.epoch_ns = cluster.log_epoch_ns().or(self.observations.epoch_ns);
@@ -589,6 +593,30 @@ impl PreparedTest {
         Ok(end)
     }
 
+    /// Starts to listen for the faults of the user, if they are given by hand.
+    fn listen_for_faults(
+        &self,
+        cluster: &dyn Cluster,
+        reporter: &mut dyn Reporter,
+    ) -> Result<Option<ByHand>, HarnessError> {
+        let Some(session) = self.session.clone() else { return Ok(None) };
+        let run = &self.run_directory.path;
+        let by_hand = ByHand::start(
+            session,
+            self.spec(),
+            &self.assembly.system,
+            cluster,
+            run,
+            |variables, namespace| {
+                if let Some(orchestration) = cluster.orchestration() {
+                    reporter.services(&orchestration.environment);
+                }
+                reporter.nodes(&variables.nodes, namespace.as_deref());
+            },
+        )?;
+        Ok(Some(by_hand))
+    }
+
     /// Starts the check that can end the run early. The simulator does without: it is faster than the check,
     /// and must repeat exactly.
     fn online_check(&self, reporter: &mut dyn Reporter) -> Option<OnlineCheck> {
@@ -596,10 +624,13 @@ impl PreparedTest {
             return None;
         }
         let workload = self.assembly.checked_workload(&self.faults).ok()?;
-        let warn = |error| {
-            reporter.warning(&format!("--fail-fast has no effect: cannot check during the run: {error}"))
-        };
-        OnlineCheck::start(&self.run_directory.history_path(), workload.checkers).map_err(warn).ok()
+        match OnlineCheck::start(&self.run_directory.history_path(), workload.checkers) {
+            Ok(check) => Some(check),
+            Err(error) => {
+                reporter.warning(&format!("--fail-fast has no effect: cannot check during the run: {error}"));
+                None
+            }
+        }
     }
 }
 

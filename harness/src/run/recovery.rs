@@ -8,38 +8,13 @@ use crate::spec::rules::Method;
 use crate::spec::{Faults, TestSpec};
 use crate::store::run_directory::CHECKS_FILE;
 use checkers::{Report, fault_spans};
-use cluster::Cluster;
-use cluster::internal::FaultSupport;
+use cluster::internal::{Cluster, FaultSupport};
 use history::History;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use systems::internal::SystemSpec;
 
 /// The shortest control run.
 const CONTROL_TIME: Duration = Duration::from_secs(20);
-
-impl super::assembly::Assembly {
-    /// Returns whether its recovery is checked. A test suite shows that by its last pass.
-    pub(super) fn checks_recovery(&self) -> bool {
-        let is_server = matches!(&self.system, SystemSpec::Defined(it) if !it.speaks_maelstrom());
-        is_server
-            && self.workload.name != workloads::own::NONE
-            && !self.test.spec.no_heal
-            && self.test.only_check.is_none()
-            && self.checks.iter().all(|it| it.name != recovery::NAME)
-    }
-
-    /// Returns how long the run waits for its recovery; `None` if waiting proves nothing.
-    pub(super) fn patience(&self) -> Option<Duration> {
-        let SystemSpec::Defined(definition) = &self.system else { return None };
-        let start = Duration::from_secs(definition.cluster.start_seconds.unwrap_or(0));
-        if self.checks_recovery() && linux::virtual_time::internal::is_inside() {
-            Some(recovery::PATIENCE.max(start))
-        } else {
-            None
-        }
-    }
-}
 
 impl PreparedTest {
     /// Returns a report if the system does not work after the complete run with this history. If another
@@ -52,12 +27,14 @@ impl PreparedTest {
         stop: &AtomicBool,
     ) -> Option<Report> {
         let assembly = &self.assembly;
-        if assembly.checks.iter().any(|it| matches!(it.method, Method::Suite { .. }))
+        if assembly.checks.iter().any(|check| matches!(check.method, Method::Suite { .. }))
             && let Some(report) = recovery::late_exits(history, cluster)
         {
             return Some(report);
         }
-        if is_violated || !assembly.checks_recovery() || fault_spans(history).iter().all(|it| it.is_skipped())
+        if is_violated
+            || !assembly.checks_recovery()
+            || fault_spans(history).iter().all(|span| span.is_skipped())
         {
             return None;
         }
@@ -69,8 +46,11 @@ impl PreparedTest {
                     .patience()
                     .ok_or("only --on sim can tell a slow system from one that is stuck".to_owned()),
             };
-        let may_write =
-            assembly.checks.iter().all(|it| it.is_live() || !matches!(it.method, Method::Output(..)));
+        // A probe that writes would change the data that later commands of the user look at.
+        let may_write = assembly
+            .checks
+            .iter()
+            .all(|check| check.is_live() || !matches!(check.method, Method::Output(..)));
         RecoveryCheck { history, run: &self.run_directory.path, patience, may_write }.run(cluster, stop)
     }
 
@@ -106,7 +86,7 @@ impl PreparedTest {
             reporter.warning(&format!(
                 "a node keeps logging a failure, but no control run has shown that faults cause it: {line}"
             ));
-            reports.retain(|it| it.checker != recovery::NAME);
+            reports.retain(|report| report.checker != recovery::NAME);
             // The next files of the run report a full disk.
             let _unwritten = self.run_directory.write_json(CHECKS_FILE, reports);
         }

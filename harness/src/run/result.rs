@@ -103,14 +103,15 @@ impl RunResult {
     /// Writes the results into the run directory.
     pub(crate) fn write(&mut self) -> Result<(), HarnessError> {
         let valid = self.analysis.verdict == Verdict::Valid;
-        // They explain nothing then, and are larger than the history; but the author of a node wants to see
-        // what it does.
+        // The messages of a valid run explain nothing, and are larger than the history. But the author of a
+        // Maelstrom node wants to see what it does.
         if valid && !self.file.workload.starts_with(workloads::maelstrom::PREFIX) {
             self.observations.messages.clear();
         }
-        let observed = match self.observations == Observations::default() {
-            true => Ok(()),
-            false => self.run_directory.write_json(observations::FILE, &self.observations),
+        let observed = if self.observations == Observations::default() {
+            Ok(())
+        } else {
+            self.run_directory.write_json(observations::FILE, &self.observations)
         };
         let deleted =
             if valid && !self.keep_data { results::delete_node_data(&self.run_directory) } else { Ok(()) };
@@ -124,7 +125,10 @@ impl RunResult {
 }
 
 fn decision(reports: &[Report], verdict: Verdict) -> Option<(&str, &str)> {
-    let report = reports.iter().find(|report| report.verdict == verdict && verdict != Verdict::Valid)?;
+    if verdict == Verdict::Valid {
+        return None;
+    }
+    let report = reports.iter().find(|report| report.verdict == verdict)?;
     Some((&report.checker, report.anomalies.first().map_or(&report.summary, |anomaly| &anomaly.name)))
 }
 
@@ -137,7 +141,7 @@ pub(super) fn reason(reports: &[Report], verdict: Verdict) -> Option<String> {
 impl Display for RunResult {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(&text::summary(&self.analysis, &self.file, &self.run_directory.path))?;
-        for error in self.failure.iter() {
+        if let Some(error) = &self.failure {
             writeln!(f, "error:      {error}")?;
         }
         Ok(())

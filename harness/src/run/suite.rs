@@ -1,5 +1,5 @@
-//! What a run does around the test suite of a user: it aims faults at the requests, and checks who is to
-//! blame for lasting failures.
+//! What a run does around the test suite of a user: it aims faults at the requests, and checks whether the
+//! suite itself has caused lasting failures.
 
 use super::{Executor, PreparedTest, Reporter, Test};
 use crate::check::fault_results::fault_attempts;
@@ -20,18 +20,22 @@ impl PreparedTest {
         checks: &LiveChecks,
         reporter: &mut dyn Reporter,
     ) -> Result<(), HarnessError> {
-        for test in checks.baselines.iter().flat_map(|it| &it.failing) {
+        for test in checks.baselines.iter().flat_map(|baseline| &baseline.failing) {
             reporter.warning(&format!("{test} fails without faults, and is set aside"));
         }
 
-        let interval = self.spec().suite.interval.filter(|_| !self.spec().faults.is_written());
-        let Some((baseline, interval)) = checks.baselines.last().zip(interval) else { return Ok(()) };
-        self.faults.meet_requests(
-            &baseline.requests,
-            interval,
-            Rng::new(self.assembly.seed).split("requests"),
-        );
-        if self.faults.follows_requests { self.run_directory.write_plan(&self.faults.plan) } else { Ok(()) }
+        if self.spec().faults.is_written() {
+            return Ok(());
+        }
+        let Some(interval) = self.spec().suite.interval else { return Ok(()) };
+        let Some(baseline) = checks.baselines.last() else { return Ok(()) };
+
+        let rng = Rng::new(self.assembly.seed).split("requests");
+        self.faults.meet_requests(&baseline.requests, interval, rng);
+        if self.faults.follows_requests {
+            self.run_directory.write_plan(&self.faults.plan)?;
+        }
+        Ok(())
     }
 
     /// Sets aside the tests that still fail after the repair only because a fault has interrupted their
@@ -52,11 +56,9 @@ impl PreparedTest {
         let properties = self.spec().on.properties();
         for report in reports.iter_mut().filter(|report| report.verdict == Verdict::Invalid) {
             let check = self.assembly.checks.iter().find(|check| check.name == report.checker);
-            let (Some(check), Some(mut log)) =
-                (check, SuiteLog::read(&self.run_directory.path, &report.checker))
-            else {
-                continue;
-            };
+            let log = SuiteLog::read(&self.run_directory.path, &report.checker);
+            let Some(check) = check else { continue };
+            let Some(mut log) = log else { continue };
             if !log.may_have_leftovers() {
                 continue;
             }

@@ -1,10 +1,7 @@
 //! A test as a value: its description, and the parts that a program in Rust supplies.
 
-use super::assembly::{Assembly, Simulated};
-use super::{PreparedTest, Reporter, RunResult, Silent};
 use crate::backends::nodes::own_client::{self, Connect};
 use crate::spec::{DEFAULT_TIME_LIMIT, Faults, Target, TestSpec};
-use cluster::HarnessError;
 use history::{Call, Outcome, Rng};
 use protocols::Protocol;
 use protocols::catalog::ProtocolInfo;
@@ -12,7 +9,6 @@ use sim::internal::Simulator;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use workloads::{Settings, Workload};
 
@@ -93,7 +89,8 @@ impl Test {
     #[must_use]
     pub fn time_limit(self, limit: Duration) -> Test {
         self.with(|spec| {
-            (spec.time_limit, spec.chosen_defaults.time_limit) = (limit, limit == DEFAULT_TIME_LIMIT)
+            spec.time_limit = limit;
+            spec.chosen_defaults.time_limit = limit == DEFAULT_TIME_LIMIT;
         })
     }
 
@@ -138,44 +135,5 @@ impl Test {
     /// Returns whether the command line could describe the test.
     pub(super) fn is_built_in(&self) -> bool {
         self.protocol.is_none() && self.workload.is_none() && self.client.is_none()
-    }
-
-    /// Runs the test, checks its history, and writes the same run directory as `tribunal test`. Prints
-    /// nothing.
-    ///
-    /// # Errors
-    /// If the description is invalid, or the harness failed before there was anything to check.
-    pub fn run(&self) -> Result<RunResult, HarnessError> {
-        self.run_with(&mut Silent)
-    }
-
-    /// Like [`Test::run`], but passes progress and warnings to `reporter`.
-    ///
-    /// # Errors
-    /// Those of [`Test::run`].
-    pub fn run_with(&self, reporter: &mut dyn Reporter) -> Result<RunResult, HarnessError> {
-        let (on, why) = self.spec.on.clone().resolve_for(&self.spec.system)?;
-        for why in why.iter() {
-            reporter.warning(&format!("--on auto chose local: {why}"));
-        }
-        let mut result = self.clone().on(on).prepare()?.run(reporter, &AtomicBool::new(false))?;
-        if let Err(error) = result.write() {
-            result.failure.get_or_insert(error);
-        }
-        Ok(result)
-    }
-
-    /// Runs the test in the simulator without any file, which is several times as fast. It ends early once
-    /// `stop` is true.
-    ///
-    /// # Errors
-    /// If the description is invalid, or its target is not the simulator.
-    pub fn simulate(&self, stop: &AtomicBool) -> Result<Simulated, HarnessError> {
-        Assembly::new(self.clone())?.simulate(stop)
-    }
-
-    /// Validates the test and creates its run directory. The target must have been resolved.
-    pub(crate) fn prepare(&self) -> Result<PreparedTest, HarnessError> {
-        PreparedTest::new(Assembly::new(self.clone())?)
     }
 }

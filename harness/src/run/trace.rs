@@ -44,19 +44,22 @@ impl RunResult {
 
     /// Returns what a sweep records of this run, once its results are written.
     pub(crate) fn signs(&self) -> Signs {
-        let drawn = self.analysis.first_anomaly().and_then(|it| Sequence::read(&self.run_directory.path, it));
-        let suite = SuiteLog::read(&self.run_directory.path, OF_COMMAND)
-            .filter(|_| self.test.spec.expects_recovery());
+        let run = &self.run_directory.path;
+        let diagram = self.analysis.first_anomaly().and_then(|anomaly| Sequence::read(run, anomaly));
         let mut signs = Signs::of(&self.analysis.reports, &self.history);
         // A violated check can end the main phase, so that faults are left without an effect.
         if self.analysis.numbers.main_seconds < self.test.spec.time_limit.as_secs_f64() {
             signs.undecided.clear();
         }
-        Signs {
-            excused: suite.map(|it| it.excused()).unwrap_or_default(),
-            steps: drawn.map(|it| it.steps()).unwrap_or_default(),
-            ..signs
+        if self.test.spec.expects_recovery()
+            && let Some(suite) = SuiteLog::read(run, OF_COMMAND)
+        {
+            signs.excused = suite.excused();
         }
+        if let Some(diagram) = diagram {
+            signs.steps = diagram.steps();
+        }
+        signs
     }
 
     fn trace(&self, anomaly: &Anomaly) -> Option<Vec<Traced>> {
@@ -72,42 +75,56 @@ impl RunResult {
     }
 
     fn traces_of_nodes(&self) -> Option<Vec<Traced>> {
-        let read = |node: NodeId| {
-            let log =
-                files::optional(files::read(&self.run_directory.path, format!("nodes/{node}/{TRACE_FILE}")))?;
-            Some((node, String::from_utf8_lossy(&log).into_owned()))
-        };
-        let logs = Vec::from_iter((1..).map(NodeId).map_while(read));
+        let mut logs = Vec::new();
+        for node in (1..).map(NodeId) {
+            let read = files::read(&self.run_directory.path, format!("nodes/{node}/{TRACE_FILE}"));
+            let Some(log) = files::optional(read) else { break };
+            logs.push((node, String::from_utf8_lossy(&log).into_owned()));
+        }
         Some(read_traces(&logs, self.observations.epoch_ns?))
     }
 
     /// Returns the messages of Maelstrom nodes to each other and to services.
     fn journal(&self, from: Time) -> Option<Vec<Traced>> {
         let file = files::optional(files::open(&self.run_directory.path, maelstrom::JOURNAL))?;
-        let is_node = |name: &str| self.file.application.nodes.iter().any(|node| node == name);
-        let is_client = |name: &str| name.starts_with('c') && !is_node(name);
-
-        // The journal is written when a message is sent, so only the observations know that its receiver was
-        // down.
         let mut observed = self.observations.messages.iter();
-        let read = |line: Vec<u8>| {
-            let maelstrom::Record { sent, mut arrives, src, dest, body } =
-                serde_json::from_slice(&line).ok()?;
-            if is_node(src) && is_node(dest) {
-                arrives = observed.next().map_or(arrives, |message| message.1);
+        let mut trace = Vec::new();
+        for line in files::lines(file).map_while(Result::ok) {
+            let Ok(maelstrom::Record { sent, mut arrives, src, dest, body }) = serde_json::from_slice(&line)
+            else {
+                continue;
+            };
+            // The journal is written when a message is sent, so only the observations know that its receiver
+            // was down.
+            if self.is_node(src)
+                && self.is_node(dest)
+                && let Some(message) = observed.next()
+            {
+                arrives = message.1;
             }
-            if sent >= from && !is_client(src) && !is_client(dest) {
-                Some(Traced {
-                    time: sent,
-                    node: src.to_owned(),
-                    activity: Activity::Sent { to: dest.to_owned(), arrives },
-                    text: label(&serde_json::from_str(body.get()).unwrap_or_default()),
-                })
-            } else {
-                None
+            if sent < from || self.is_client(src) || self.is_client(dest) {
+                continue;
             }
-        };
-        Some(files::lines(file).map_while(Result::ok).filter_map(read).take(MAX_MESSAGES).collect())
+
+            trace.push(Traced {
+                time: sent,
+                node: src.to_owned(),
+                activity: Activity::Sent { to: dest.to_owned(), arrives },
+                text: label(&serde_json::from_str(body.get()).unwrap_or_default()),
+            });
+            if trace.len() == MAX_MESSAGES {
+                break;
+            }
+        }
+        Some(trace)
+    }
+
+    fn is_node(&self, name: &str) -> bool {
+        self.file.application.nodes.iter().any(|node| node == name)
+    }
+
+    fn is_client(&self, name: &str) -> bool {
+        name.starts_with('c') && !self.is_node(name)
     }
 }
 
@@ -128,21 +145,25 @@ impl Test {
     /// Returns the nodes that have served the operations of an anomaly, or that its explanation names, in the
     /// simulated run of this test. Unless it `is_traced`, they are the nodes that the clients have asked.
     pub(crate) fn nodes_of(&self, anomaly: &Anomaly, history: &History, is_traced: bool) -> Vec<NodeId> {
-        let first = anomaly.events.first().and_then(|it| history.entries().get(*it)).filter(|_| is_traced);
-        let trace = first.and_then(|it| simulated_trace(self, history, it.time - LEAD)).unwrap_or_default();
+        let mut trace = Vec::new();
+        if is_traced
+            && let Some(first) = anomaly.events.first().and_then(|index| history.entries().get(*index))
+        {
+            trace = simulated_trace(self, history, first.time - LEAD).unwrap_or_default();
+        }
 
         let analysis = &Analysis::new(history, Vec::new());
         let sources = Sources { analysis, history, observations: &Observations::default(), run: None };
         let names = sequence::nodes_of(anomaly, &trace, sources);
-        (1..u16::MAX).map(NodeId).filter(|it| names.contains(&it.to_string())).take(names.len()).collect()
+        (1..u16::MAX).map(NodeId).filter(|node| names.contains(&node.to_string())).take(names.len()).collect()
     }
 }
 
-/// Repeats a simulation that had this history with a tracer, which would slow down all the runs without an
-/// anomaly.
+/// Repeats the simulation that had this history, now with a tracer. Tracing every run would slow down those
+/// without an anomaly.
 fn simulated_trace(test: &Test, history: &History, from: Time) -> Option<Vec<Traced>> {
     // An interrupted run would go on to its time limit.
-    let is_violated = history.entries().iter().any(|it| matches!(it.event, Event::Violated(_)));
+    let is_violated = history.entries().iter().any(|entry| matches!(entry.event, Event::Violated(_)));
     if history.began(Phase::Done).is_none() && !is_violated {
         return None;
     }
@@ -150,7 +171,10 @@ fn simulated_trace(test: &Test, history: &History, from: Time) -> Option<Vec<Tra
     let (sender, trace) = mpsc::channel();
     let traced = Test { tracer: Some(Tracer::new(from, sender)), ..test.clone() };
     let repeated = traced.simulate(&AtomicBool::new(false)).ok()?;
-    trace.try_recv().ok().filter(|_| repeated.history.entries() == history.entries())
+    if repeated.history.entries() != history.entries() {
+        return None;
+    }
+    trace.try_recv().ok()
 }
 
 /// Returns the body of a message with its type first, and without the numbers that only pair it with a reply.
@@ -162,7 +186,10 @@ fn label(body: &Value) -> String {
             let words = shown.map(|(name, value)| format!("{name}={}", label(value)));
             fields.get("type").map(label).into_iter().chain(words).collect::<Vec<_>>().join(" ")
         }
-        Value::Array(items) => format!("[{}]", Vec::from_iter(items.iter().map(label)).join(", ")),
+        Value::Array(items) => {
+            let items: Vec<String> = items.iter().map(label).collect();
+            format!("[{}]", items.join(", "))
+        }
         Value::String(text) => text.replace(char::is_control, " "),
         other => other.to_string(),
     }

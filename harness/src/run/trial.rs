@@ -118,9 +118,13 @@ impl Trial {
         let mut workload = workloads::lookup(self.workload)
             .and_then(|entry| entry.workload(&settings, self.level(), rng.split("workload")))
             .map_err(|why| HarnessError::new(format!("use the workload {:?}", self.workload), why))?;
-        let spec = || NemesisSpec::new(self.nemesis.clone(), self.interval);
-        let drawn = || nemesis::plan(&spec(), self.time, rng.split("plan"));
-        let plan = self.plan.clone().unwrap_or_else(drawn);
+        let plan = match &self.plan {
+            Some(plan) => plan.clone(),
+            None => {
+                let spec = NemesisSpec::new(self.nemesis.clone(), self.interval);
+                nemesis::plan(&spec, self.time, rng.split("plan"))
+            }
+        };
         let config = RunConfig {
             concurrency: 2 * u32::from(self.nodes),
             time: self.time,
@@ -131,7 +135,7 @@ impl Trial {
         };
         let mut written = Vec::new();
         let stop = AtomicBool::new(false);
-        let mut on_progress = |_: history::Time, _: &crate::check::tally::Tally| {};
+        let on_progress = &mut |_, _: &_| {};
         cluster.start()?;
         let run = Run::new(
             cluster.as_mut(),
@@ -139,7 +143,7 @@ impl Trial {
             plan.clone(),
             config,
             &mut written,
-            &mut on_progress,
+            on_progress,
             &stop,
             rng.split("nemesis"),
         )?;

@@ -13,8 +13,8 @@ use std::process::Command;
 /// The variable in which the warden gets the secrets of its run. Other users could read its arguments.
 const SECRETS_VARIABLE: &str = "TRIBUNAL_WARDEN_MASKS";
 
-/// The warden of a process that only probes which faults are possible. Probes mount disks and create control
-/// groups for a moment. It is stopped on drop, since nothing is left between probes.
+/// The warden of a process that only probes which faults are possible. Probes mount disks and create cgroups
+/// for a moment. It is stopped on drop, since nothing is left between probes.
 #[derive(Debug)]
 pub struct IdleWarden(Option<Warden>);
 
@@ -24,7 +24,10 @@ impl IdleWarden {
     pub fn before_probes(on: &Target, run: &Path, secrets: &Secrets) -> IdleWarden {
         let probes =
             !on.properties().is_simulated && !vm::is_guest() && !super::enclosed::shares_run_directory();
-        IdleWarden(probes.then(|| start(run, engine(on), secrets).ok()).flatten())
+        if !probes {
+            return IdleWarden::none();
+        }
+        IdleWarden(start(run, engine(on), secrets).ok())
     }
 
     /// Keeps the warden of a cluster that has stopped.
@@ -38,7 +41,7 @@ impl IdleWarden {
     }
 
     /// Returns the warden for a test that begins. There may be none if the run creates nothing that would
-    /// remain after a kill: no mounts of lossy disks, containers or control groups. `lossy_disks` is whether
+    /// remain after a kill: no mounts of lossy disks, containers or cgroups. `lossy_disks` is whether
     /// nodes store data on disks that can lose it, `presses` whether the run injects resource pressure. `run`
     /// is the run directory.
     ///
@@ -57,11 +60,11 @@ impl IdleWarden {
         let mounts = lossy_disks && target.disks == Disks::Local;
         let is_needed = engine(on).is_some() || is_on_this_kernel && (mounts || presses);
 
-        self.0
-            .take()
-            .map(Ok)
-            .or_else(|| is_needed.then(|| start(run, engine(on), &Secrets::default())))
-            .transpose()
+        match self.0.take() {
+            Some(warden) => Ok(Some(warden)),
+            None if is_needed => start(run, engine(on), &Secrets::default()).map(Some),
+            None => Ok(None),
+        }
     }
 }
 
@@ -76,15 +79,17 @@ impl Drop for IdleWarden {
 /// Calls `probe`, which probes in the store or the current directory, while a warden watches this process.
 pub fn watching<T>(probe: impl FnOnce() -> T) -> T {
     let store = env::var_os("TRIBUNAL_STORE").map_or_else(|| PathBuf::from(STORE), PathBuf::from);
-    let _warden = IdleWarden(
-        start(if store.is_dir() { &store } else { Path::new(".") }, None, &Secrets::default()).ok(),
-    );
+    let directory = if store.is_dir() { &store } else { Path::new(".") };
+    let _warden = IdleWarden(start(directory, None, &Secrets::default()).ok());
     probe()
 }
 
 /// Returns the command of the container engine, if the nodes run in containers.
 fn engine(on: &Target) -> Option<&str> {
-    on.engine().filter(|_| !on.properties().is_enclosed).map(|engine| engine.command.as_str())
+    if on.properties().is_enclosed {
+        return None;
+    }
+    Some(&on.engine()?.command)
 }
 
 /// Returns the secrets that this process, a warden, must mask if its controller is killed.
@@ -94,11 +99,14 @@ pub fn secrets() -> Secrets {
 
 fn start(run: &Path, engine: Option<&str>, secrets: &Secrets) -> Result<Warden, HarnessError> {
     let program = program::find()?;
-    let missing = |why| HarnessError::new(format!("find the run directory {}", run.display()), why);
-    let run = run.canonicalize().map_err(missing)?;
+    let run = run
+        .canonicalize()
+        .map_err(|why| HarnessError::new(format!("find the run directory {}", run.display()), why))?;
     let mut command = Command::new(program);
     command.args(["warden", "--controller", &std::process::id().to_string(), "--directory"]).arg(run);
-    command.args(engine.into_iter().flat_map(|engine| ["--docker-command", engine]));
+    if let Some(engine) = engine {
+        command.args(["--docker-command", engine]);
+    }
     command.env(SECRETS_VARIABLE, serde_json::to_string(secrets).unwrap_or_default());
     Warden::start(command)
 }

@@ -1,6 +1,5 @@
 //! The cluster under test.
 
-use crate::internal::Reported;
 use crate::{Abilities, HarnessError};
 use history::{
     Call, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng, Time,
@@ -37,13 +36,6 @@ pub trait Cluster {
 
     /// Returns the operations and faults that the cluster supports.
     fn abilities(&self) -> Abilities;
-
-    /// Returns the same for the kinds of faults that [`Abilities`] cannot name. Those that are missing are
-    /// not supported.
-    #[doc(hidden)]
-    fn named_faults(&self) -> crate::internal::NamedFaults {
-        Vec::new()
-    }
 
     /// Returns the nodes that currently report to be leader: none, one or, during an election, several.
     fn primaries(&self) -> Vec<NodeId>;
@@ -105,38 +97,6 @@ pub trait Cluster {
     /// If the harness itself fails.
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError>;
 
-    /// Like [`Cluster::next`], with the evidence of faults as data.
-    #[doc(hidden)]
-    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
-        Ok(self.next(until)?.map(Reported::from))
-    }
-
-    /// Returns where the nodes are, if the name of the target does not say that.
-    #[doc(hidden)]
-    fn place(&self) -> Option<String> {
-        None
-    }
-
-    /// Returns what there is to know if an orchestrator runs the nodes.
-    #[doc(hidden)]
-    fn orchestration(&self) -> Option<crate::internal::Orchestration> {
-        None
-    }
-
-    /// Returns how the way of the clients to the nodes has failed during the run, if it has. The system is
-    /// not to blame for that.
-    #[doc(hidden)]
-    fn relay_failure(&self) -> Option<String> {
-        None
-    }
-
-    /// Returns whether a fault or a repair was requested that is not in force yet. Its result may come much
-    /// later than that.
-    #[doc(hidden)]
-    fn has_pending_faults(&self) -> bool {
-        false
-    }
-
     /// Returns the latest reading of each node's own clock. Nodes that do not report their clocks are
     /// missing.
     fn clocks(&self) -> Vec<ClockReading> {
@@ -155,12 +115,6 @@ pub trait Cluster {
     /// Returns the messages between nodes that were recorded since the last call, in the order in which they
     /// were sent.
     fn take_messages(&mut self) -> Vec<SentMessage> {
-        Vec::new()
-    }
-
-    /// Returns what the connections of nodes and clients have carried so far, if that can be observed.
-    #[doc(hidden)]
-    fn traffic(&self) -> Vec<history::internal::ServiceTraffic> {
         Vec::new()
     }
 

@@ -221,7 +221,9 @@ impl MembershipController {
         }
         for node in leave {
             if roster.is_reported_member(node) {
-                steps.extend(may_remove.then_some(MembershipStep::Request(MembershipChange::Remove(node))));
+                if may_remove {
+                    steps.push(MembershipStep::Request(MembershipChange::Remove(node)));
+                }
             } else if roster.has_member(node) {
                 roster.stop(node);
                 steps.push(MembershipStep::Stop(node));

@@ -59,16 +59,18 @@ impl Roles {
 
     /// Returns the nodes that a word stands for: those of a role, or the one with this name.
     pub fn select(&self, word: &str) -> Option<Vec<NodeId>> {
-        let is_named = |name: &str| history::typed::name(name) == history::typed::name(word);
-        let of_role = self.iter().find(|(role, _)| is_named(role)).map(|(_, nodes)| nodes.to_vec());
+        let word = history::typed::name(word);
+        if let Some((_, nodes)) = self.iter().find(|(role, _)| history::typed::name(role) == word) {
+            return Some(nodes.to_vec());
+        }
         let mut all = self.iter().flat_map(|(_, nodes)| nodes);
-        of_role.or_else(|| all.find(|node| is_named(&self.name(**node))).map(|node| vec![*node])).or_else(
-            || {
-                // Services such as db1 and db2.
-                let alike = self.iter().filter(|(role, _)| is_named(Roles::in_name(role)));
-                Some(alike.flat_map(|(_, nodes)| nodes.to_vec()).collect())
-                    .filter(|nodes: &Vec<_>| !nodes.is_empty())
-            },
-        )
+        if let Some(node) = all.find(|node| history::typed::name(&self.name(**node)) == word) {
+            return Some(vec![*node]);
+        }
+
+        // The word `db` also stands for services such as db1 and db2.
+        let alike = self.iter().filter(|(role, _)| history::typed::name(Roles::in_name(role)) == word);
+        let nodes: Vec<NodeId> = alike.flat_map(|(_, nodes)| nodes.to_vec()).collect();
+        if nodes.is_empty() { None } else { Some(nodes) }
     }
 }

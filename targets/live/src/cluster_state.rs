@@ -84,7 +84,7 @@ impl ClusterState {
                 parent,
                 data: node_directory.join("data"),
                 ready: node_directory.join("ready"),
-                messages: records_messages.then(|| node_directory.join(message_logs::FILE)),
+                messages: if records_messages { Some(node_directory.join(message_logs::FILE)) } else { None },
                 seed: rng.split(&format!("node {id}")).bits(),
             };
             prepare(&config)?;
@@ -136,6 +136,7 @@ impl ClusterState {
             deadline = self.start_together(nodes, limit).await? + limit;
         }
 
+        tracing::debug!("initialising the cluster");
         let initialized = self.system.initialize().await;
         initialized.map_err(|why| {
             match stages.values().flatten().find(|node| !node.state(ProcessState::runs)) {
@@ -148,6 +149,9 @@ impl ClusterState {
         }
 
         let deadline = deadline.max(Instant::now() + ELECTION_TIMEOUT);
+        if self.system.has_leader() {
+            tracing::debug!("waiting for the first leader");
+        }
         while self.system.has_leader() && self.primaries().is_empty() {
             if Instant::now() >= deadline {
                 let why = format!("none of {count} nodes became leader within {} s", limit.as_secs());
@@ -162,17 +166,17 @@ impl ClusterState {
             sleep(Duration::from_millis(10)).await;
         }
 
-        let endpoint = |node: &Arc<Node>| Some((node.id(), node.endpoint()?.0));
         let serving = self.nodes.values().filter(|node| self.system.serves_clients(node.id()));
-        let prepare = self.system.prepare(serving.filter_map(endpoint).collect());
-        let too_late = |_| {
-            let limit = limit.as_secs();
-            Err(format!(
-                "creating tables, or the setup of a client program, did not finish within {limit} s; a higher `start_seconds` \
-                 in the system's definition allows more time"
-            ))
+        let endpoints = serving.filter_map(|node| Some((node.id(), node.endpoint()?.0))).collect();
+        tracing::debug!("preparing the cluster for its clients");
+        let prepared = match timeout(limit, self.system.prepare(endpoints)).await {
+            Ok(prepared) => prepared,
+            Err(_) => Err(format!(
+                "creating tables, or the setup of a client program, did not finish within {} s; a higher `start_seconds` \
+                 in the system's definition allows more time",
+                limit.as_secs()
+            )),
         };
-        let prepared = timeout(limit, prepare).await.unwrap_or_else(too_late);
         prepared.map_err(|why| HarnessError::new("prepare the cluster", why))?;
 
         // Only nodes that ran before the test can have old connections and old data.
@@ -198,11 +202,14 @@ impl ClusterState {
         for node in nodes {
             let pid = node.start(self.members.joined_cluster(node.id())).await;
             let pid = pid.map_err(|why| self.not_started(node, &why.to_string()))?;
-            started.extend(pid.map(|pid| (*node, pid)));
+            if let Some(pid) = pid {
+                started.push((*node, pid));
+            }
         }
 
         let last_start = Instant::now();
         for (node, pid) in started {
+            tracing::debug!("waiting until {} is ready", node.id());
             // Many nodes on few processors get ready one after the other.
             node.wait_until_serving(pid, limit).await.map_err(|why| self.not_started(node, &why))?;
         }

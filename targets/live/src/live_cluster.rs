@@ -8,8 +8,8 @@ use crate::faults::thread_delays::ThreadDelays;
 use crate::faults::{self, Injector};
 use crate::lost_hosts::LostHosts;
 use crate::message_logs;
+use crate::node::EXIT_TIMEOUT;
 use crate::node::log_lines::LogLines;
-use crate::node::{EXIT_TIMEOUT, Node};
 use crate::platform::Platform;
 use crate::worker::{self, Job};
 use cluster::internal::{Orchestration, Reported};
@@ -29,6 +29,7 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
+use tracing::Instrument;
 
 /// How often a waiting runner checks for errors of the harness itself.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -76,8 +77,10 @@ struct Running {
     tasks: [JoinHandle<()>; 3],
     workers: BTreeMap<ProcessId, UnboundedSender<Job>>,
     thread_delays: Option<ThreadDelays>,
-    /// The triggers for which faults wait, and how far the log of each node was searched for them.
-    triggers: (Vec<MessageKind>, BTreeMap<NodeId, LogLines>),
+    /// The triggers in logs for which faults wait.
+    awaited: Vec<MessageKind>,
+    /// How far the log of each node was searched for them.
+    logs: BTreeMap<NodeId, LogLines>,
 }
 
 impl<G: Platform + Default> LiveCluster<G> {
@@ -182,29 +185,75 @@ impl<G> LiveCluster<G> {
         self.running.as_mut().ok_or_else(|| HarnessError::new(doing, "the cluster is not running"))
     }
 
-    /// Refuses a fault with a node or a link that this cluster does not have.
-    fn check_nodes(&self, fault: &Fault) -> Result<(), HarnessError> {
-        let refused = |why: String| Err(HarnessError::new(format!("inject {fault}"), why));
-
-        let links =
-            if let Fault::Cut { links, .. } | Fault::Impair { links, .. } = fault { &links[..] } else { &[] };
-        if let Some(link) = links.iter().find(|link| link.from == link.to) {
-            return refused(format!("it names a link from {} to itself", link.from));
-        }
-        if matches!(fault, Fault::Impair { .. })
-            && links.iter().any(|link| link.ends().contains(&End::Clients))
+    /// Returns why a fault is refused, if it has a node or a link that this cluster does not have.
+    fn refusal(&self, fault: &internal::Fault) -> Option<String> {
+        if let internal::Fault::Basic(basic @ (Fault::Cut { links, .. } | Fault::Impair { links, .. })) =
+            fault
         {
-            return refused("the links of clients can only be cut".to_owned());
+            if let Some(link) = links.iter().find(|link| link.from == link.to) {
+                return Some(format!("it names a link from {} to itself", link.from));
+            }
+            let has_clients = links.iter().any(|link| link.ends().contains(&End::Clients));
+            if has_clients && matches!(basic, Fault::Impair { .. }) {
+                return Some("the links of clients can only be cut".to_owned());
+            }
         }
 
-        fault.victims().into_iter().find(|node| !self.nodes.contains(node)).map_or(Ok(()), |node| {
-            let nodes: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
-            refused(format!("{node} is not a node of this cluster ({})", nodes.join(" ")))
-        })
+        let unknown = fault.victims().into_iter().find(|node| !self.nodes.contains(node))?;
+        let nodes: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
+        Some(format!("{unknown} is not a node of this cluster ({})", nodes.join(" ")))
     }
 }
 
 impl<G: Platform> LiveCluster<G> {
+    /// Checks that the platform and the system can have a kind of fault. The error says why not.
+    fn check_fault(&self, kind: FaultKind) -> Result<(), String> {
+        let of_platform = self.platform.check_fault(kind);
+        let needs_start =
+            matches!(kind, FaultKind::Crash | FaultKind::Disk | FaultKind::Damage | FaultKind::Pressure);
+        if needs_start && self.system.uses_systemd() {
+            return Err(NO_UNITS.to_owned());
+        }
+        of_platform?;
+
+        let is_proxied =
+            matches!(kind, FaultKind::Partition | FaultKind::Packets) && self.platform.uses_proxies();
+        if is_proxied && !self.system.uses_given_peer_addresses() {
+            return Err(
+                "--on local cannot affect traffic between this system's nodes: use --on netns".to_owned()
+            );
+        }
+        if self.platform.is_local() || kind == FaultKind::Members {
+            return self.check_fault_here(kind);
+        }
+        Ok(())
+    }
+
+    /// Checks what a kind of fault needs of this machine, and of the system.
+    fn check_fault_here(&self, kind: FaultKind) -> Result<(), String> {
+        match kind {
+            // A virtual machine.
+            FaultKind::Crash | FaultKind::Disk | FaultKind::Clock | FaultKind::Pressure
+                if !self.checks_faults =>
+            {
+                Ok(())
+            }
+            FaultKind::Crash | FaultKind::Disk => linux::disk::check_support_at(&self.directory),
+            FaultKind::Clock => linux::clock::check_support(),
+            FaultKind::Pressure => resource_limits::check_support(),
+            FaultKind::Members => match self.system.membership_interface() {
+                Ok(_) if self.spares.is_empty() => Err(self.platform.no_spares_advice().to_owned()),
+                Ok(_) if self.system.uses_systemd() => Err(NO_UNITS.to_owned()),
+                interface => interface.map(drop),
+            },
+            FaultKind::Partition
+            | FaultKind::Kill
+            | FaultKind::Pause
+            | FaultKind::Packets
+            | FaultKind::Damage => Ok(()),
+        }
+    }
+
     /// Sets up the hosts, and starts the tasks that inject faults and restore nodes. Starts no node.
     fn set_up(&self, rng: &Rng) -> Result<Running, HarnessError> {
         let (runtime, hosts) = self.platform.set_up(&self.nodes, self.system.framing(), rng)?;
@@ -243,7 +292,8 @@ impl<G: Platform> LiveCluster<G> {
             tasks,
             workers: BTreeMap::new(),
             thread_delays: None,
-            triggers: Default::default(),
+            awaited: Vec::new(),
+            logs: BTreeMap::new(),
         })
     }
 
@@ -270,33 +320,41 @@ impl<G: Platform> LiveCluster<G> {
         }
 
         // On a thread of the runtime, because this one may be in another network namespace than the nodes.
-        let started = running.runtime.spawn(async move {
-            mounted?;
-            cluster.start(first_read).await?;
-            worker::start_clients(&cluster, clients).await;
-            Ok(())
-        });
+        let started = running.runtime.spawn(
+            async move {
+                mounted?;
+                cluster.start(first_read).await?;
+                worker::start_clients(&cluster, clients).await;
+                Ok(())
+            }
+            .in_current_span(),
+        );
         let started = running.runtime.block_on(started);
         let started = started.unwrap_or_else(|why| Err(HarnessError::new("start the cluster", why)));
         // If a disk has failed, that is why the nodes did not start.
         started.map_err(|error| injector.lossy_disks.check().unwrap_or(error))?;
         injector.lossy_disks.end_first_start(first_start, disk_model)?;
 
-        if let Some((simulation, time)) = running.cluster.hosts.simulation().zip(thread_delays) {
+        if let Some(simulation) = running.cluster.hosts.simulation()
+            && let Some(time) = thread_delays
+        {
             return simulation
                 .delay_threads(time)
                 .map_err(|why| HarnessError::new("delay threads of the nodes", why));
         }
-        let start_delays = |time| ThreadDelays::start(&running.cluster, rng.split("delays"), time);
-        running.thread_delays = thread_delays.map(start_delays).transpose()?;
+        if let Some(time) = thread_delays {
+            running.thread_delays = Some(ThreadDelays::start(&running.cluster, rng.split("delays"), time)?);
+        }
         Ok(())
     }
 }
 
 impl<G: Platform> Cluster for LiveCluster<G> {
     fn nodes(&self) -> Vec<NodeId> {
-        let members = |running: &Running| running.cluster.members.roster(|roster| roster.members());
-        self.running.as_ref().map_or_else(|| self.initial_members(), members)
+        match &self.running {
+            Some(running) => running.cluster.members.roster(|roster| roster.members()),
+            None => self.initial_members(),
+        }
     }
 
     fn client_nodes(&self) -> Vec<NodeId> {
@@ -305,11 +363,13 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn addresses(&self) -> Vec<(NodeId, IpAddr)> {
         let Some(Running { cluster, .. }) = &self.running else { return Vec::new() };
-        let address = |node: &Arc<Node>| {
-            let of_endpoint = node.endpoint()?.0.ip();
-            Some((node.id(), cluster.hosts.address_for_commands(node.id()).unwrap_or(of_endpoint)))
-        };
-        cluster.nodes.values().filter_map(address).collect()
+        let mut addresses = Vec::new();
+        for node in cluster.nodes.values() {
+            let Some((endpoint, _)) = node.endpoint() else { continue };
+            addresses
+                .push((node.id(), cluster.hosts.address_for_commands(node.id()).unwrap_or(endpoint.ip())));
+        }
+        addresses
     }
 
     fn spawn_beside_clients(&self, work: Box<dyn FnOnce() + Send>) {
@@ -319,74 +379,16 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         }
     }
 
-    fn place(&self) -> Option<String> {
-        self.platform.place()
-    }
-
-    fn orchestration(&self) -> Option<Orchestration> {
-        Some(self.running.as_ref()?.cluster.hosts.orchestrator()?.for_commands())
-    }
-
-    fn relay_failure(&self) -> Option<String> {
-        self.running.as_ref()?.cluster.hosts.relay_failure()
-    }
-
     fn spares(&self) -> Vec<NodeId> {
-        let spares = |running: &Running| running.cluster.members.roster(|roster| roster.spares());
-        self.running.as_ref().map_or_else(|| self.spares.clone(), spares)
+        match &self.running {
+            Some(running) => running.cluster.members.roster(|roster| roster.spares()),
+            None => self.spares.clone(),
+        }
     }
 
     fn abilities(&self) -> Abilities {
-        let able = |kind| match kind {
-            // A virtual machine.
-            FaultKind::Crash | FaultKind::Disk | FaultKind::Clock | FaultKind::Pressure
-                if !self.checks_faults =>
-            {
-                Ok(())
-            }
-            FaultKind::Crash | FaultKind::Disk => linux::disk::check_support_at(&self.directory),
-            FaultKind::Clock => linux::clock::check_support(),
-            FaultKind::Pressure => resource_limits::check_support(),
-            FaultKind::Members => match self.system.membership_interface() {
-                Ok(_) if self.spares.is_empty() => Err(self.platform.no_spares_advice().to_owned()),
-                Ok(_) if self.system.uses_systemd() => Err(NO_UNITS.to_owned()),
-                interface => interface.map(drop),
-            },
-            FaultKind::Partition
-            | FaultKind::Kill
-            | FaultKind::Pause
-            | FaultKind::Packets
-            | FaultKind::Damage => Ok(()),
-        };
-        let proxied = |kind| matches!(kind, FaultKind::Partition | FaultKind::Packets);
-        let needs_start = |kind| {
-            self.system.uses_systemd()
-                && matches!(
-                    kind,
-                    FaultKind::Crash | FaultKind::Disk | FaultKind::Damage | FaultKind::Pressure
-                )
-        };
-        let able = |kind| match self.platform.check_fault(kind) {
-            _ if needs_start(kind) => Err(NO_UNITS.to_owned()),
-            Ok(())
-                if proxied(kind)
-                    && self.platform.uses_proxies()
-                    && !self.system.uses_given_peer_addresses() =>
-            {
-                Err("--on local cannot affect traffic between this system's nodes: use --on netns".to_owned())
-            }
-            Ok(()) if self.platform.is_local() || kind == FaultKind::Members => able(kind),
-            other => other,
-        };
-        let faults = FaultKind::ALL.into_iter().map(|kind| (kind, able(kind))).collect();
+        let faults = FaultKind::ALL.into_iter().map(|kind| (kind, self.check_fault(kind))).collect();
         Abilities { calls: self.system.serves(), faults, messages: Vec::new() }
-    }
-
-    fn named_faults(&self) -> cluster::internal::NamedFaults {
-        faults::MECHANISMS
-            .iter()
-            .map(|mechanism| (mechanism.kind, (mechanism.check)(&self.platform)))
-            .collect()
     }
 
     fn primaries(&self) -> Vec<NodeId> {
@@ -457,63 +459,22 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn inject(&mut self, fault: Fault) -> Result<(), HarnessError> {
-        self.check_nodes(&fault)?;
-        let running = self.running("inject a fault")?;
-        running.injector.pending.fetch_add(1, Ordering::SeqCst);
-        let sent = running.faults.send(fault.into());
-        sent.map_err(|fault| {
-            let why = "the task that injects faults has ended; please report this bug";
-            HarnessError::new(format!("inject {}", fault.0), why)
-        })
-    }
-
-    fn has_pending_faults(&self) -> bool {
-        self.running.as_ref().is_some_and(|running| running.injector.pending.load(Ordering::SeqCst) > 0)
+        cluster::internal::Cluster::begin_fault(self, fault.into())
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
-        Ok(self.next_reported(until)?.map(|reported| reported.event))
-    }
-
-    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
-        loop {
-            let left = until.since(self.now());
-            let running = self.running("wait for the next event of the cluster")?;
-            if let Some(error) =
-                running.lost_hosts.harness_error().or_else(|| running.injector.lossy_disks.failure())
-            {
-                return Err(error);
-            }
-
-            match running.events.recv_timeout(left.min(POLL_INTERVAL)) {
-                Ok(reported) => {
-                    // After an unknown outcome a client makes no further calls.
-                    if let ClusterEvent::Completed { process, outcome } = &reported.event
-                        && outcome.is_unknown()
-                    {
-                        running.workers.remove(process);
-                    }
-                    return Ok(Some(reported));
-                }
-                Err(RecvTimeoutError::Timeout) if left <= POLL_INTERVAL => return Ok(None),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => {
-                    return Err(HarnessError::new(
-                        "wait for the next event of the cluster",
-                        "every task of the cluster has ended; please report this bug",
-                    ));
-                }
-            }
-        }
+        Ok(cluster::internal::Cluster::next_reported(self, until)?.map(ClusterEvent::from))
     }
 
     fn clocks(&self) -> Vec<ClockReading> {
         let nodes = self.running.iter().flat_map(|running| running.cluster.nodes.values());
-        let reading = |node: &Arc<Node>| {
-            let observation = node.state(|state| state.serving.as_ref()?.wall_clock_offset)?;
-            Some(observation.to_clock_reading(node.id(), self.clock))
-        };
-        nodes.filter_map(reading).collect()
+        let mut readings = Vec::new();
+        for node in nodes {
+            if let Some(observation) = node.state(|state| state.serving.as_ref()?.wall_clock_offset) {
+                readings.push(observation.to_clock_reading(node.id(), self.clock));
+            }
+        }
+        readings
     }
 
     fn terms(&self) -> Vec<(NodeId, u64)> {
@@ -522,12 +483,12 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn reseed(&mut self, rng: &Rng) {
         let delays = self.running.as_ref().and_then(|running| running.thread_delays.as_ref());
-        for delays in delays {
+        if let Some(delays) = delays {
             delays.reseed(rng.split("delays"));
         }
 
         let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
-        for simulation in simulation {
+        if let Some(simulation) = simulation {
             simulation.reseed(rng.split("world"));
         }
     }
@@ -547,13 +508,8 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         message_logs::take(&self.directory, &self.nodes, epoch_ns)
     }
 
-    fn traffic(&self) -> Vec<history::internal::ServiceTraffic> {
-        let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
-        simulation.map_or_else(Vec::new, |simulation| simulation.traffic())
-    }
-
     fn await_messages(&mut self, mut kinds: Vec<MessageKind>) {
-        let Some(Running { cluster, injector, triggers: (awaited, logs), .. }) = &mut self.running else {
+        let Some(Running { cluster, injector, awaited, logs, .. }) = &mut self.running else {
             return;
         };
         injector.crash_points.set(cluster, &kinds);
@@ -566,11 +522,14 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn take_awaited_messages(&mut self) -> Vec<(MessageKind, NodeId)> {
-        let Some(Running { cluster, injector, triggers: (awaited, logs), .. }) = &mut self.running else {
+        let Some(Running { cluster, injector, awaited, logs, .. }) = &mut self.running else {
             return Vec::new();
         };
         let mut seen = injector.crash_points.take(cluster);
-        for (id, log) in logs.iter_mut().filter(|_| !awaited.is_empty()) {
+        if awaited.is_empty() {
+            return seen;
+        }
+        for (id, log) in logs {
             let lines = log.read(cluster.nodes[id].log());
             let triggers = lines.lines().flat_map(|line| self.system.triggers_in(line));
             seen.extend(triggers.filter(|trigger| awaited.contains(trigger)).map(|trigger| (trigger, *id)));
@@ -611,6 +570,80 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn stop(&mut self) -> Result<(), HarnessError> {
         self.running.take().map_or(Ok(()), Running::stop)
+    }
+}
+
+impl<G: Platform> cluster::internal::Cluster for LiveCluster<G> {
+    fn begin_fault(&mut self, fault: internal::Fault) -> Result<(), HarnessError> {
+        if let Some(why) = self.refusal(&fault) {
+            return Err(HarnessError::new(format!("inject {fault}"), why));
+        }
+        let running = self.running("inject a fault")?;
+        running.injector.pending.fetch_add(1, Ordering::SeqCst);
+        running.faults.send(fault).map_err(|unsent| {
+            let why = "the task that injects faults has ended; please report this bug";
+            HarnessError::new(format!("inject {}", unsent.0), why)
+        })
+    }
+
+    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
+        loop {
+            let left = until.since(self.now());
+            let running = self.running("wait for the next event of the cluster")?;
+            if let Some(error) =
+                running.lost_hosts.harness_error().or_else(|| running.injector.lossy_disks.failure())
+            {
+                return Err(error);
+            }
+
+            match running.events.recv_timeout(left.min(POLL_INTERVAL)) {
+                Ok(reported) => {
+                    // After an unknown outcome a client makes no further calls.
+                    if let Reported::Completed { process, outcome } = &reported
+                        && outcome.is_unknown()
+                    {
+                        running.workers.remove(process);
+                    }
+                    return Ok(Some(reported));
+                }
+                Err(RecvTimeoutError::Timeout) if left <= POLL_INTERVAL => return Ok(None),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => {
+                    return Err(HarnessError::new(
+                        "wait for the next event of the cluster",
+                        "every task of the cluster has ended; please report this bug",
+                    ));
+                }
+            }
+        }
+    }
+
+    fn has_pending_faults(&self) -> bool {
+        self.running.as_ref().is_some_and(|running| running.injector.pending.load(Ordering::SeqCst) > 0)
+    }
+
+    fn named_faults(&self) -> cluster::internal::NamedFaults {
+        faults::MECHANISMS
+            .iter()
+            .map(|mechanism| (mechanism.kind, (mechanism.check)(&self.platform)))
+            .collect()
+    }
+
+    fn place(&self) -> Option<String> {
+        self.platform.place()
+    }
+
+    fn orchestration(&self) -> Option<Orchestration> {
+        Some(self.running.as_ref()?.cluster.hosts.orchestrator()?.for_commands())
+    }
+
+    fn relay_failure(&self) -> Option<String> {
+        self.running.as_ref()?.cluster.hosts.relay_failure()
+    }
+
+    fn traffic(&self) -> Vec<history::internal::ServiceTraffic> {
+        let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
+        simulation.map_or_else(Vec::new, |simulation| simulation.traffic())
     }
 }
 

@@ -302,16 +302,19 @@ impl Node {
         // Reaped under the lock. Signals are sent under the same lock, so the PID cannot have been reused.
         self.state.send_modify(|state| {
             if lost.is_none() {
-                let report = |error: &io::Error| {
-                    tracing::error!("cannot read the exit status of {}, process {pid}: {error}", self.id());
-                };
-                ended = process.wait().inspect_err(report).ok();
+                match process.wait() {
+                    Ok(status) => ended = Some(status),
+                    Err(error) => tracing::error!(
+                        "cannot read the exit status of {}, process {pid}: {error}",
+                        self.id()
+                    ),
+                }
             }
             // It may have crashed just before it was killed: then it is an unexpected exit. If the connection
             // to its host was lost, it ended because of the harness.
-            let by_request = |end| was_killed(end) || state.terminated && exited_on_sigterm(end);
-            let expected =
-                lost.is_some() || process.is_replaced() || state.killed && ended.is_none_or(by_request);
+            let is_as_requested =
+                ended.is_none_or(|end| was_killed(end) || state.terminated && exited_on_sigterm(end));
+            let expected = lost.is_some() || process.is_replaced() || state.killed && is_as_requested;
             let ProcessState { refuses_starts, killed, .. } = *state;
             *state = ProcessState { refuses_starts, killed, exit_status: ended, ..ProcessState::default() };
             self.hosts.set_peer_address(self.id(), None);
@@ -384,12 +387,11 @@ impl Node {
     ) -> Result<Option<NodeProcess>, String> {
         let mut signalled = Ok(None);
         self.state.send_if_modified(|state| {
-            let send = |pid, signal| self.control.signal(self.config.node, pid, signal);
             signalled = state.signal(mark, |pid| {
-                let sent = send(pid, signal);
+                let sent = self.control.signal(self.config.node, pid, signal);
                 if signal == Signal::SIGSTOP && sent.is_err() {
                     // Some of the node's processes may have stopped. Nothing would resume them later.
-                    let _ended = send(pid, Signal::SIGCONT);
+                    let _ended = self.control.signal(self.config.node, pid, Signal::SIGCONT);
                 }
                 sent
             });
@@ -611,8 +613,10 @@ impl Node {
 
     /// Reads the clocks of the node's process with this PID; `None` if it does not report them.
     pub async fn read_clocks(self: &Arc<Self>, pid: Pid) -> Option<ClockSample> {
-        let control =
-            self.state(|state| state.serving.as_ref().filter(|_| state.is(pid)).map(|at| at.control))?;
+        let control = self.state(|state| match &state.serving {
+            Some(serving) if state.is(pid) => Some(serving.control),
+            _ => None,
+        })?;
         let from = std::time::Instant::now();
         let wall_ns = self.run_blocking(|node| node.control.wall_clock(node.config.node)).await.ok()?;
         let clock = match self.read_status(control, Duration::from_millis(150)).await?.clock {
@@ -713,10 +717,10 @@ pub fn cause_in_log(log: &std::path::Path) -> String {
     // The supervisor adds a line about the process that has exited. The cause is in the line before.
     let is_of_supervisor =
         [" exited: exit status: ", " exited: signal: "].iter().any(|words| last.contains(words));
-    lines
-        .pop()
-        .filter(|_| is_of_supervisor)
-        .map_or_else(|| last.clone(), |before| format!("{before} ({last})"))
+    match lines.pop() {
+        Some(before) if is_of_supervisor => format!("{before} ({last})"),
+        _ => last,
+    }
 }
 
 /// Describes the exit of a node's last process, with the last line of its log. The text is written into

@@ -40,8 +40,13 @@ pub struct Observation {
 
 impl NodeDisks {
     pub fn new(model: DiskModel, rng: &Rng) -> Result<NodeDisks, String> {
-        let (faulty, damaged) = Default::default();
-        Ok(NodeDisks { lossy: Disks::new(rng)?, model, rng: rng.split("disk faults"), faulty, damaged })
+        Ok(NodeDisks {
+            lossy: Disks::new(rng)?,
+            model,
+            rng: rng.split("disk faults"),
+            faulty: BTreeSet::new(),
+            damaged: BTreeSet::new(),
+        })
     }
 }
 
@@ -58,10 +63,9 @@ fn failure(why: String) -> HarnessError {
 impl Programs {
     fn disks(&mut self) -> Result<&mut NodeDisks, HarnessError> {
         let now = self.now();
-        let disks = self.disks.as_mut();
-        disks
-            .inspect(|disks| disks.lossy.set_time(now.0))
-            .ok_or_else(|| failure("the nodes have none".to_owned()))
+        let Some(disks) = &mut self.disks else { return Err(failure("the nodes have none".to_owned())) };
+        disks.lossy.set_time(now.0);
+        Ok(disks)
     }
 
     /// Gives a node that is down a disk, on which all its files are durable.
@@ -104,10 +108,10 @@ impl Programs {
             }
         }
 
-        Ok(match seen.is_empty() {
-            true => FaultResult::Skipped("these nodes are down already".to_owned()),
-            false => FaultResult::conclude(seen, Reach::doubt(&reach).into_iter().collect(), "; "),
-        })
+        if seen.is_empty() {
+            return Ok(FaultResult::Skipped("these nodes are down already".to_owned()));
+        }
+        Ok(FaultResult::conclude(seen, Reach::doubt(&reach).into_iter().collect(), "; "))
     }
 
     /// Injects a fault into the disks of these nodes. Its result is reported when it has affected a request.
@@ -131,7 +135,9 @@ impl Programs {
         let mut seen = Vec::new();
         for (node, before) in &observation.before {
             let effect = self.set_disk(*node, None)?.effect_since(before);
-            seen.extend(effect.map(|effect| self.about(*node, effect)));
+            if let Some(effect) = effect {
+                seen.push(self.about(*node, effect));
+            }
         }
 
         let result = if !seen.is_empty() {

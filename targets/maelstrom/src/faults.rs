@@ -38,31 +38,24 @@ impl Programs {
             }
             Fault::Repair { kind: FaultKind::Packets } => self.repair_links(),
             Fault::Kill { nodes } => {
-                self.for_each(nodes, fact!("exited", "is gone"), "is down already", Programs::kill)
+                self.hit_nodes(nodes, fact!("exited", "is gone"), "is down already", Programs::kill)
             }
-            Fault::Terminate { nodes } => self.for_each(
+            Fault::Terminate { nodes } => self.hit_nodes(
                 nodes,
                 fact!("terminating", "got SIGTERM"),
                 "is down already",
                 Programs::terminate,
             ),
-            Fault::Pause { nodes } => {
-                self.for_each(nodes, fact!("paused", "is paused"), "is down or paused already", |it, node| {
-                    it.pause(node, true)
-                })
-            }
-            Fault::Resume { nodes } => {
-                self.for_each(nodes, fact!("resumed", "is resumed"), "is not paused", |it, node| {
-                    it.pause(node, false)
-                })
-            }
-            Fault::Repair { kind: FaultKind::Pause } => {
-                self.for_each(&all, fact!("resumed", "is resumed"), "is not paused", |it, node| {
-                    it.pause(node, false)
-                })
-            }
+            Fault::Pause { nodes } => self.hit_nodes(
+                nodes,
+                fact!("paused", "is paused"),
+                "is down or paused already",
+                Programs::pause,
+            ),
+            Fault::Resume { nodes } => self.resume_nodes(nodes),
+            Fault::Repair { kind: FaultKind::Pause } => self.resume_nodes(&all),
             Fault::Skew { nodes, jump_ms, rate_ppm } => {
-                for node in nodes.iter() {
+                for node in nodes {
                     self.processes.skew(*node, Some((*jump_ms, *rate_ppm)));
                 }
                 let rate = f64::from(*rate_ppm) / 1e6;
@@ -74,7 +67,7 @@ impl Programs {
                 ))
             }
             Fault::Repair { kind: FaultKind::Clock } => {
-                for node in all.iter() {
+                for node in &all {
                     self.processes.skew(*node, None);
                 }
                 FaultResult::Installed(fact!("repaired", "all clocks are correct"))
@@ -99,9 +92,13 @@ impl Programs {
         })
     }
 
+    fn resume_nodes(&mut self, nodes: &[NodeId]) -> FaultResult {
+        self.hit_nodes(nodes, fact!("resumed", "is resumed"), "is not paused", Programs::resume)
+    }
+
     /// Injects a fault into each node with `act`, which returns whether it could. `done` and `otherwise`
     /// follow the name of a node.
-    fn for_each(
+    fn hit_nodes(
         &mut self,
         nodes: &[NodeId],
         done: Evidence,
@@ -119,9 +116,9 @@ impl Programs {
 
     /// Returns the same observation for each of these nodes.
     fn each(&self, nodes: &[NodeId], seen: &Evidence) -> Evidence {
-        let of_node =
-            |node: &NodeId| seen.clone().after(&format!("{} ", self.name(*node))).with("node", node);
-        Evidence::join(nodes.iter().map(of_node), ", ")
+        let of_nodes =
+            nodes.iter().map(|node| seen.clone().after(&format!("{} ", self.name(*node))).with("node", node));
+        Evidence::join(of_nodes, ", ")
     }
 
     /// Kills a node. Returns whether it was up.
@@ -141,7 +138,16 @@ impl Programs {
         is_up
     }
 
-    fn pause(&mut self, node: NodeId, is_paused: bool) -> bool {
+    fn pause(&mut self, node: NodeId) -> bool {
+        self.set_paused(node, true)
+    }
+
+    fn resume(&mut self, node: NodeId) -> bool {
+        self.set_paused(node, false)
+    }
+
+    /// Returns whether this has changed the node.
+    fn set_paused(&mut self, node: NodeId, is_paused: bool) -> bool {
         let state = self.node(node);
         let stage = state.stage.clone();
         let was_paused = std::mem::replace(&mut state.is_paused, is_paused);
@@ -174,23 +180,27 @@ impl Programs {
         Ok(())
     }
 
+    fn is_starting(&self, node: NodeId) -> bool {
+        let stage = &self.nodes[usize::from(node.0 - 1)].stage;
+        matches!(stage, Stage::Preparing(_) | Stage::Silent(_) | Stage::Terminating(true))
+    }
+
     /// Reports the result of each start whose nodes serve, or have been stopped again.
     pub(crate) fn report_starts(&mut self) {
         for (fault, nodes, done) in std::mem::take(&mut self.starting) {
-            let stage = |node: &NodeId| &self.nodes[usize::from(node.0 - 1)].stage;
-            if nodes.iter().any(|node| {
-                matches!(stage(node), Stage::Preparing(_) | Stage::Silent(_) | Stage::Terminating(true))
-            }) {
+            if nodes.iter().any(|node| self.is_starting(*node)) {
                 self.starting.push((fault, nodes, done));
                 continue;
             }
 
-            let started = fact!("started", "was started with its data directory");
-            let seen: Vec<_> =
-                done.into_iter().chain((!nodes.is_empty()).then(|| self.each(&nodes, &started))).collect();
-            let result = match seen.is_empty() {
-                true => FaultResult::Skipped("no node is down".to_owned()),
-                false => FaultResult::Installed(Evidence::join(seen, "; ")),
+            let mut seen: Vec<Evidence> = done.into_iter().collect();
+            if !nodes.is_empty() {
+                seen.push(self.each(&nodes, &fact!("started", "was started with its data directory")));
+            }
+            let result = if seen.is_empty() {
+                FaultResult::Skipped("no node is down".to_owned())
+            } else {
+                FaultResult::Installed(Evidence::join(seen, "; "))
             };
             self.reported.push_back(Reported::injected(fault, result));
         }

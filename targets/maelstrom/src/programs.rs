@@ -112,7 +112,8 @@ impl Programs {
     #[doc(hidden)]
     #[must_use]
     pub fn with_lossy_disks(self, model: DiskModel) -> Programs {
-        Programs { disk_model: self.config.is_simulated.then_some(model), ..self }
+        let disk_model = if self.config.is_simulated { Some(model) } else { None };
+        Programs { disk_model, ..self }
     }
 
     pub(crate) fn node(&mut self, node: NodeId) -> &mut Node {
@@ -140,17 +141,19 @@ impl Programs {
         let due = self.events.next_time();
         let activity =
             self.processes.advance(until.min(due)).map_err(|(node, why)| self.cannot_run(node, why))?;
-        activity.map_or(Ok(due <= until), |activity| self.handle_activity(activity).map(|()| true))
+        let Some(activity) = activity else { return Ok(due <= until) };
+        self.handle_activity(activity)?;
+        Ok(true)
     }
 
     pub(crate) fn cannot_run(&self, node: NodeId, why: String) -> HarnessError {
         // Both targets report a failure of `execve` after the path of the program.
-        let advice = match why.starts_with(&self.config.command[0]) {
-            true => {
-                "The program must be built for this machine, and you must be permitted to execute it where it is."
-            }
-            false if self.config.is_simulated => "--on local runs it as an ordinary process.",
-            false => "Check the limits on processes and open files.",
+        let advice = if why.starts_with(&self.config.command[0]) {
+            "The program must be built for this machine, and you must be permitted to execute it where it is."
+        } else if self.config.is_simulated {
+            "--on local runs it as an ordinary process."
+        } else {
+            "Check the limits on processes and open files."
         };
         HarnessError::new(format!("run {}", self.name(node)), why).advise(advice)
     }
@@ -171,15 +174,16 @@ impl Programs {
             _ if !self.config.is_simulated => {
                 Some("the disks of such programs have faults only with --on sim")
             }
-            _ => {
-                if self.disk_model.is_none() {
-                    Some("such programs get it only if it is named, as in --nemesis")
-                } else {
-                    None
-                }
+            _ if self.disk_model.is_none() => {
+                Some("such programs get it only if it is named, as in --nemesis")
             }
+            _ => None,
         }
     }
+}
+
+fn cannot_simulate(why: String) -> HarnessError {
+    HarnessError::new("run programs in virtual time", why).advise("Use --on local.")
 }
 
 impl Cluster for Programs {
@@ -189,10 +193,17 @@ impl Cluster for Programs {
 
     fn abilities(&self) -> Abilities {
         use CallKind::{Add, Assign, Cas, Count, Elements, Increment, Read, Txn, Write};
-        let ability = |kind| (kind, self.why_not(kind).map_or(Ok(()), |why| Err(why.to_owned())));
+        let mut faults = BTreeMap::new();
+        for kind in FaultKind::ALL {
+            let support = match self.why_not(kind) {
+                Some(why) => Err(why.to_owned()),
+                None => Ok(()),
+            };
+            faults.insert(kind, support);
+        }
         Abilities {
             calls: vec![Read, Write, Cas, Txn, Add, Elements, Increment, Count, Assign],
-            faults: FaultKind::ALL.into_iter().map(ability).collect(),
+            faults,
             messages: self.config.messages.clone(),
         }
     }
@@ -219,16 +230,16 @@ impl Cluster for Programs {
     }
 
     fn start(&mut self) -> Result<(), HarnessError> {
-        let failed = |why| HarnessError::new("run programs in virtual time", why).advise("Use --on local.");
-        let disks = self.disk_model.map(|model| NodeDisks::new(model, &self.config.rng.split("disks")));
-        self.disks = disks.transpose().map_err(failed)?;
-        let lossy = self.disks.as_ref().map(|disks| disks.lossy.clone());
-        self.processes = match self.config.is_simulated {
-            true => Box::new(
-                SimulatedProcesses::new(self.names.len() as u16, lossy, self.config.rng.split("processes"))
-                    .map_err(failed)?,
-            ),
-            false => Box::new(RealProcesses::new()),
+        if let Some(model) = self.disk_model {
+            self.disks =
+                Some(NodeDisks::new(model, &self.config.rng.split("disks")).map_err(cannot_simulate)?);
+        }
+        self.processes = if self.config.is_simulated {
+            let lossy = self.disks.as_ref().map(|disks| disks.lossy.clone());
+            let rng = self.config.rng.split("processes");
+            Box::new(SimulatedProcesses::new(self.names.len() as u16, lossy, rng).map_err(cannot_simulate)?)
+        } else {
+            Box::new(RealProcesses::new())
         };
         if let Some(Err(error)) =
             self.config.home.as_deref().map(|run| environment::record(run, &environment::inherited()))
@@ -246,11 +257,11 @@ impl Cluster for Programs {
         }
         while self.serving().len() < self.nodes.len() {
             self.step(Time::NEVER)?;
-            let why = match self.reported.pop_front().map(|reported| reported.event) {
-                Some(ClusterEvent::Violated(it)) => {
-                    format!("{}: {}. This violates {}", it.property, it.story, it.source)
+            let why = match self.reported.pop_front() {
+                Some(Reported::Violated(violation)) => {
+                    format!("{}: {}. This violates {}", violation.property, violation.story, violation.source)
                 }
-                Some(ClusterEvent::Exited { node, how }) => {
+                Some(Reported::Exited { node, how }) => {
                     format!("{} has ended before it answered init: {how}", self.name(node))
                 }
                 _ => continue,
@@ -278,17 +289,7 @@ impl Cluster for Programs {
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
-        Ok(self.next_reported(until)?.map(|reported| reported.event))
-    }
-
-    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
-        let arrived = self.routes.arrived.len();
-        while self.reported.is_empty()
-            && !self.is_violated
-            && self.routes.arrived.len() == arrived
-            && self.step(until)?
-        {}
-        Ok(self.reported.pop_front())
+        Ok(cluster::internal::Cluster::next_reported(self, until)?.map(ClusterEvent::from))
     }
 
     fn record_messages(&mut self) {
@@ -348,5 +349,22 @@ impl Cluster for Programs {
         self.disks = None;
         self.journal.flush();
         Ok(())
+    }
+}
+
+impl cluster::internal::Cluster for Programs {
+    fn begin_fault(&mut self, fault: history::internal::Fault) -> Result<(), HarnessError> {
+        // This cluster has only the basic kinds of faults, for which both forms are the same.
+        self.inject(fault.into())
+    }
+
+    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
+        let arrived = self.routes.arrived.len();
+        while self.reported.is_empty()
+            && !self.is_violated
+            && self.routes.arrived.len() == arrived
+            && self.step(until)?
+        {}
+        Ok(self.reported.pop_front())
     }
 }

@@ -75,6 +75,8 @@ impl<R: Clone> Disk<R> {
             damage.lost = self.finish_or_drop_rewrite(unsynced, rng);
             return damage;
         }
+        let synced = self.durable.len();
+        // The number of unsynced records that have reached the disk without a gap.
         let mut whole = 0;
         let tears = unsynced == Some(Unsynced::Torn) && !self.unsynced.is_empty();
         let torn = if tears { Some(rng.below(self.unsynced.len() as u64) as usize) } else { None };
@@ -93,6 +95,7 @@ impl<R: Clone> Disk<R> {
         }
         self.unsynced.truncate(whole);
         self.sync();
+        debug_assert!(self.durable.len() >= synced, "a power cut has lost synced records");
         damage
     }
 
@@ -124,7 +127,8 @@ impl<R: Clone> Disk<R> {
     /// Flips a bit of a random durable record, which [`Disk::recover`] then finds damaged.
     /// [`Disk::restore_bit`] undoes it. Returns the record's number, from 0; `None` if there is no record.
     pub fn flip_bit(&mut self, rng: &mut Rng) -> Option<usize> {
-        self.flipped = (!self.durable.is_empty()).then(|| rng.below(self.durable.len() as u64) as usize);
+        self.flipped =
+            if self.durable.is_empty() { None } else { Some(rng.below(self.durable.len() as u64) as usize) };
         self.flipped
     }
 

@@ -36,7 +36,6 @@ pub struct Conditions {
 impl Environment {
     /// Draws a random environment: anything from a quiet rack to a poor wide-area network with slow disks.
     pub fn draw(rng: &mut Rng) -> Environment {
-        let micros = |low, high, rng: &mut Rng| Duration::from_micros(rng.between(low, high));
         Environment {
             delay_min: micros(50, 500, rng),
             delay_mean: micros(100, 3_000, rng),
@@ -46,4 +45,9 @@ impl Environment {
             drift: rng.below(50_000) as u32,
         }
     }
+}
+
+/// Draws a duration between two numbers of microseconds.
+fn micros(low: u64, high: u64, rng: &mut Rng) -> Duration {
+    Duration::from_micros(rng.between(low, high))
 }

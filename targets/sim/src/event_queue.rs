@@ -61,9 +61,9 @@ impl<T> EventQueue<T> {
     /// would have happened.
     pub fn remove(&mut self, chosen: impl Fn(&T) -> bool) -> Vec<T> {
         let slots = &mut self.slots;
-        let is_chosen = |slot: u32| slots[slot as usize].as_ref().is_some_and(&chosen);
         let scheduled = std::mem::take(&mut self.heap).into_sorted_vec().into_iter().rev();
-        let (out, left): (Vec<_>, Vec<_>) = scheduled.partition(|Reverse((_, _, slot))| is_chosen(*slot));
+        let (out, left): (Vec<_>, Vec<_>) =
+            scheduled.partition(|Reverse((_, _, slot))| slots[*slot as usize].as_ref().is_some_and(&chosen));
         self.heap = left.into();
         self.vacant.extend(out.iter().map(|Reverse((_, _, slot))| *slot));
         out.into_iter().filter_map(|Reverse((_, _, slot))| slots[slot as usize].take()).collect()

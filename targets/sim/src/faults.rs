@@ -1,4 +1,4 @@
-//! FaultResult and repair of faults in the simulation.
+//! Injects and repairs faults in the simulation.
 
 use crate::disk::CrashLoss;
 use crate::simulation::Simulation;
@@ -153,19 +153,20 @@ impl<P: Protocol> Simulation<P> {
 
     fn resume_unless_frozen(&mut self, node: NodeId) -> Option<Evidence> {
         let machine = self.machine(node);
-        machine.paused.as_ref().filter(|_| !machine.frozen)?;
+        if machine.paused.is_none() || machine.frozen {
+            return None;
+        }
         self.resume(node);
         Some(fact!("resumed", "it is resumed"))
     }
 
     fn repair(&mut self, kind: FaultKind) -> FaultResult {
         let nodes = self.roster.members();
-        let named = |fault: fn(Vec<NodeId>) -> Fault| fault(nodes.clone());
         match kind {
             FaultKind::Partition => self.network.heal(),
             FaultKind::Packets => return self.repair_links(),
-            FaultKind::Kill | FaultKind::Crash => return self.apply(&named(|nodes| Fault::Start { nodes })),
-            FaultKind::Pause => return self.apply(&named(|nodes| Fault::Resume { nodes })),
+            FaultKind::Kill | FaultKind::Crash => return self.apply(&Fault::Start { nodes }),
+            FaultKind::Pause => return self.apply(&Fault::Resume { nodes }),
             FaultKind::Disk => return self.repair_disks(),
             FaultKind::Pressure => return self.release(),
             FaultKind::Damage => return self.repair_data(),

@@ -26,7 +26,7 @@ pub struct Setup {
 }
 
 /// A simulation of any protocol.
-pub trait AnySimulation: Cluster {
+pub trait AnySimulation: cluster::internal::Cluster {
     /// See [`Simulation::messages_sent`].
     fn messages_sent(&self) -> u64;
 

@@ -170,7 +170,8 @@ impl<P: Protocol> Machine<P> {
         self.incarnation += 1;
         self.core = None;
         self.starting = false;
-        (self.terminating, self.restart) = (false, false);
+        self.terminating = false;
+        self.restart = false;
         self.paused = None;
         self.frozen = false;
         self.wake = None;
@@ -219,7 +220,9 @@ impl<P: Protocol> Machine<P> {
         &'m self,
         effects: &'m [Effect<P::Message, P::Record>],
     ) -> impl Iterator<Item = &'m P::Record> {
-        self.outbox.iter().chain(effects).filter(|_| !self.syncing).filter_map(|effect| match effect {
+        // During a sync, further records wait.
+        let written = if self.syncing { 0 } else { usize::MAX };
+        self.outbox.iter().chain(effects).take(written).filter_map(|effect| match effect {
             Effect::Persist(record) => Some(record),
             // The records after the snapshot were written before.
             Effect::Rewrite(records) => records.first(),

@@ -3,7 +3,7 @@
 use crate::delay_seed::DelaySeed;
 use crate::{Conditions, Environment};
 use cluster::SentMessage;
-use history::{FaultKind, Link, LinkFault, MessageKind, NodeId, Rng, Time};
+use history::{FaultKind, Link, LinkFault, MessageKind, Rng, Time};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
@@ -143,7 +143,7 @@ impl<M> Network<M> {
             }
         }
         let LinkFault { hold: held, loss, duplicate, corrupt, bytes_per_second, .. } = fault;
-        self.last_effect = self.links[at].cut.then_some(FaultKind::Partition);
+        self.last_effect = if self.links[at].cut { Some(FaultKind::Partition) } else { None };
         if self.links[at].cut || self.rng.permille(self.environment.loss) || self.affects(loss) {
             return [None, None];
         }
@@ -183,7 +183,9 @@ impl<M> Network<M> {
             self.late_copies.pop();
         }
         let has_room = self.late_copies.len() < MAX_LATE_COPIES;
-        self.late_copies.extend(has_room.then_some(Reverse(arrival)));
+        if has_room {
+            self.late_copies.push(Reverse(arrival));
+        }
         has_room
     }
 
@@ -245,11 +247,13 @@ impl<M> Network<M> {
     /// Removes all link faults except cuts, and returns the messages that were held back.
     pub fn clear(&mut self) -> Vec<M> {
         self.matched = 0;
-        let clear = |link: &mut LinkState<M>| {
-            (link.fault, link.busy_until) = (LinkFault::default(), Time::ZERO);
-            std::mem::take(&mut link.held)
-        };
-        self.links.iter_mut().flat_map(clear).collect()
+        let mut held = Vec::new();
+        for link in &mut self.links {
+            link.fault = LinkFault::default();
+            link.busy_until = Time::ZERO;
+            held.append(&mut link.held);
+        }
+        held
     }
 
     fn arrival_time(&mut self, fault: LinkFault, leaves: Time) -> Time {
@@ -275,14 +279,14 @@ impl<M> Network<M> {
     }
 
     fn index(&self, link: Link) -> usize {
-        let place = |node: NodeId| usize::from(node.0 - 1);
-        place(link.from) * self.nodes + place(link.to)
+        usize::from(link.from.0 - 1) * self.nodes + usize::from(link.to.0 - 1)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use history::NodeId;
 
     const LINK: Link = Link { from: NodeId(1), to: NodeId(2) };
     const BACK: Link = Link { from: NodeId(2), to: NodeId(1) };

@@ -81,6 +81,15 @@ struct OpenCall {
     refused: Option<Outcome>,
 }
 
+/// Draws a clock that shows any time of its first hour, and runs up to `drift` parts per million too fast or
+/// too slowly.
+fn draw_clock(rng: &mut Rng, drift: u32) -> Clock {
+    let shown = Time(rng.below(3_600_000_000_000));
+    let slowest = 1_000_000 - u64::from(drift);
+    let rate = slowest + rng.between(0, 2 * u64::from(drift));
+    Clock::new(shown, rate as u32)
+}
+
 impl<P: Protocol> Simulation<P> {
     /// Creates a cluster of `nodes` nodes, all down, and `spares` more that may join it later. `options`
     /// configure the protocol and may plant a bug. All randomness comes from `rng`.
@@ -89,15 +98,13 @@ impl<P: Protocol> Simulation<P> {
         let ids = NodeId::all(nodes + spares);
         let initial_members = NodeId::all(nodes);
         let mut clocks = rng.split("clocks");
-        let mut clock = || {
-            let shown = Time(clocks.below(3_600_000_000_000));
-            let drift = clocks.between(0, 2 * u64::from(environment.drift));
-            Clock::new(shown, (1_000_000 + drift - u64::from(environment.drift)) as u32)
-        };
         Simulation {
             now: Time::ZERO,
             events: EventQueue::new(),
-            machines: ids.iter().map(|id| Machine::new(*id, clock())).collect(),
+            machines: ids
+                .iter()
+                .map(|id| Machine::new(*id, draw_clock(&mut clocks, environment.drift)))
+                .collect(),
             network: Network::new(ids.len(), environment, rng.split("network")),
             roster: Roster::new(&initial_members, ids[usize::from(nodes)..].to_vec()),
             controller: None,
@@ -170,6 +177,7 @@ impl<P: Protocol> Simulation<P> {
     /// Advances the time to `time`. A core that causes endless work without letting time pass would hang the
     /// simulation (on a real machine it would occupy a processor), so that is reported as a violation.
     fn advance_to(&mut self, time: Time) {
+        debug_assert!(time >= self.now, "time goes back from {} to {time}", self.now);
         self.events_at_once = if time > self.now { 0 } else { self.events_at_once + 1 };
         self.now = self.now.max(time);
         if self.events_at_once == MAX_EVENTS_AT_ONCE {
@@ -184,7 +192,7 @@ impl<P: Protocol> Simulation<P> {
         }
     }
 
-    /// Lets an event happen, unless its node is paused or has to wait for processor time. Then it happens
+    /// Lets an event happen, unless its node is paused or has to wait for CPU time. Then it happens
     /// later.
     fn handle(&mut self, event: Event<P>) {
         let node = match &event {
@@ -198,7 +206,10 @@ impl<P: Protocol> Simulation<P> {
             return;
         }
         let is_boot = matches!(event, Event::Boot { .. });
-        if let Some(later) = node.filter(|_| !is_boot).and_then(|node| self.throttled_until(node)) {
+        if !is_boot
+            && let Some(node) = node
+            && let Some(later) = self.throttled_until(node)
+        {
             return self.events.schedule(later, event);
         }
         match event {
@@ -238,6 +249,7 @@ impl<P: Protocol> Simulation<P> {
         let mut effects = std::mem::take(&mut self.effects);
         let machine = self.machine(node);
         let Some(core) = machine.core.as_mut() else { return };
+        debug_assert!(machine.paused.is_none(), "{node} is paused, and takes a step");
         core.handle(machine.clock.read(now), input, &mut effects);
         self.effects = effects;
         self.check_invariants(node);
@@ -249,7 +261,9 @@ impl<P: Protocol> Simulation<P> {
     fn flush(&mut self, node: NodeId) {
         let mut effects = std::mem::take(&mut self.effects);
         let mut ready = std::mem::take(&mut self.ready);
-        if let Some(tracer) = self.tracer.as_mut().filter(|it| it.is_on(self.now)) {
+        if let Some(tracer) = &mut self.tracer
+            && tracer.is_on(self.now)
+        {
             for record in self.machines[usize::from(node.0 - 1)].next_records(&effects) {
                 tracer.wrote(self.now, node, label(record));
             }
@@ -270,12 +284,11 @@ impl<P: Protocol> Simulation<P> {
             self.network.delay_seed.reseed(&mut self.disk_rng, node.0, node.0, self.now);
             let takes = self.disk_rng.exponential(self.environment.sync_mean) + Duration::from_micros(20);
             self.events.schedule(self.now + takes + slowness, Event::Synced { node, incarnation });
-            if !self.awaited_messages.is_empty() {
-                let awaited = history::internal::SYNC_BEGINS
-                    .parse()
-                    .ok()
-                    .filter(|it| self.awaited_messages.contains(it));
-                self.arrived_messages.extend(awaited.map(|kind| (kind, node)));
+            if !self.awaited_messages.is_empty()
+                && let Ok(kind) = history::internal::SYNC_BEGINS.parse()
+                && self.awaited_messages.contains(&kind)
+            {
+                self.arrived_messages.push((kind, node));
             }
         }
         self.perform(node, ready);
@@ -305,17 +318,28 @@ impl<P: Protocol> Simulation<P> {
 
     /// Sends a message over the simulated network, which may delay, lose or duplicate it.
     pub(crate) fn send(&mut self, from: NodeId, to: NodeId, message: P::Message) {
+        debug_assert!(self.machine(from).incarnation > 0, "{from} has never started, and sends a message");
         if self.network.recorded.is_some() {
             self.network.bytes_sent += wire::encode(&message).len() as u64;
         }
         let number = self.network.next_number();
-        if let Some((tracer, number)) = self.tracer.as_mut().filter(|it| it.is_on(self.now)).zip(number) {
+        if let Some(tracer) = &mut self.tracer
+            && tracer.is_on(self.now)
+            && let Some(number) = number
+        {
             tracer.sent(self.now, [from, to], number, label(&message));
         }
 
-        let kind = || MessageKind::of(&message);
-        let hold = || (from, to, message.clone());
-        let arrivals = self.network.send(self.now, Link { from, to }, kind, hold);
+        let arrivals = self.network.send(
+            self.now,
+            Link { from, to },
+            || MessageKind::of(&message),
+            || (from, to, message.clone()),
+        );
+        debug_assert!(
+            arrivals.iter().flatten().all(|arrival| *arrival >= self.now),
+            "a message arrives before it is sent"
+        );
         if let Some(kind) = self.network.last_effect {
             self.unconfirmed.confirm(kind, Link { from, to });
         }
@@ -371,6 +395,7 @@ impl<P: Protocol> Simulation<P> {
         if self.machine(node).incarnation != incarnation {
             return;
         }
+        debug_assert!(self.machine(node).core.is_some(), "{node} is down, and completes a sync");
         self.syncs += 1;
         if let Some(tracer) = &mut self.tracer {
             tracer.synced(self.now, node);
@@ -429,7 +454,9 @@ impl<P: Protocol> Simulation<P> {
             let outcome = Outcome::Fail(FailReason::Unreachable);
             return self.events.schedule(at, Event::Response { id, outcome });
         }
-        if let Some(tracer) = self.tracer.as_mut().filter(|it| it.is_on(self.now)) {
+        if let Some(tracer) = &mut self.tracer
+            && tracer.is_on(self.now)
+        {
             tracer.served(self.now, to, call_id.process);
         }
         self.machine(to).open_requests.insert(id);
@@ -441,10 +468,12 @@ impl<P: Protocol> Simulation<P> {
         let Some(open) = self.calls.get_mut(&call).filter(|open| open.attempt == id.0 % MAX_ATTEMPTS) else {
             return;
         };
-        let Some((to, pause)) = open.redirect.next(&outcome).filter(|_| open.attempt + 1 < MAX_ATTEMPTS)
-        else {
-            let outcome = open.redirect.conclude(outcome);
-            return self.complete(call, outcome);
+        let (to, pause) = match open.redirect.next(&outcome) {
+            Some(next) if open.attempt + 1 < MAX_ATTEMPTS => next,
+            _ => {
+                let outcome = open.redirect.conclude(outcome);
+                return self.complete(call, outcome);
+            }
         };
         open.attempt += 1;
         open.refused = Some(outcome);
@@ -493,7 +522,8 @@ impl<P: Protocol> Simulation<P> {
     pub(crate) fn start_node(&mut self, node: NodeId) {
         let machine = self.machine(node);
         machine.incarnation += 1;
-        (machine.disk_failed, machine.starting) = (false, true);
+        machine.disk_failed = false;
+        machine.starting = true;
         let incarnation = machine.incarnation;
         let takes = self.boot_rng.span(Duration::from_millis(5), Duration::from_millis(50));
         self.events.schedule(self.now + takes, Event::Boot { node, incarnation });
@@ -661,7 +691,24 @@ impl<P: Protocol> Cluster for Simulation<P> {
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
-        Ok(self.next_reported(until)?.map(|reported| reported.event))
+        Ok(cluster::internal::Cluster::next_reported(self, until)?.map(ClusterEvent::from))
+    }
+
+    fn stop(&mut self) -> Result<(), HarnessError> {
+        if let Some(tracer) = self.tracer.take() {
+            tracer.finish(self.network.recorded.as_deref().unwrap_or_default());
+        }
+        for node in self.ids.clone() {
+            self.machine(node).stop();
+        }
+        Ok(())
+    }
+}
+
+impl<P: Protocol> cluster::internal::Cluster for Simulation<P> {
+    fn begin_fault(&mut self, fault: history::internal::Fault) -> Result<(), HarnessError> {
+        // This cluster has only the basic kinds of faults, for which both forms are the same.
+        self.inject(fault.into())
     }
 
     fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
@@ -682,15 +729,5 @@ impl<P: Protocol> Cluster for Simulation<P> {
                 return Ok(None);
             }
         }
-    }
-
-    fn stop(&mut self) -> Result<(), HarnessError> {
-        if let Some(tracer) = self.tracer.take() {
-            tracer.finish(self.network.recorded.as_deref().unwrap_or_default());
-        }
-        for node in self.ids.clone() {
-            self.machine(node).stop();
-        }
-        Ok(())
     }
 }

@@ -10,10 +10,11 @@ use linux::virtual_time::internal::{Answer, PlaceHit, Request};
 pub const HOLDS: Mechanism = Mechanism {
     kind: HOLD,
     check: |platform| {
-        platform
-            .is_simulated()
-            .then_some(())
-            .ok_or("it needs --on sim and a system with a definition".to_owned())
+        if platform.is_simulated() {
+            Ok(())
+        } else {
+            Err("it needs --on sim and a system with a definition".to_owned())
+        }
     },
     inject: |_, _| at_once(FaultResult::Skipped("a hold needs a place".to_owned())),
     repair: |_| {
@@ -55,5 +56,5 @@ fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> Reported {
     let parameters =
         [("at".to_owned(), place.into()), (STRIKE.to_owned(), ambush.fault.into())].into_iter().collect();
     let fault = OpenFault { kind: Kind::built_in(HOLD), variant: None, nodes: vec![node], parameters };
-    Reported::injected(Fault::Open(fault).into(), FaultResult::Installed(evidence))
+    Reported::injected(Fault::Open(fault), FaultResult::Installed(evidence))
 }

@@ -43,6 +43,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
+use tracing::Instrument;
 
 /// The result of injecting or repairing a fault, as a future that waits until the effect was observed. Apart
 /// from membership changes, the fault is already injected or repaired when a function returns this.
@@ -79,21 +80,23 @@ pub fn is_repaired_alone(kind: &Kind) -> bool {
 pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<Fault>) {
     while let Some(fault) = faults.recv().await {
         let with_crash_point = injector.crash_points.of_next_fault(&fault);
-        let observation = inject(&injector, fault.clone()).await;
+        let span = tracing::debug_span!("fault", %fault);
+        let observation = inject(&injector, fault.clone()).instrument(span.clone()).await;
         injector.pending.fetch_sub(1, Ordering::SeqCst);
         injector.cluster.calm.end();
 
         let events = injector.cluster.events.clone();
         tokio::spawn(async move {
-            let result = with_crash_point(observation.await);
+            let result = with_crash_point(observation.instrument(span).await);
             // If the receiver is gone, the run is over.
-            let _over = events.send(Reported::injected(fault.into(), result));
+            let _over = events.send(Reported::injected(fault, result));
         });
     }
 }
 
 /// Injects or repairs a fault.
 async fn inject(injector: &Arc<Injector>, fault: Fault) -> PendingResult {
+    tracing::debug!("injecting it");
     let kind = fault.kind();
     let mechanism = MECHANISMS.iter().find(|mechanism| mechanism.kind == kind.name());
 
@@ -115,7 +118,9 @@ async fn inject(injector: &Arc<Injector>, fault: Fault) -> PendingResult {
 
 async fn inject_basic(injector: &Arc<Injector>, fault: &Basic) -> PendingResult {
     let stops_nodes = matches!(fault, Basic::Kill { .. } | Basic::Terminate { .. } | Basic::Pause { .. });
-    if let Some(skipped) = pods::too_early(injector).filter(|_| stops_nodes) {
+    if let Some(skipped) = pods::too_early(injector)
+        && stops_nodes
+    {
         return skipped;
     }
 
@@ -144,10 +149,10 @@ async fn repair_basic(injector: &Arc<Injector>, kind: FaultKind) -> PendingResul
         FaultKind::Kill | FaultKind::Crash => {
             // An orchestrator may have started a killed node that is not ready yet.
             let is_orchestrated = injector.cluster.hosts.orchestrator().is_some();
-            let is_down = |state: &ProcessState| {
+            let down = injector.cluster.members_where(|state: &ProcessState| {
                 state.killed || state.start_failed || is_orchestrated && state.serving.is_none()
-            };
-            match &injector.cluster.members_where(is_down)[..] {
+            });
+            match &down[..] {
                 [] => nothing_to_do("no node was down because of a fault"),
                 killed => processes::start(injector, killed).await,
             }

@@ -14,7 +14,8 @@ const PERIODS: [Option<u64>; 3] = [None, Some(100), Some(250)];
 /// Gives the workload of a server with strikes the bursts of its seed, if that has any.
 pub fn of_seed(mut workload: Workload, spec: &TestSpec, rng: &Rng) -> Workload {
     let is_struck = !spec.strikes.is_empty() && !spec.on.properties().is_simulated;
-    if let Some(period) = rng.split("bursts").pick(&PERIODS).copied().flatten().filter(|_| is_struck) {
+    let period = rng.split("bursts").pick(&PERIODS).copied().flatten();
+    if is_struck && let Some(period) = period {
         workload.main =
             Box::new(Bursts { inner: workload.main, period: Duration::from_millis(period), clock: None });
     }
@@ -25,21 +26,31 @@ pub fn of_seed(mut workload: Workload, spec: &TestSpec, rng: &Rng) -> Workload {
 struct Bursts {
     inner: Box<dyn Generator>,
     period: Duration,
-    /// The time as the inner generator sees it, and the end of its period.
-    clock: Option<(Time, Time)>,
+    /// The current period, once the first call was requested.
+    clock: Option<Clock>,
+}
+
+struct Clock {
+    /// The time as the inner generator sees it.
+    inner_time: Time,
+    /// The end of the period whose calls are being made.
+    period_end: Time,
 }
 
 impl Generator for Bursts {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
-        let (now, end) = self.clock.get_or_insert((context.now, context.now));
-        while *end + self.period <= context.now {
-            (*now, *end) = (*end, *end + self.period);
+        let clock = self.clock.get_or_insert(Clock { inner_time: context.now, period_end: context.now });
+        while clock.period_end + self.period <= context.now {
+            clock.inner_time = clock.period_end;
+            clock.period_end = clock.period_end + self.period;
         }
 
         loop {
-            match self.inner.next(&Context { now: *now, ..*context }) {
-                GeneratorStep::Wait(until) if *now < until && until <= *end => *now = until,
-                GeneratorStep::Wait(_) => return GeneratorStep::Wait(*end + self.period),
+            match self.inner.next(&Context { now: clock.inner_time, ..*context }) {
+                GeneratorStep::Wait(until) if clock.inner_time < until && until <= clock.period_end => {
+                    clock.inner_time = until
+                }
+                GeneratorStep::Wait(_) => return GeneratorStep::Wait(clock.period_end + self.period),
                 step => return step,
             }
         }

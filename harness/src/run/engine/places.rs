@@ -11,6 +11,7 @@ use linux::virtual_time::internal::{Request, Survey, Visit, is_inside};
 use nemesis::ClusterView;
 use nemesis::internal::{Executor, Registry, Strike};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// What a run tells a search.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -25,13 +26,40 @@ pub struct Explored {
     pub baseline: Option<crate::spec::suite::Baseline>,
 }
 
+/// A strike that waits for its place.
+struct Waiting {
+    strike: Strike,
+    /// How often a node has reached the place so far.
+    arrivals: u16,
+}
+
+impl Waiting {
+    /// Counts that a node has reached a place, at this time of the main phase. Returns whether the strike
+    /// hits.
+    fn is_hit(&mut self, place: &str, node: NodeId, elapsed: Duration) -> bool {
+        let strike = &self.strike;
+        let is_its_node = strike.nodes().is_empty() || strike.nodes().contains(&node);
+        if strike.from <= elapsed && strike.at.place == place && is_its_node {
+            self.arrivals += 1;
+        }
+        self.arrivals >= strike.at.nth.unwrap_or(1)
+    }
+}
+
+/// Removes the first strike that hits.
+fn take_hit(strikes: &mut Vec<Waiting>, place: &str, node: NodeId, elapsed: Duration) -> Option<Strike> {
+    let index = strikes.iter_mut().position(|waiting| waiting.is_hit(place, node, elapsed))?;
+    Some(strikes.remove(index).strike)
+}
+
+/// The strikes of a run that wait for places, and what a search learns from them.
 #[derive(Default)]
 pub struct Places {
     registry: Registry,
-    /// The strikes that wait for messages, each with the number that has arrived.
-    given: Vec<(Strike, u16)>,
-    /// The strikes of the plan that wait, in the same way.
-    planned: Vec<(Strike, u16)>,
+    /// The strikes of `--strike` that wait for messages.
+    given: Vec<Waiting>,
+    /// The strikes of the plan that wait for their places.
+    planned: Vec<Waiting>,
     /// The hits in servers that the executor has not got yet.
     hits: Vec<(Strike, NodeId)>,
     /// The kinds of messages of which the first arrivals are noted.
@@ -41,22 +69,25 @@ pub struct Places {
 
 /// Returns [`Explored::first_fault`].
 pub fn first_fault(history: &History) -> Option<u64> {
-    let is_fault =
-        |event: &Event| matches!(event, Event::Inject(fault) if Kind::of(fault) != Kind::built_in(HOLD));
-    let first = history.entries().iter().find(|entry| is_fault(&entry.event))?;
+    let first = history.entries().iter().find(
+        |entry| matches!(&entry.event, Event::Inject(fault) if Kind::of(fault) != Kind::built_in(HOLD)),
+    )?;
     Some(first.time.since(history.began(Phase::Main)?).as_millis() as u64)
 }
 
+/// Sends a request to the simulator of servers, if the run is inside one.
 fn send(request: &Request) -> Result<(), HarnessError> {
-    let sent = if is_inside() { request.send().map(drop) } else { Ok(()) };
-    sent.map_err(|why| HarnessError::new("watch places", why))
+    if is_inside() {
+        request.send().map_err(|why| HarnessError::new("watch places", why))?;
+    }
+    Ok(())
 }
 
 impl Places {
     pub fn new(registry: Registry, strikes: Vec<Strike>) -> Places {
         Places {
             registry,
-            given: strikes.into_iter().map(|strike| (strike, 0)).collect(),
+            given: strikes.into_iter().map(|strike| Waiting { strike, arrivals: 0 }).collect(),
             ..Places::default()
         }
     }
@@ -71,18 +102,21 @@ impl Places {
 
     /// Ends the strikes of `--strike`, so that the system can recover in a main phase that is extended.
     pub fn end_given(&mut self) -> Result<(), HarnessError> {
-        (self.given, self.surveyed) = Default::default();
+        self.given.clear();
+        self.surveyed.clear();
         send(&Request::MainPhase(false))
     }
 
     /// Takes a hit in a server.
     pub fn add_hit(&mut self, strike: &str, node: NodeId) {
-        self.hits.extend(Strike::parse(strike, &self.registry).map(|strike| (strike, node)));
+        if let Ok(strike) = Strike::parse(strike, &self.registry) {
+            self.hits.push((strike, node));
+        }
     }
 
     /// Returns whether the executor must be asked although none of its steps is due.
     pub fn is_waiting(&self) -> bool {
-        let awaits_message = self.planned.iter().any(|(strike, _)| strike.at.of_role().is_some());
+        let awaits_message = self.planned.iter().any(|waiting| waiting.strike.at.of_role().is_some());
         awaits_message || !self.hits.is_empty() || !self.given.is_empty() || !self.surveyed.is_empty()
     }
 
@@ -90,19 +124,16 @@ impl Places {
     pub fn strike(&mut self, view: &ClusterView, executor: &mut Executor) {
         let elapsed = view.now.since(executor.start_time());
         for (kind, node) in &view.received {
-            let place = format!("{}:{kind}", PLACES_OF_ROLES[usize::from(!view.primaries.contains(node))]);
-            let is_hit = |(strike, arrived): &mut (Strike, u16)| {
-                let is_there = strike.nodes().is_empty() || strike.nodes().contains(node);
-                *arrived += u16::from(strike.from <= elapsed && strike.at.place == place && is_there);
-                *arrived >= strike.at.nth.unwrap_or(1)
-            };
-            let hit = self
-                .given
-                .extract_if(.., is_hit)
-                .next()
-                .or_else(|| self.planned.extract_if(.., is_hit).next());
-            self.explored.hits.extend(hit.iter().map(|(strike, _)| strike.to_string()));
-            self.hits.extend(hit.map(|(strike, _)| (strike, *node)));
+            let [of_leader, of_follower] = PLACES_OF_ROLES;
+            let role = if view.primaries.contains(node) { of_leader } else { of_follower };
+            let place = format!("{role}:{kind}");
+
+            let hit = take_hit(&mut self.given, &place, *node, elapsed)
+                .or_else(|| take_hit(&mut self.planned, &place, *node, elapsed));
+            if let Some(strike) = hit {
+                self.explored.hits.push(strike.to_string());
+                self.hits.push((strike, *node));
+            }
 
             if self.surveyed.contains(kind) {
                 let visit = Visit { is_own: true, first: Some((elapsed.as_millis() as u64, node.0)) };
@@ -118,18 +149,26 @@ impl Places {
     /// report for all places.
     pub fn follow(&mut self, executor: &Executor, now: Time) -> Result<Vec<MessageKind>, HarnessError> {
         let awaited = executor.awaited_places();
-        if !self.planned.iter().map(|(strike, _)| strike).eq(awaited) {
-            let arrived =
-                |strike| self.planned.iter().find(|(known, _)| known == strike).map_or(0, |it| it.1);
-            self.planned = awaited.iter().map(|strike| (strike.clone(), arrived(strike))).collect();
+        if !self.planned.iter().map(|waiting| &waiting.strike).eq(awaited) {
+            let earlier = std::mem::take(&mut self.planned);
+            for strike in awaited {
+                let known = earlier.iter().find(|waiting| waiting.strike == *strike);
+                let arrivals = known.map_or(0, |waiting| waiting.arrivals);
+                self.planned.push(Waiting { strike: strike.clone(), arrivals });
+            }
             send(&Request::AwaitPlaces(awaited.iter().map(strikes::ambush).collect()))?;
         }
 
-        let due =
-            self.given.iter().chain(&self.planned).filter(|(it, _)| executor.start_time() + it.from <= now);
-        Ok(due
-            .filter_map(|(it, _)| it.at.of_role()?.1.parse().ok())
-            .chain(self.surveyed.iter().copied())
-            .collect())
+        let mut kinds = Vec::new();
+        for Waiting { strike, .. } in self.given.iter().chain(&self.planned) {
+            if executor.start_time() + strike.from <= now
+                && let Some((_, message)) = strike.at.of_role()
+                && let Ok(kind) = message.parse()
+            {
+                kinds.push(kind);
+            }
+        }
+        kinds.extend(&self.surveyed);
+        Ok(kinds)
     }
 }

@@ -4,6 +4,8 @@
 //! so shows no anomaly. Here each step waits until the system has recovered from the one before: until it has
 //! acknowledged a write that was sent after it.
 
+use crate::run::engine::{Notice, Part, State};
+use cluster::HarnessError;
 use history::internal::{HOLD, Kind};
 use history::{Event, ProcessId, Time};
 use nemesis::internal::Executor;
@@ -37,39 +39,57 @@ pub struct Pace {
     longest: Duration,
 }
 
+impl Part for Pace {
+    fn notice(&mut self, notice: &Notice<'_>, _: &State<'_>) -> Result<(), HarnessError> {
+        if let Notice::Recorded { now, event } = notice {
+            self.observe(*now, event);
+        }
+        Ok(())
+    }
+
+    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &State<'_>) {
+        if executor.next_due() <= now {
+            self.hold(executor, now, state.is_leaderless());
+        }
+    }
+}
+
 impl Pace {
     /// Creates the pace of a run in which a fault waits at most for `limit`.
     pub fn new(limit: Duration, holds_repairs: bool) -> Pace {
-        let callers = BTreeSet::new();
-        let longest = Duration::ZERO;
         Pace {
             limit,
             holds_repairs,
             changed: None,
             is_fault: false,
-            callers,
+            callers: BTreeSet::new(),
             has_calls: false,
             has_writes: false,
-            longest,
+            longest: Duration::ZERO,
         }
     }
 
     /// Follows an event of the run.
-    pub fn observe(&mut self, now: Time, event: &Event) {
+    fn observe(&mut self, now: Time, event: &Event) {
         match event {
             Event::Inject(fault) if Kind::of(fault).name() != HOLD => {
-                (self.changed, self.is_fault) = (Some(now), !fault.is_repair());
+                self.changed = Some(now);
+                self.is_fault = !fault.is_repair();
                 self.callers.clear();
             }
             Event::Invoke { process, call, .. } => {
-                (self.has_calls, self.has_writes) = (true, self.has_writes || !call.is_read());
+                self.has_calls = true;
+                self.has_writes |= !call.is_read();
                 if self.changed.is_some() && call.is_read() != self.has_writes {
                     self.callers.insert(*process);
                 }
             }
             Event::Complete { process, outcome } if self.callers.remove(process) && outcome.is_ok() => {
-                let took = self.changed.take().filter(|_| self.is_fault).map(|changed| now.since(changed));
-                self.longest = self.longest.max(took.unwrap_or_default());
+                if let Some(changed) = self.changed.take()
+                    && self.is_fault
+                {
+                    self.longest = self.longest.max(now.since(changed));
+                }
             }
             _ => {}
         }
@@ -77,13 +97,12 @@ impl Pace {
 
     /// Postpones the plan if a step is due and the system has not recovered. Without clients, only a missing
     /// leader shows that.
-    pub fn hold(&self, executor: &mut Executor, now: Time, is_leaderless: bool) {
+    fn hold(&self, executor: &mut Executor, now: Time, is_leaderless: bool) {
         executor.part_fault_from_repairs(now);
 
-        let Some((step, changed)) = executor.next_step().filter(|step| step.at <= now).zip(self.changed)
-        else {
-            return;
-        };
+        let Some(step) = executor.next_step().filter(|step| step.at <= now) else { return };
+        let Some(changed) = self.changed else { return };
+
         let waited = now.since(changed);
         let limit = match (step.action.is_repair(), self.is_fault) {
             (true, true) if !self.holds_repairs => Duration::ZERO,
@@ -91,7 +110,7 @@ impl Pace {
             (true, true) if self.longest < 2 * STEP => FIRST_LIMIT,
             (true, true) => 2 * self.longest,
             (false, false) => self.limit,
-            // They belong together.
+            // Two faults in a row, or two repairs, belong together.
             _ => Duration::ZERO,
         };
         if waited < limit.min(self.limit) && (self.has_calls || is_leaderless) {

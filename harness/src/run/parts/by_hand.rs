@@ -6,16 +6,17 @@
 //! (docs/reference/fault-socket.md).
 
 use crate::check::rules::environment;
+use crate::run::engine::{Notice, Part, State};
 use crate::spec::TestSpec;
 use crate::spec::faults::FaultPlanner;
 use crate::spec::rules::client_variables;
-use cluster::internal::FaultSupport;
-use cluster::{Cluster, HarnessError};
+use cluster::HarnessError;
+use cluster::internal::{Cluster, FaultSupport};
 use history::internal::{self, Kind};
 use history::naming::with_nodes;
 use history::{Event, Fault, Injection, Rng, Time};
 use linux::lineage::{Lineage, Role};
-use nemesis::internal::{Effect, Intent, Plan, Step, describe};
+use nemesis::internal::{Effect, Executor, Intent, Plan, Step, describe};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -37,6 +38,8 @@ pub const RUN_VARIABLE: &str = "TRIBUNAL_RUN";
 const SOCKET_VARIABLE: &str = "TRIBUNAL_SOCKET";
 /// The longest path that the address of a socket can have.
 const LONGEST_ADDRESS: usize = 107;
+/// The longest request, in bytes.
+const LONGEST_REQUEST: u64 = 1 << 16;
 const SOCKET: &str = "faults.socket";
 /// The request that repairs all faults.
 const HEAL: &str = "heal";
@@ -63,7 +66,7 @@ pub struct Session {
 impl Session {
     /// Starts the command, if there is one, where clients run. It stays in this process group, so that it can
     /// use the terminal.
-    fn start(&self, variables: &Variables, (run, socket): (&Path, &Path), cluster: &dyn Cluster) {
+    fn start(&self, variables: &Variables, run: &Path, socket: &Path, cluster: &dyn Cluster) {
         let Some((program, arguments)) = self.command.split_first() else { return };
         let mut command = Command::new(program);
         command
@@ -93,8 +96,12 @@ impl Session {
     /// # Errors
     /// If one is left.
     pub fn end_processes(&self) -> Result<(), HarnessError> {
-        let ended = Lineage::own(Role::Session).filter(|_| !self.command.is_empty()).map(Lineage::end);
-        ended.transpose().map(drop).map_err(|why| HarnessError::new("clean up", why))
+        if let Some(lineage) = Lineage::own(Role::Session)
+            && !self.command.is_empty()
+        {
+            lineage.end().map_err(|why| HarnessError::new("clean up", why))?;
+        }
+        Ok(())
     }
 }
 
@@ -186,7 +193,9 @@ impl Connection {
 pub struct ByHand {
     listener: UnixListener,
     run: PathBuf,
-    test: (TestSpec, SystemSpec, FaultSupport),
+    spec: TestSpec,
+    system: SystemSpec,
+    support: FaultSupport,
     rng: Rng,
     session: Session,
     caller: Option<Caller>,
@@ -220,24 +229,25 @@ struct Caller {
 impl Caller {
     /// Returns whether it has its results, or lacks only those that need traffic.
     fn is_served(&self) -> bool {
-        let needs_traffic = |fault: &Fault| {
-            let fault = history::internal::Fault::from(fault.clone());
-            !fault.is_repair()
-                && matches!(describe(&fault.kind()).effect, Effect::Partition | Effect::Network)
-        };
         let has_waited = !self.is_repairing && self.since.elapsed() > EVIDENCE_TIME;
         self.open.is_empty() || self.open.iter().all(needs_traffic) && has_waited
     }
 
     /// Returns whether its faults are to be repaired. Whatever else it sends is skipped.
     fn has_left(&self) -> bool {
-        let is_idle = |error: io::Error| error.kind() == io::ErrorKind::WouldBlock;
-        self.scope.is_some()
-            && (&self.stream).read(&mut [0; 256]).map_or_else(|error| !is_idle(error), |length| length == 0)
+        if self.scope.is_none() {
+            return false;
+        }
+        match (&self.stream).read(&mut [0; 256]) {
+            Ok(length) => length == 0,
+            Err(error) => error.kind() != io::ErrorKind::WouldBlock,
+        }
     }
 
     fn send(&mut self, response: &Response) {
-        let _gone = serde_json::to_string(response).map(|line| writeln!(self.stream, "{line}"));
+        if let Ok(line) = serde_json::to_string(response) {
+            let _gone = writeln!(self.stream, "{line}");
+        }
     }
 }
 
@@ -249,47 +259,39 @@ impl ByHand {
     /// If the socket cannot be created.
     pub fn start(
         session: Session,
-        (spec, system): (&TestSpec, &SystemSpec),
+        spec: &TestSpec,
+        system: &SystemSpec,
         cluster: &dyn Cluster,
         run: &Path,
         announce: impl FnOnce(&Variables, Option<PathBuf>),
     ) -> Result<ByHand, HarnessError> {
-        let failed = |why: io::Error| HarnessError::new("listen for `tribunal fault`", why);
-        let run = run.canonicalize().map_err(failed)?;
-        let variables = if let SystemSpec::Defined(it) = system {
-            client_variables(it, &cluster.addresses(), &run)
-        } else {
-            None
+        let run = run.canonicalize().map_err(cannot_listen)?;
+        let variables = match system {
+            SystemSpec::Defined(definition) => client_variables(definition, &cluster.addresses(), &run),
+            _ => None,
         };
-        let variables = variables.ok_or_else(|| failed(io::Error::other("no node is running")))?;
-        let listener = with_socket(&run, UnixListener::bind).map_err(failed)?;
-        listener.set_nonblocking(true).map_err(failed)?;
+        let variables = variables.ok_or_else(|| cannot_listen(io::Error::other("no node is running")))?;
+        let listener = with_socket(&run, UnixListener::bind).map_err(cannot_listen)?;
+        listener.set_nonblocking(true).map_err(cannot_listen)?;
+
         let (alive, ended) = mpsc::channel();
-        let (report, thread) = mpsc::channel();
-        cluster.spawn_beside_clients(Box::new(move || {
-            let _ended = (report.send(fs::read_link("/proc/thread-self")), ended.recv());
-        }));
-        let namespace = thread
-            .recv()
-            .ok()
-            .and_then(Result::ok)
-            .map(|thread| Path::new("/proc").join(thread).join("ns/net"));
-        announce(
-            &variables,
-            namespace.filter(|it| fs::read_link(it).ok() != fs::read_link("/proc/self/ns/net").ok()),
-        );
+        announce(&variables, namespace_of_clients(cluster, ended));
 
-        let directory = File::open(&run).map_err(failed)?;
-        let short = || format!("/proc/{}/fd/{}/{SOCKET}", std::process::id(), directory.as_raw_fd()).into();
-        let socket = Some(run.join(SOCKET)).filter(|path| path.as_os_str().len() <= LONGEST_ADDRESS);
-        session.start(&variables, (&run, &socket.unwrap_or_else(short)), cluster);
+        let directory = File::open(&run).map_err(cannot_listen)?;
+        let mut socket = run.join(SOCKET);
+        if socket.as_os_str().len() > LONGEST_ADDRESS {
+            socket = format!("/proc/{}/fd/{}/{SOCKET}", std::process::id(), directory.as_raw_fd()).into();
+        }
+        session.start(&variables, &run, &socket, cluster);
 
-        let test = (spec.clone(), system.clone(), FaultSupport::of(cluster));
+        let support = FaultSupport::of(cluster);
         let rng = Rng::new(spec.seed.unwrap_or(0));
         Ok(ByHand {
             listener,
             run,
-            test,
+            spec: spec.clone(),
+            system: system.clone(),
+            support,
             rng: rng.split("by hand"),
             session,
             caller: None,
@@ -303,13 +305,13 @@ impl ByHand {
     }
 
     /// Returns whether the command has ended.
-    pub fn is_over(&self) -> bool {
+    fn is_over(&self) -> bool {
         self.session.status.get().is_some()
     }
 
     /// Returns the steps that the next caller requests, due `at` once. `injected` has the kinds of all faults
     /// so far, and `is_applied` is whether all of them are in force.
-    pub fn next_request(&mut self, at: Time, injected: &BTreeSet<Kind>, is_applied: bool) -> Plan {
+    fn next_request(&mut self, at: Time, injected: &BTreeSet<Kind>, is_applied: bool) -> Plan {
         if let Some(mut caller) = self.caller.take_if(|caller| is_applied && caller.is_served()) {
             for fault in caller.open.clone() {
                 caller.send(&Response::Waiting { fault: self.named(&fault) });
@@ -320,7 +322,7 @@ impl ByHand {
                 None => {
                     self.waiting.extend(caller.open);
                     self.staying.extend(
-                        caller.injected.iter().filter(|it| !it.is_repair()).map(internal::Fault::kind),
+                        caller.injected.iter().filter(|fault| !fault.is_repair()).map(internal::Fault::kind),
                     );
                 }
             }
@@ -339,50 +341,48 @@ impl ByHand {
             self.caller = Some(Caller { is_repairing: true, injected: Vec::new(), ..caller });
             return Plan(repairs);
         }
-        self.listener.accept().map(|(stream, _)| self.begin_request(stream, at, injected)).unwrap_or_default()
+        match self.listener.accept() {
+            Ok((stream, _)) => self.begin_request(stream, at, injected),
+            Err(_) => Plan::default(),
+        }
     }
 
     /// Returns what ends the faults of one kind of a caller. Those of other callers stay, if the kind allows
     /// that.
     fn repairs(&self, caller: &Caller, kind: Kind) -> Vec<internal::Fault> {
-        let has_others = self
-            .earlier
-            .iter()
-            .flat_map(|it| &it.scope)
-            .chain([&self.staying])
-            .any(|kinds| kinds.contains(&kind));
+        let mut scopes = self.earlier.iter().filter_map(|other| other.scope.as_ref());
+        let has_others = self.staying.contains(&kind) || scopes.any(|kinds| kinds.contains(&kind));
         if !has_others || !live::internal::is_repaired_alone(&kind) {
             return vec![internal::Fault::Repair(kind)];
         }
-        let repair = |fault: &internal::Fault| match fault {
-            internal::Fault::Open(fault) if fault.kind == kind => {
-                Some(internal::Fault::Open(fault.clone().own_repair()))
+
+        let mut repairs = Vec::new();
+        for fault in &caller.injected {
+            if let internal::Fault::Open(fault) = fault
+                && fault.kind == kind
+            {
+                repairs.push(internal::Fault::Open(fault.clone().own_repair()));
             }
-            _ => None,
-        };
-        caller.injected.iter().filter_map(repair).collect()
+        }
+        repairs
     }
 
     /// Reads the request of a new caller, and returns its steps.
     fn begin_request(&mut self, stream: UnixStream, at: Time, injected: &BTreeSet<Kind>) -> Plan {
         let mut line = String::new();
-        let read = stream.set_read_timeout(Some(EVIDENCE_TIME));
-        let read = read.and_then(|()| BufReader::new(&stream).take(1 << 16).read_line(&mut line));
-        // The run must not wait for a caller.
-        let read = read.and_then(|_| stream.set_nonblocking(true)).map_err(|why| why.to_string());
-
+        let read = read_request(&stream, &mut line);
         let is_scoped = line.trim_start().starts_with('{');
-        let list = read.and_then(|()| match is_scoped {
-            true => serde_json::from_str(&line)
-                .map(|Scoped { faults }| faults.join(","))
-                .map_err(|why| why.to_string()),
-            false => Ok(line),
-        });
+        let list = match read {
+            Err(error) => Err(error.to_string()),
+            Ok(()) if is_scoped => scoped_faults(&line),
+            Ok(()) => Ok(line),
+        };
         let is_repairing = list.as_ref().is_ok_and(|list| list.trim().eq_ignore_ascii_case(HEAL));
-        let steps = list.and_then(|list| match is_repairing {
-            true => Ok(injected.iter().map(|kind| Step::repair(at, kind)).collect()),
-            false => list.trim().split(',').map(|item| Ok(Step::inject(at, self.intent(item)?))).collect(),
-        });
+        let steps = match list {
+            Err(why) => Err(why),
+            Ok(_) if is_repairing => Ok(injected.iter().map(|kind| Step::repair(at, kind)).collect()),
+            Ok(list) => list.trim().split(',').map(|item| Ok(Step::inject(at, self.intent(item)?))).collect(),
+        };
 
         let mut caller = Caller {
             stream,
@@ -400,61 +400,149 @@ impl ByHand {
                 caller.send(&response);
             }
         }
-        let steps: Vec<Step> =
-            steps.map_err(|error| caller.send(&Response::Refused { error })).unwrap_or_default();
-        caller.scope = is_scoped.then(|| steps.iter().map(|step| step.action.kind()).collect());
+        let steps: Vec<Step> = match steps {
+            Ok(steps) => steps,
+            Err(error) => {
+                caller.send(&Response::Refused { error });
+                Vec::new()
+            }
+        };
+        if is_scoped {
+            caller.scope = Some(steps.iter().map(|step| step.action.kind()).collect());
+        }
         self.caller = Some(caller);
         Plan(steps)
     }
 
     /// Draws the intent for one item of a list.
     fn intent(&mut self, item: &str) -> Result<Intent, String> {
-        let (spec, system, support) = &self.test;
-        FaultPlanner { spec, system, nodes: spec.nodes.unwrap_or_default(), support }
-            .intent(item, &mut self.rng)
+        let ByHand { spec, system, support, rng, .. } = self;
+        let planner = FaultPlanner { spec, system, nodes: spec.nodes.unwrap_or_default(), support };
+        planner.intent(item, rng)
     }
 
     fn named(&self, fault: &Fault) -> String {
-        with_nodes(&self.test.1.application().roles.names(), || fault.to_string())
+        with_nodes(&self.system.application().roles.names(), || fault.to_string())
     }
 
     /// Passes the result of a fault on to its caller.
-    pub fn observe(&mut self, event: &Event) {
-        let (Event::Inject(requested) | Event::Injected { fault: requested, .. }) = event else { return };
+    fn pass_on_result(&mut self, requested: &Fault, result: &Injection) {
         let fault = self.named(requested);
-        let Event::Injected { result, .. } = event else {
-            return self.caller.iter_mut().for_each(|caller| {
-                caller.open.push((**requested).clone());
-                caller.injected.push((**requested).clone().into());
-            });
-        };
-        let response = match (**result).clone() {
+        let response = match result.clone() {
             Injection::Installed(evidence) => Response::Installed { fault, evidence: evidence.0 },
             Injection::Skipped(evidence) => Response::Skipped { fault, evidence },
             Injection::Doubtful(evidence) => Response::Doubtful { fault, evidence },
         };
 
         let is_without_effect = !matches!(response, Response::Installed { .. });
-        let remove = |open: &mut Vec<Fault>| {
-            open.iter().position(|open| *open == **requested).map(|place| open.remove(place)).is_some()
-        };
-        if remove(&mut self.waiting) {
-            return self.unreported.extend(is_without_effect.then_some(response));
+        if remove(&mut self.waiting, requested) {
+            if is_without_effect {
+                self.unreported.push(response);
+            }
+            return;
         }
 
-        let own = self.earlier.iter_mut().chain(&mut self.caller).position(|caller| remove(&mut caller.open));
-        // A fault for which there are no nodes is skipped without being injected.
-        let place = own.or(matches!(response, Response::Skipped { .. }).then_some(self.earlier.len()));
-        if let Some(caller) =
-            place.and_then(|place| self.earlier.iter_mut().chain(&mut self.caller).nth(place))
-        {
-            caller.send(&response);
-            let is_repair = history::internal::Fault::from((**requested).clone()).is_repair();
-            self.session
-                .reported_without_effect
-                .fetch_add(usize::from(is_without_effect && !is_repair), Ordering::Relaxed);
+        let mut callers = self.earlier.iter_mut().chain(&mut self.caller);
+        let caller = match callers.find(|caller| caller.open.contains(requested)) {
+            Some(caller) => {
+                remove(&mut caller.open, requested);
+                caller
+            }
+            // A fault for which there are no nodes is skipped without being injected.
+            None => match (&response, &mut self.caller) {
+                (Response::Skipped { .. }, Some(caller)) => caller,
+                _ => return,
+            },
+        };
+        caller.send(&response);
+        if is_without_effect && !internal::Fault::from(requested.clone()).is_repair() {
+            self.session.reported_without_effect.fetch_add(1, Ordering::Relaxed);
         }
     }
+}
+
+/// The listener is dropped when the plan ends, which closes its socket.
+impl Part for Option<ByHand> {
+    fn notice(&mut self, notice: &Notice<'_>, state: &State<'_>) -> Result<(), HarnessError> {
+        let Some(by_hand) = self else { return Ok(()) };
+        match notice {
+            Notice::Recorded { event: Event::Inject(fault), .. } => {
+                if let Some(caller) = &mut by_hand.caller {
+                    caller.open.push((**fault).clone());
+                    caller.injected.push((**fault).clone().into());
+                }
+            }
+            Notice::Recorded { event: Event::Injected { fault, result }, .. } => {
+                by_hand.pass_on_result(fault, result)
+            }
+            Notice::PlanEnds => {
+                *self = None;
+                // Ctrl-C is how this phase ends, so it must not end the later ones.
+                state.stop.store(false, Ordering::Relaxed);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &State<'_>) {
+        let Some(by_hand) = self else { return };
+        let at = Time::ZERO + now.since(executor.start_time());
+        let is_applied = state.outbox.is_empty() && !state.cluster.has_pending_faults();
+        executor.append(by_hand.next_request(at, &state.faults.injected, is_applied));
+    }
+
+    fn ends_main_phase(&self) -> bool {
+        self.as_ref().is_some_and(ByHand::is_over)
+    }
+}
+
+/// Returns whether only traffic can give the evidence of this fault.
+fn needs_traffic(fault: &Fault) -> bool {
+    let fault = internal::Fault::from(fault.clone());
+    !fault.is_repair() && matches!(describe(&fault.kind()).effect, Effect::Partition | Effect::Network)
+}
+
+fn cannot_listen(why: io::Error) -> HarnessError {
+    HarnessError::new("listen for `tribunal fault`", why)
+}
+
+/// Returns the path of the network namespace of the clients, unless this process is in it. The path belongs
+/// to a thread that lives until the sender of `ended` is dropped.
+fn namespace_of_clients(cluster: &dyn Cluster, ended: mpsc::Receiver<()>) -> Option<PathBuf> {
+    let (report, thread) = mpsc::channel();
+    cluster.spawn_beside_clients(Box::new(move || {
+        let _gone = report.send(fs::read_link("/proc/thread-self"));
+        let _closed = ended.recv();
+    }));
+
+    let thread = thread.recv().ok()?.ok()?;
+    let namespace = Path::new("/proc").join(thread).join("ns/net");
+    if fs::read_link(&namespace).ok() == fs::read_link("/proc/self/ns/net").ok() {
+        return None;
+    }
+    Some(namespace)
+}
+
+/// Reads the first line of a new caller.
+fn read_request(stream: &UnixStream, line: &mut String) -> io::Result<()> {
+    stream.set_read_timeout(Some(EVIDENCE_TIME))?;
+    BufReader::new(stream).take(LONGEST_REQUEST).read_line(line)?;
+    // From here on, the run must not wait for the caller.
+    stream.set_nonblocking(true)
+}
+
+/// Returns the faults of a scoped request as a list with commas.
+fn scoped_faults(line: &str) -> Result<String, String> {
+    let Scoped { faults } = serde_json::from_str(line).map_err(|why| why.to_string())?;
+    Ok(faults.join(","))
+}
+
+/// Removes the first occurrence of a fault. Returns whether there was one.
+fn remove(faults: &mut Vec<Fault>, fault: &Fault) -> bool {
+    let Some(index) = faults.iter().position(|other| other == fault) else { return false };
+    faults.remove(index);
+    true
 }
 
 impl Drop for ByHand {

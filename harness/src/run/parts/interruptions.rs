@@ -1,13 +1,15 @@
 //! Turns the requests of a workload for any API into faults of its database.
 
-use super::assembly::Assembly;
-use crate::spec::{api, faults};
+use crate::run::engine::Part;
+use crate::spec::{TestSpec, api, faults};
 use checkers::own_model::Interruption;
 use cluster::HarnessError;
 use cluster::internal::FaultSupport;
 use history::{Call, Rng, Time};
 use nemesis::internal::{Intent, Registry, Step};
+use systems::internal::SystemSpec;
 
+/// Makes a write to the database fail just before the request of an experiment that needs it.
 pub struct Interruptions {
     registry: Registry,
     /// The nodes, as faults name them.
@@ -16,22 +18,20 @@ pub struct Interruptions {
 
 impl Interruptions {
     /// Returns `None` if the workload of a test makes no such requests.
-    pub fn of(assembly: &Assembly) -> Option<Interruptions> {
-        let database = api::of_test(&assembly.test.spec, &assembly.system)?.database?;
-        if assembly.concurrency > 1 {
-            Some(Interruptions { registry: faults::registry(&assembly.system), database })
-        } else {
-            None
+    pub fn of(spec: &TestSpec, system: &SystemSpec, concurrency: u32) -> Option<Interruptions> {
+        let database = api::of_test(spec, system)?.database?;
+        if concurrency <= 1 {
+            return None;
         }
+        Some(Interruptions { registry: faults::registry(system), database })
     }
 
-    /// # Errors
-    /// If the definition has no such nodes, or the target no such faults.
+    /// Checks that the definition has the nodes of the database, and that the target supports the faults.
     pub fn check(&self, support: &FaultSupport) -> Result<(), HarnessError> {
-        let failed =
-            |why| HarnessError::new(format!("fail the writes of the `database` {:?}", self.database), why);
-        let intent = self.intent("lose", 1).map_err(failed)?;
-        support.check(&intent.kind).map_err(failed)
+        let checked = self.intent("lose", 1).and_then(|intent| support.check(&intent.kind));
+        checked.map_err(|why| {
+            HarnessError::new(format!("fail the writes of the `database` {:?}", self.database), why)
+        })
     }
 
     fn intent(&self, variant: &str, nth: u32) -> Result<Intent, String> {
@@ -41,9 +41,10 @@ impl Interruptions {
             _ => Err("name one role or node".to_owned()),
         }
     }
+}
 
-    /// Returns the step that a call requests, if it does.
-    pub fn step(&self, call: &Call) -> Option<Step> {
+impl Part for Interruptions {
+    fn step_before(&self, call: &Call) -> Option<Step> {
         Some(match Interruption::of(call)? {
             Interruption::Lose(nth) => Step::inject(Time::ZERO, self.intent("lose", nth).ok()?),
             Interruption::LoseReply(nth) => Step::inject(Time::ZERO, self.intent("lose-reply", nth).ok()?),

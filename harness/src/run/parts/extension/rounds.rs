@@ -1,11 +1,7 @@
-//! Extends a main phase that has not tested what was planned.
-//!
-//! Faults get in each other's way: a node that is down cannot be paused, and during a partition there may be
-//! no leader to kill, and no operation may succeed. The system is not to blame for that. So all faults are
-//! repaired, and those that never took effect are planned again, alone and for longer each time.
+//! Draws the faults of the rounds by which a main phase is extended.
 
 use history::internal::Kind;
-use history::{FaultKind, History, Phase, Rng, Time};
+use history::{FaultKind, Rng, Time};
 use nemesis::internal::{Order, Plan, Request, Schedule, Step, Timing};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,7 +11,7 @@ const INTERVALS: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(2)
 
 /// The rounds by which a main phase is extended.
 #[derive(Debug)]
-pub struct Extension {
+pub struct Rounds {
     schedule: Schedule,
     reports_leader: bool,
     rng: Rng,
@@ -28,10 +24,10 @@ pub struct Extension {
     pub steps: Vec<Step>,
 }
 
-impl Extension {
+impl Rounds {
     /// Prepares the extension of a run whose plan was drawn from `schedule`.
-    pub fn new(schedule: Schedule, reports_leader: bool, needs_answers: bool, rng: Rng) -> Extension {
-        Extension {
+    pub fn new(schedule: Schedule, reports_leader: bool, needs_answers: bool, rng: Rng) -> Rounds {
+        Rounds {
             schedule,
             reports_leader,
             rng,
@@ -79,17 +75,20 @@ impl Extension {
         self.rounds += 1;
 
         // A fault of the user may be what sets off a trigger.
-        let is_lacking = |fault: &Request| self.needs_faults && !installed.contains(&fault.intent.kind);
         let mut lacking = self.schedule.faults.clone();
-        let waits = lacking.iter().any(|fault| fault.when.is_some() && is_lacking(fault));
-        lacking.retain(|fault| is_lacking(fault) || waits && fault.intent.kind.is_own());
+        let waits = lacking.iter().any(|fault| fault.when.is_some() && self.is_lacking(fault, installed));
+        lacking.retain(|fault| self.is_lacking(fault, installed) || waits && fault.intent.kind.is_own());
 
-        // The planner needs that long for each of them.
+        // The planner needs one and a half intervals for each fault.
         let duration = interval.mul_f64(1.5 * lacking.len() as f64 + 1.0);
         let timing = Timing { lasting: self.schedule.timing.lasting, ..Timing::default() };
         let order = Order { paced: self.schedule.order.paced, ..Order::default() };
         let schedule = Schedule { timing, order, ..Schedule::new(lacking, interval) };
         (self.draw(&schedule, at, duration, &format!("round {}", self.rounds)), duration)
+    }
+
+    fn is_lacking(&self, fault: &Request, installed: &BTreeSet<Kind>) -> bool {
+        self.needs_faults && !installed.contains(&fault.intent.kind)
     }
 
     fn draw(&mut self, schedule: &Schedule, at: Time, duration: Duration, stream: &str) -> Plan {
@@ -104,13 +103,4 @@ impl Extension {
         self.steps.extend(plan.0.iter().cloned());
         plan
     }
-}
-
-/// Returns the time limit with which a recorded run is repeated: the given one, or more if its main phase was
-/// extended.
-pub fn recorded_time_limit(given: Duration, history: &History) -> Duration {
-    let after_main = [Phase::Heal, Phase::Final].into_iter().find_map(|phase| history.began(phase));
-    let end = after_main.or_else(|| Some(history.entries().last()?.time));
-    let main = history.began(Phase::Main).zip(end).map_or(Duration::ZERO, |(begin, end)| end.since(begin));
-    if main > given { Duration::from_millis(main.as_millis() as u64 + 1) } else { given }
 }

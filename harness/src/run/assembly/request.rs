@@ -1,6 +1,6 @@
 //! Derives from a test what its backend must know.
 
-use super::assembly::Assembly;
+use super::Assembly;
 use crate::backends::Request;
 use crate::backends::interface::Details;
 use crate::spec::protocol_settings::ProtocolSettings;
@@ -25,6 +25,9 @@ impl Assembly {
         let workload = &self.workload;
         let ProtocolSettings { timing, elections, conditions } = ProtocolSettings::of(spec, &self.system)?;
 
+        let thread_delays = if spec.delay_threads { Some(spec.time_limit) } else { None };
+        let suite_service = self.checks.iter().find_map(|check| check.in_service.clone());
+
         Ok(Request {
             system: self.system.clone(),
             nodes: self.nodes,
@@ -42,19 +45,15 @@ impl Assembly {
             disk_model: spec.disk_model,
             first_start: spec.first_start.unwrap_or_default(),
             clock_faults: self.requested.may_change_clocks(spec),
-            thread_delays: spec.delay_threads.then_some(spec.time_limit),
+            thread_delays,
             simulator: self.test.protocol.map(|(_, simulator)| simulator),
             client: self.test.client.clone().map(|connect| (connect, workload.calls.clone())),
             run: RunFacts { workload: Some(workload.name.to_owned()), seed: Some(self.seed) },
             clients: Some(if workload.name == NONE { 0 } else { self.concurrency }),
             first_read: workload.first_read(),
-            // Only the report page shows them.
+            // Only the report page shows the messages.
             records_messages: run.is_some(),
-            suite_service: self
-                .checks
-                .iter()
-                .find_map(|it| it.in_service.clone())
-                .map(|it| (it.service, it.has_own_container)),
+            suite_service: suite_service.map(|suite| (suite.service, suite.has_own_container)),
             tracer: self.test.tracer.clone(),
             measures_resources: self.test.measures_resources,
             details: Some(self),
@@ -68,13 +67,15 @@ impl Details for Assembly {
     }
 
     fn names_fault_of_files(&self) -> bool {
-        let acts_on_files =
-            |it: &FaultType| it.needs.contains(&Need::LossyDisks) || it.effect == Effect::Data;
-        self.requested.named_kinds(&self.system).iter().map(describe).any(acts_on_files)
+        let kinds = self.requested.named_kinds(&self.system);
+        kinds.iter().map(describe).any(acts_on_files)
     }
 
     fn sample_operations(&self) -> Option<Box<dyn Generator>> {
-        let spec = Some(&self.test.spec).filter(|spec| spec.swarm)?;
+        let spec = &self.test.spec;
+        if !spec.swarm {
+            return None;
+        }
 
         // Without what the seed has drawn.
         let settings =
@@ -89,4 +90,8 @@ impl Details for Assembly {
             .map(|name| directory.join(name))
             .collect()
     }
+}
+
+fn acts_on_files(fault: &FaultType) -> bool {
+    fault.needs.contains(&Need::LossyDisks) || fault.effect == Effect::Data
 }

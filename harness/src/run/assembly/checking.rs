@@ -1,0 +1,116 @@
+//! Checks the history of a test, and counts what its run has reached.
+
+use super::Assembly;
+use crate::backends::nodes::maelstrom_programs;
+use crate::check::analyze::{self, CheckSpec};
+use crate::check::limits;
+use crate::check::reach::{self, Reach};
+use crate::check::rules::recovery;
+use crate::run::engine::places::{Explored, first_fault};
+use crate::spec::faults::{PlannedFaults, strikes};
+use crate::spec::programs;
+use crate::store::observations::Observations;
+use checkers::coverage::{ended_early, withhold};
+use checkers::{Budget, Report};
+use cluster::HarnessError;
+use history::{History, Rng};
+use std::time::Duration;
+use systems::internal::SystemSpec;
+use workloads::{Settings, Workload};
+
+impl Assembly {
+    /// Returns the workload with new checkers, as `tribunal check` makes it.
+    ///
+    /// # Errors
+    /// If it does not support the consistency model.
+    pub fn checked_workload(&self, faults: &PlannedFaults) -> Result<Workload, HarnessError> {
+        match (&self.test.workload, self.application.checked_workload(self.workload.name)) {
+            (Some(make), _) => Ok(make(&Settings::default(), Rng::new(0))),
+            (None, Some(custom)) => Ok(custom),
+            (None, None) => self.check_spec(faults).workload(),
+        }
+    }
+
+    fn check_spec(&self, faults: &PlannedFaults) -> CheckSpec {
+        CheckSpec {
+            workload: self.workload.name.to_owned(),
+            expect: self.level.clone(),
+            nemesis: if faults.optional { Vec::new() } else { faults.basic_kinds() },
+            check_coverage: true,
+            check_invariants: self.test.spec.on.properties().checks_invariants,
+        }
+    }
+
+    /// Runs all checkers.
+    ///
+    /// # Errors
+    /// Those of [`Assembly::checked_workload`].
+    pub fn check(&self, history: &History, faults: &PlannedFaults) -> Result<Vec<Report>, HarnessError> {
+        let budget = Budget::new(self.test.spec.time_budget, analyze::memory_limit_of_run());
+        Ok(analyze::reports(history, &self.checked_workload(faults)?, &self.check_spec(faults), &budget))
+    }
+
+    /// Counts what a run of this test has reached.
+    pub fn reach(&self, history: &History, faults: &PlannedFaults, observed: &Observations) -> Reach {
+        let has_late_answers = self.test.spec.late_answers.is_some_and(|patience| !patience.is_zero());
+        let setting = reach::Setting {
+            planned: faults.kinds.iter().map(ToString::to_string).collect(),
+            own: self.system.application().own.faults(),
+            roles: &self.system.application().roles,
+            leaders: &observed.leaders,
+            nodes: self.nodes,
+            late_after: if has_late_answers { Some(self.test.spec.timeout()) } else { None },
+        };
+        Reach::of(history, &setting)
+    }
+
+    /// Returns what a search learns from the run, if one has requested it.
+    pub fn explored(&mut self, history: &History) -> Option<Explored> {
+        self.places.explored.hits.extend(strikes::of_hits(history).map(|(_, strike, _)| strike));
+        self.test.spec.survey?;
+        Some(Explored { first_fault: first_fault(history), ..self.places.explored.clone() })
+    }
+
+    /// Returns a warning if some strikes have not hit, after [`Assembly::explored`]. A misspelt name shows in
+    /// no other way.
+    pub fn missed_strikes(&self) -> Option<String> {
+        let mut missed = strikes::parse(&self.test.spec, &self.system).ok()?;
+        missed.retain(|strike| !self.places.explored.hits.contains(&strike.to_string()));
+        let first = missed.first()?.at.place;
+        let count = missed.len();
+        Some(format!(
+            "{count} of the strikes had no effect, because no node reached their places in time; the first: {first}"
+        ))
+    }
+
+    /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other
+    /// systems. `messages` is what [`Cluster::count_messages`] returned.
+    pub fn check_limits(&self, history: &History, messages: Option<u64>) -> Option<Report> {
+        let options = maelstrom_programs::options(programs::definition(&self.system)?).ok()?;
+        let report = limits::report(&options.limits, history, messages?);
+        // The limits are for the figures of a whole run.
+        Some(if ended_early(history) { withhold(report, |_| true) } else { report })
+    }
+
+    /// Returns whether the recovery of the system is checked. A test suite shows it by its last pass instead.
+    pub fn checks_recovery(&self) -> bool {
+        let is_server =
+            matches!(&self.system, SystemSpec::Defined(definition) if !definition.speaks_maelstrom());
+        is_server
+            && self.workload.name != workloads::own::NONE
+            && !self.test.spec.no_heal
+            && self.test.only_check.is_none()
+            && self.checks.iter().all(|check| check.name != recovery::NAME)
+    }
+
+    /// Returns how long the run waits for its recovery; `None` if waiting proves nothing.
+    pub fn patience(&self) -> Option<Duration> {
+        let SystemSpec::Defined(definition) = &self.system else { return None };
+        let start = Duration::from_secs(definition.cluster.start_seconds.unwrap_or(0));
+        if self.checks_recovery() && linux::virtual_time::internal::is_inside() {
+            Some(recovery::PATIENCE.max(start))
+        } else {
+            None
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Builds the engine of a test with its parts, and runs it.
+
+use super::Assembly;
+use crate::backends::Disks;
+use crate::check::rules::progress::ProgressChecks;
+use crate::check::tally::Tally;
+use crate::run::engine::{Clients, EndReason, Engine, EventStore, Journal, Part, RunConfig, State};
+use crate::run::parts::branch_points::{BranchPoint, BranchPoints};
+use crate::run::parts::by_hand::ByHand;
+use crate::run::parts::early_end::{EndOnFlag, EndWithWorkload};
+use crate::run::parts::extension::{Extension, Rounds};
+use crate::run::parts::observation::{Observation, ProgressLine};
+use crate::run::parts::pace::Pace;
+use crate::run::parts::progress_checks::AwaitProgress;
+use crate::run::parts::replacements::AwaitReplacements;
+use crate::run::parts::waits::LogWaits;
+use crate::spec::faults::{self, PlannedFaults};
+use crate::store::observations::Observer;
+use crate::store::run_directory::RunDirectory;
+use cluster::HarnessError;
+use cluster::internal::{Cluster, FaultSupport};
+use history::{Rng, Time};
+use linux::virtual_time::internal::Depth;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::time::Duration;
+use systems::internal::SystemSpec;
+use workloads::api::is_api;
+
+/// The time limits of repairs and of the final phase in real time.
+const HEAL_LIMIT: Duration = Duration::from_secs(15);
+const FINAL_LIMIT: Duration = Duration::from_secs(60);
+
+/// Where a run records its events, and what follows it.
+pub struct Recording<'r> {
+    pub events: &'r mut dyn EventStore,
+    /// Receives the plan if it changes.
+    pub directory: Option<&'r RunDirectory>,
+    pub observer: &'r mut Observer,
+    pub on_progress: Option<&'r mut dyn FnMut(Time, &Tally)>,
+    /// Ends the main phase.
+    pub stop_main: Option<Arc<AtomicBool>>,
+    /// When the host copies the virtual machine in which this runs.
+    pub copied_at: Option<Time>,
+    /// The number of test suites that have not ended once in the main phase.
+    pub jobs: Arc<AtomicUsize>,
+    /// The checks for which the load goes on after the last repair.
+    pub progress: Option<&'r mut ProgressChecks>,
+    /// Receives the faults that the user requests.
+    pub by_hand: Option<ByHand>,
+}
+
+impl Assembly {
+    /// Runs all phases on a cluster that has started.
+    ///
+    /// # Errors
+    /// If the plan cannot be written.
+    pub fn execute(
+        &mut self,
+        cluster: &mut dyn Cluster,
+        faults: &mut PlannedFaults,
+        recording: Recording<'_>,
+        stop: &AtomicBool,
+    ) -> Result<EndReason, HarnessError> {
+        let spec = &self.test.spec;
+        let rng = Rng::new(self.seed).split("nemesis");
+        let config = self.config(faults);
+        let mut rounds = self.rounds(faults, &rng);
+        // Only a plan that was drawn may be changed.
+        let may_postpone = rounds.is_some();
+
+        // The order matters: faults by hand are added before others are postponed, and branches follow the
+        // extension.
+        let mut parts: Vec<Box<dyn Part + '_>> = Vec::new();
+        if recording.by_hand.is_some() {
+            parts.push(Box::new(recording.by_hand));
+        }
+        if faults.order.paced {
+            let has_replicas = !faults.order.sparse && cluster.nodes().len() > 1;
+            parts.push(Box::new(Pace::new(config.heal, has_replicas)));
+        }
+        if let Some(checks) = recording.progress.filter(|checks| !checks.is_empty()) {
+            let checks = checks.with_given_operations(spec.operations.is_some());
+            parts.push(Box::new(AwaitProgress::new(checks, may_postpone)));
+        } else if may_postpone && cluster.orchestration().is_some() {
+            parts.push(Box::new(AwaitReplacements));
+        }
+        if let Some(rounds) = &mut rounds {
+            parts.push(Box::new(Extension::new(rounds, &self.workload, recording.jobs)));
+        }
+        if let Some(points) = self.branch_points(cluster, faults, recording.copied_at, recording.directory) {
+            parts.push(Box::new(points));
+        }
+        if let Some(interruptions) = self.interruptions() {
+            parts.push(Box::new(interruptions));
+        }
+        if let Some(flag) = recording.stop_main {
+            parts.push(Box::new(EndOnFlag(flag)));
+        }
+        if is_api(&self.workload) {
+            parts.push(Box::new(EndWithWorkload::default()));
+        }
+        if let Some(on_progress) = recording.on_progress {
+            parts.push(Box::new(ProgressLine(on_progress)));
+        }
+        parts.push(Box::new(Observation(recording.observer)));
+        if tracing::enabled!(tracing::Level::DEBUG) {
+            parts.push(Box::new(LogWaits::default()));
+        }
+
+        let mut clients = Clients::new(config.concurrency, cluster.client_nodes(), &rng);
+        clients.set_balance(self.system.application().balance);
+        clients.accept_late_answers(spec.late_answers.unwrap_or_default());
+        if spec.survey == Some(Depth::All) {
+            self.places.survey_messages(cluster);
+        }
+
+        // The workload for an API waits for the recovery itself.
+        let recovery = if is_api(&self.workload) { None } else { Some(self.patience().unwrap_or_default()) };
+        let engine = Engine {
+            state: State::new(cluster, config, clients, Journal::new(recording.events), stop),
+            workload: &mut self.workload,
+            rng,
+            places: Some(&mut self.places),
+            recovery,
+            parts,
+        };
+        let ended = engine.run(std::mem::take(&mut faults.plan));
+
+        if let Some(rounds) = rounds
+            && let Some(directory) = recording.directory
+            && !rounds.steps.is_empty()
+        {
+            directory.extend_plan(&rounds.steps)?;
+        }
+        Ok(ended.reason)
+    }
+
+    fn config(&self, faults: &PlannedFaults) -> RunConfig {
+        let spec = &self.test.spec;
+        // Virtual time costs next to nothing.
+        let factor = if spec.on.properties().is_simulated { 10 } else { 1 };
+        let start_seconds = match &self.system {
+            SystemSpec::Defined(definition) => definition.cluster.start_seconds.unwrap_or(0),
+            _ => 0,
+        };
+        RunConfig {
+            concurrency: self.concurrency,
+            time: spec.time_limit.max(faults.end_of_moved()),
+            timeout: spec.timeout(),
+            heal: (factor * HEAL_LIMIT).max(Duration::from_secs(start_seconds)),
+            finale: factor * FINAL_LIMIT,
+            healing: !spec.no_heal,
+        }
+    }
+
+    /// Returns what draws the faults of an extended main phase; `None` if the plan cannot be extended.
+    fn rounds(&self, faults: &PlannedFaults, rng: &Rng) -> Option<Rounds> {
+        let spec = &self.test.spec;
+        let target = spec.on.properties();
+        let reports_leader = faults::has_elected_leaders(&self.system);
+        let has_servers = !target.is_simulated || target.disks == Disks::Traced;
+        let mut rounds =
+            Rounds::new(faults.extensible.clone()?, reports_leader, has_servers, rng.split("extension"));
+
+        // Each further round would cost a pass of a test runner.
+        rounds.needs_faults = spec.strikes.is_empty() && !(faults.optional && faults.follows_requests);
+        Some(rounds)
+    }
+
+    /// Returns the moments from which the run continues with other seeds, if it has any.
+    fn branch_points(
+        &self,
+        cluster: &dyn Cluster,
+        faults: &PlannedFaults,
+        copied_at: Option<Time>,
+        directory: Option<&RunDirectory>,
+    ) -> Option<BranchPoints> {
+        let mut due = Vec::new();
+        for branch in &self.test.spec.branch {
+            due.push(BranchPoint { time: Time::ZERO + branch.at, seed: Some(branch.seed) });
+        }
+        if let Some(time) = copied_at {
+            due.push(BranchPoint { time, seed: None });
+        }
+        if due.is_empty() {
+            return None;
+        }
+
+        Some(BranchPoints {
+            due,
+            // Later faults are of the same kinds, also if the seed has drawn them.
+            spec: self.reproducible(faults),
+            system: self.system.clone(),
+            nodes: self.nodes,
+            support: FaultSupport::of(cluster),
+            plan: faults.plan.clone(),
+            run_directory: directory.cloned(),
+        })
+    }
+}

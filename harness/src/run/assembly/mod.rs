@@ -1,0 +1,103 @@
+//! Derives the parts of a run from a test. Runs with and without files are assembled here, so they have the
+//! same history.
+//!
+//! `steps.rs` completes the test, `request.rs` describes its cluster to a backend, `execution.rs` builds the
+//! engine, and `checking.rs` checks the history.
+
+mod bursts;
+mod checking;
+mod execution;
+mod request;
+mod steps;
+
+pub use execution::Recording;
+
+use super::engine::places::Places;
+use super::parts::interruptions::Interruptions;
+use super::test::Test;
+use crate::backends::Deployed;
+use crate::spec::faults::{FaultPlanner, PlannedFaults, RequestedFaults};
+use crate::spec::rules::Check;
+use crate::spec::{Faults, TestSpec, setup};
+use crate::store::run_directory::ApplicationFacts;
+use cluster::HarnessError;
+use cluster::internal::FaultSupport;
+use history::{FaultKind, Rng};
+use live::internal::FirstStart;
+use protocols::Bug;
+use std::path::Path;
+use systems::internal::SystemSpec;
+use workloads::Workload;
+
+/// A validated test, with the values that its seed has chosen.
+pub struct Assembly {
+    /// The test, with its seed and its number of nodes.
+    pub test: Test,
+    /// The faults and the seed, as far as the user has given them.
+    pub given: String,
+    pub system: SystemSpec,
+    pub seed: u64,
+    pub nodes: u16,
+    pub spares: u16,
+    pub requested: RequestedFaults,
+    pub concurrency: u32,
+    pub bug: Option<Bug>,
+    pub workload: Workload,
+    /// The consistency model to check; `None` for a workload of the user.
+    pub level: Option<String>,
+    /// The checks of the definition that apply to the workload.
+    pub checks: Vec<Check>,
+    pub application: ApplicationFacts,
+    pub places: Places,
+}
+
+impl Assembly {
+    /// Creates what runs the nodes, and plans the faults. `run` is the run directory, unless the test runs
+    /// without files.
+    ///
+    /// # Errors
+    /// If the target cannot be used, or does not support a fault or a call.
+    pub fn deploy(&self, run: Option<&Path>) -> Result<(Deployed, PlannedFaults), HarnessError> {
+        let spec = &self.test.spec;
+        let rng = Rng::new(self.seed);
+        let (deployed, support) = self.create(run)?;
+        let planner = FaultPlanner { spec, system: &self.system, nodes: self.nodes, support: &support };
+        let faults = planner.plan(&self.requested, &rng)?;
+
+        if let Some(interruptions) = self.interruptions() {
+            interruptions.check(&support)?;
+        }
+        setup::check_calls(&self.workload, &self.system, &deployed.abilities())?;
+        Ok((deployed, faults))
+    }
+
+    /// Creates what runs the nodes, and returns which faults it supports.
+    pub fn create(&self, run: Option<&Path>) -> Result<(Deployed, FaultSupport), HarnessError> {
+        let deployed = self.test.spec.on.backend().deploy(&self.request(run)?)?;
+        let support = FaultSupport::from(deployed.abilities()).with_named(deployed.named_faults());
+        Ok((deployed, support))
+    }
+
+    /// Returns what fails writes to a database, if the workload requests that.
+    pub fn interruptions(&self) -> Option<Interruptions> {
+        Interruptions::of(&self.test.spec, &self.system, self.concurrency)
+    }
+
+    /// Returns the description that repeats the run: also its faults are no longer left to the seed.
+    pub fn reproducible(&self, faults: &PlannedFaults) -> TestSpec {
+        let mut spec = self.test.spec.clone();
+
+        // Whether the first start is synced matters only if a power cut can follow.
+        let may_cut_power = !spec.strikes.is_empty() || faults.kinds.contains(&FaultKind::Crash.into());
+        if !may_cut_power && !matches!(spec.first_start, Some(FirstStart::Killed(_))) {
+            spec.first_start = None;
+        }
+
+        spec.nemesis_interval = if spec.faults.is_plan() { None } else { Some(faults.interval) };
+        if !spec.faults.is_written() {
+            spec.faults = Faults::List(faults.nemesis.clone());
+            spec.swarm = false;
+        }
+        spec
+    }
+}

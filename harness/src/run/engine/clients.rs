@@ -1,0 +1,118 @@
+//! The clients of a run, each with at most one open call.
+
+use super::late_calls::LateCalls;
+use cluster::HarnessError;
+use cluster::internal::Cluster;
+use history::internal::CallName;
+use history::{Call, NodeId, Outcome, ProcessId, Rng};
+use std::time::Duration;
+use systems::Balance;
+
+/// The clients of a run. As in Jepsen, a *worker* goes on as a new *process* after an unknown outcome.
+pub struct Clients {
+    /// The nodes to which clients connect.
+    pub nodes: Vec<NodeId>,
+    /// The processes without an open call.
+    pub free: Vec<ProcessId>,
+    pub late: LateCalls,
+    workers: Vec<Worker>,
+    balance: Balance,
+    balance_rng: Rng,
+}
+
+struct Worker {
+    process: ProcessId,
+    /// The name of its open call, if it has one.
+    open: Option<CallName>,
+}
+
+impl Clients {
+    /// Creates clients that each stay with one node.
+    pub fn new(count: u32, nodes: Vec<NodeId>, rng: &Rng) -> Clients {
+        let free: Vec<ProcessId> = (0..count).map(ProcessId).collect();
+        let workers = free.iter().map(|process| Worker { process: *process, open: None }).collect();
+        Clients {
+            nodes,
+            free,
+            late: LateCalls::default(),
+            workers,
+            balance: Balance::Sticky,
+            balance_rng: rng.split("balance"),
+        }
+    }
+
+    /// Sets how clients choose the node for a call.
+    pub fn set_balance(&mut self, balance: Balance) {
+        self.balance = balance;
+    }
+
+    /// Keeps the calls of the main phase open for this long after their timeout.
+    pub fn accept_late_answers(&mut self, patience: Duration) {
+        self.late = LateCalls::new(patience);
+    }
+
+    pub fn are_idle(&self) -> bool {
+        self.free.len() == self.workers.len()
+    }
+
+    /// Returns whether a call is open that the final reads must follow: one that may be answered late, or a
+    /// custom operation. Tribunal's checkers allow for calls that overlap a final read, but custom checks
+    /// need not.
+    pub fn must_finish_first(&self) -> bool {
+        !self.late.is_empty()
+            || self.workers.iter().any(|worker| matches!(worker.open, Some(CallName::Own(_))))
+    }
+
+    /// Notes that `process` makes a call.
+    pub fn begin(&mut self, process: ProcessId, call: &Call) -> Result<(), HarnessError> {
+        let Some(index) = self.free.iter().position(|free| *free == process) else {
+            let why = "it still has an open operation; please report this bug";
+            return Err(HarnessError::new(format!("send {call} from {process}"), why));
+        };
+        self.free.remove(index);
+
+        let worker = self.worker_of(process);
+        self.workers[worker].open = Some(CallName::of(call));
+        Ok(())
+    }
+
+    /// Lets the worker of `process` make its next call, and returns the name of the call that had this
+    /// outcome.
+    pub fn finish(&mut self, process: ProcessId, outcome: &Outcome) -> Result<CallName, HarnessError> {
+        let count = self.workers.len() as u32;
+        let index = self.worker_of(process);
+        let worker = &mut self.workers[index];
+        let name = if worker.process == process { worker.open.take() } else { None };
+        let Some(name) = name else {
+            let why = "it has no open operation; please report this bug";
+            return Err(HarnessError::new(format!("record a result of {process}"), why));
+        };
+
+        if outcome.is_unknown() {
+            // The operation may take effect at any later time, so this process id cannot be reused.
+            worker.process = ProcessId(process.0 + count);
+        }
+        self.free.push(worker.process);
+        Ok(name)
+    }
+
+    /// Chooses the node for the next call of `process`. `calls` is the number of all calls so far.
+    pub fn choose_node(&mut self, process: ProcessId, calls: u64, cluster: &dyn Cluster) -> NodeId {
+        if self.balance == Balance::Leader
+            && let Some(leader) = cluster.primaries().into_iter().find(|node| self.nodes.contains(node))
+        {
+            return leader;
+        }
+
+        let turn = match self.balance {
+            Balance::RoundRobin => calls,
+            Balance::Random => self.balance_rng.bits(),
+            _ => self.worker_of(process) as u64,
+        };
+        self.nodes[(turn % self.nodes.len() as u64) as usize]
+    }
+
+    fn worker_of(&self, process: ProcessId) -> usize {
+        process.0 as usize % self.workers.len()
+    }
+}

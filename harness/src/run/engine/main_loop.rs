@@ -1,0 +1,328 @@
+//! The main loop of a run.
+//!
+//! Each iteration records the due faults, then the new calls. It writes these records to the operating system
+//! in one write, executes them, and waits for events of the cluster. A completion that is recorded late, or
+//! an invocation that is recorded early, only widens an interval: it can hide an anomaly, but never create
+//! one.
+
+use super::part::{Notice, Part};
+use super::places::Places;
+use super::state::{Action, POLL_INTERVAL, State};
+use crate::spec::faults::strikes;
+use cluster::HarnessError;
+use cluster::internal::Reported;
+use history::internal::{Fact, Fault};
+use history::{Call, Event, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time, UnknownReason};
+use nemesis::internal::{Due, Executor, Plan};
+use std::time::Duration;
+use workloads::{Context, GeneratorStep, Workload};
+
+/// The longest wait between two checks of the events that trigger a fault.
+const TRIGGER_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// A run that is ready to begin, with [`Engine::run`].
+pub struct Engine<'r> {
+    pub state: State<'r>,
+    pub workload: &'r mut Workload,
+    /// Chooses the nodes of faults that the plan leaves open.
+    pub rng: Rng,
+    /// The steps of the plan that wait for a place in a node's code; `None` if the plan can have no such
+    /// step.
+    pub places: Option<&'r mut Places>,
+    /// How long the final phase waits for its first success; `None` if its calls must not be paced.
+    pub recovery: Option<Duration>,
+    pub parts: Vec<Box<dyn Part + 'r>>,
+}
+
+impl Engine<'_> {
+    /// Until the time `end`, sends the calls of this phase, and injects the faults of the plan if there is
+    /// one.
+    pub(super) fn run_until(
+        &mut self,
+        end: Time,
+        phase: Phase,
+        mut plan: Option<&mut Executor>,
+    ) -> Result<(), HarnessError> {
+        while self.state.now() < end && self.goes_on(phase) {
+            let mut wake_up = end;
+            if let Some(executor) = plan.as_deref_mut() {
+                let next_fault = self.record_due_faults(executor)?;
+                wake_up = wake_up.min(next_fault);
+            }
+            match self.record_due_calls(phase)? {
+                GeneratorStep::Wait(next_call) => wake_up = wake_up.min(next_call),
+                GeneratorStep::Done if phase == Phase::Final && self.state.clients.are_idle() => break,
+                GeneratorStep::Done => self.notify(&Notice::WorkloadDone)?,
+                GeneratorStep::Call { .. } => {}
+            }
+            self.execute_outbox()?;
+            self.receive_events(wake_up)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether nothing has ended this phase early.
+    pub(super) fn goes_on(&self, phase: Phase) -> bool {
+        if self.state.is_interrupted() || self.state.is_violated {
+            return false;
+        }
+        phase != Phase::Main || !self.parts.iter().any(|part| part.ends_main_phase())
+    }
+
+    /// Records the faults that are due. Returns when the next ones may be.
+    fn record_due_faults(&mut self, executor: &mut Executor) -> Result<Time, HarnessError> {
+        let now = self.state.now();
+        for part in &mut self.parts {
+            part.replace_plan(executor, now, &mut self.state)?;
+        }
+        let now = self.state.now();
+        for part in &mut self.parts {
+            part.adjust_plan(executor, now, &self.state);
+        }
+        for fault in std::mem::take(&mut self.state.faults.skipped) {
+            executor.record_skipped(&fault);
+        }
+
+        // Most iterations end here. The executor is not optimised in the profile `release`, so they call it
+        // as little as possible.
+        let next_due = executor.next_due();
+        let is_waiting = executor.is_waiting() || self.places.as_deref().is_some_and(Places::is_waiting);
+        if !is_waiting && next_due > now {
+            return Ok(next_due);
+        }
+
+        let received = self.state.cluster.take_awaited_messages();
+        let mut view = self.state.view(now);
+        view.received = received;
+        if let Some(places) = &mut self.places {
+            places.strike(&view, executor);
+        }
+        let due = executor.due_actions(&view);
+
+        let mut awaited = executor.awaited_messages();
+        if let Some(places) = &mut self.places {
+            awaited.extend(places.follow(executor, now)?);
+        }
+        self.state.cluster.await_messages(awaited);
+        self.record_steps(due)?;
+
+        if executor.is_waiting() {
+            return Ok(executor.next_due().min(now + TRIGGER_POLL_INTERVAL));
+        }
+        Ok(executor.next_due())
+    }
+
+    /// Records what the plan has decided for the steps that are due.
+    pub(super) fn record_steps(&mut self, steps: Vec<Due>) -> Result<(), HarnessError> {
+        for step in steps {
+            match step {
+                Due::Noticed(trigger, node) => {
+                    self.record(Event::Noticed { moment: trigger.into(), node })?
+                }
+                Due::Inject(fault) => self.record_fault(fault)?,
+                Due::Skip(fault, why) => self.record_result(fault, Injection::Skipped(why))?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Records a fault or a repair, and puts it into the outbox.
+    pub(super) fn record_fault(&mut self, fault: Fault) -> Result<(), HarnessError> {
+        self.record(Event::Inject(Box::new(fault.clone().into())))?;
+        self.state.faults.request(&fault);
+        if !matches!(fault, Fault::Repair(_)) {
+            self.notify(&Notice::FaultBegins)?;
+        }
+        self.state.outbox.push(Action::Fault(fault));
+        Ok(())
+    }
+
+    /// Records the calls that are due, and puts them into the outbox. Returns the generator's last step.
+    fn record_due_calls(&mut self, phase: Phase) -> Result<GeneratorStep, HarnessError> {
+        while !self.state.clients.free.is_empty() {
+            let context = Context {
+                now: self.state.now(),
+                free: &self.state.clients.free,
+                workers: self.state.config.concurrency,
+                nodes: &self.state.clients.nodes,
+            };
+            let step = match phase {
+                Phase::Main => self.workload.main.next(&context),
+                _ => self.workload.finale.next(&context),
+            };
+            let GeneratorStep::Call { process, call, node } = step else { return Ok(step) };
+
+            let State { clients, cluster, journal, .. } = &mut self.state;
+            clients.begin(process, &call)?;
+            let node = node.unwrap_or_else(|| clients.choose_node(process, journal.tally.calls, *cluster));
+            self.record(Event::Invoke { process, node, call: call.clone() })?;
+            self.record_step_before(&call)?;
+
+            // In the final phase a client waits for a late answer itself.
+            if phase == Phase::Main {
+                let timeout = self.state.now() + self.state.config.timeout;
+                self.state.clients.late.begin(process, timeout);
+            }
+            self.state.outbox.push(Action::Call { process, node, call });
+        }
+        Ok(GeneratorStep::Wait(Time::NEVER))
+    }
+
+    fn record_step_before(&mut self, call: &Call) -> Result<(), HarnessError> {
+        let Some(step) = self.parts.iter().find_map(|part| part.step_before(call)) else { return Ok(()) };
+        let view = self.state.view(self.state.now());
+        let mut executor = Executor::new(Plan(vec![step]), view.now, self.rng.clone());
+        self.record_steps(executor.due_actions(&view))
+    }
+
+    /// Writes the history, then passes everything in the outbox to the cluster, even if a part of that fails.
+    /// If the history cannot be written, only repairs are passed on.
+    pub(super) fn execute_outbox(&mut self) -> Result<(), HarnessError> {
+        let State { cluster, config, clients, faults, journal, outbox, .. } = &mut self.state;
+        let mut first_error = journal.events.flush();
+        if outbox.is_empty() {
+            return first_error;
+        }
+
+        let is_recorded = first_error.is_ok();
+        for action in outbox.drain(..) {
+            let result = match action {
+                Action::Fault(fault) if is_recorded || matches!(fault, Fault::Repair(_)) => {
+                    let begun = cluster.begin_fault(fault);
+                    if begun.is_err() {
+                        faults.in_progress -= 1;
+                    }
+                    begun
+                }
+                Action::Call { process, node, call } if is_recorded => {
+                    cluster.invoke(process, node, call, config.timeout + clients.late.patience)
+                }
+                _ => Ok(()),
+            };
+            first_error = first_error.and(result);
+        }
+        first_error
+    }
+
+    /// Waits until an event arrives or the time is over, then handles all events that are there.
+    pub(super) fn receive_events(&mut self, until: Time) -> Result<(), HarnessError> {
+        let now = self.state.now();
+        self.notify(&Notice::Waiting { now })?;
+
+        let mut until = until.min(now + POLL_INTERVAL);
+        if let Some((timeout, _)) = self.state.clients.late.next_timeout() {
+            until = until.min(timeout);
+        }
+        while let Some(reported) = self.state.cluster.next_reported(until)? {
+            self.handle(reported)?;
+            until = self.state.now();
+        }
+        self.time_out_late_calls()
+    }
+
+    /// Frees the workers whose calls have timed out, but may still be answered.
+    fn time_out_late_calls(&mut self) -> Result<(), HarnessError> {
+        while let Some((timeout, process)) = self.state.clients.late.next_timeout()
+            && timeout <= self.state.now()
+        {
+            let outcome = Outcome::Unknown(UnknownReason::Timeout);
+            let name = self.state.clients.finish(process, &outcome)?;
+            self.state.clients.late.time_out(process, name);
+            // The generator of the final phase begins after the last answer, and observes that instead.
+            self.workload.main.observe(&Event::Complete { process, outcome });
+        }
+        Ok(())
+    }
+
+    fn handle(&mut self, reported: Reported) -> Result<(), HarnessError> {
+        match reported {
+            Reported::Completed { process, outcome } => self.handle_completion(process, outcome),
+            Reported::Injected { fault, result, facts } => self.handle_fault_result(fault, result, &facts),
+            Reported::Exited { node, how } => self.handle_exit(node, how),
+            Reported::Violated(violation) => {
+                self.state.is_violated = true;
+                self.record(Event::Violated(Box::new(violation)))
+            }
+        }
+    }
+
+    fn handle_completion(&mut self, process: ProcessId, outcome: Outcome) -> Result<(), HarnessError> {
+        let timed_out = self.state.clients.late.complete(process);
+        let is_late = timed_out.is_some();
+        let name = match timed_out {
+            Some(name) => name,
+            None => self.state.clients.finish(process, &outcome)?,
+        };
+        self.notify(&Notice::Completed { name: &name, outcome: &outcome })?;
+
+        let event = Event::Complete { process, outcome };
+        if !is_late {
+            return self.record(event);
+        }
+        // The generator of the main phase has observed the timeout instead.
+        self.state.cluster.retire(process);
+        self.workload.finale.observe(&event);
+        self.write(event)
+    }
+
+    fn handle_fault_result(
+        &mut self,
+        fault: Fault,
+        result: Injection,
+        facts: &[Fact],
+    ) -> Result<(), HarnessError> {
+        if matches!(result, Injection::Installed(_))
+            && let Some((strike, _, node)) = strikes::of_hold(&fault)
+        {
+            // A hold begins without a request, when a thread reaches its place.
+            if let Some(places) = &mut self.places {
+                places.add_hit(strike, node);
+            }
+            self.notify(&Notice::FaultBegins)?;
+            self.record(Event::Inject(Box::new(fault.clone().into())))?;
+        } else {
+            self.state.faults.in_progress = self.state.faults.in_progress.saturating_sub(1);
+        }
+
+        // The members may have changed.
+        self.state.clients.nodes = self.state.cluster.client_nodes();
+        if matches!(result, Injection::Skipped(_)) {
+            self.state.faults.skipped.push(fault.clone());
+        }
+        self.notify(&Notice::FaultResult { fault: &fault, result: &result, facts })?;
+        self.record_result(fault, result)
+    }
+
+    fn handle_exit(&mut self, node: NodeId, how: String) -> Result<(), HarnessError> {
+        self.record(Event::Died { node, how })?;
+        if let Some(repair) = self.state.faults.note_exit(node) {
+            self.record_fault(repair)?;
+            self.execute_outbox()?;
+        }
+        Ok(())
+    }
+
+    fn record_result(&mut self, fault: Fault, result: Injection) -> Result<(), HarnessError> {
+        self.record(Event::Injected { fault: Box::new(fault.into()), result: Box::new(result) })
+    }
+
+    /// Passes an event to the generators, and adds it to the history.
+    pub(super) fn record(&mut self, event: Event) -> Result<(), HarnessError> {
+        self.workload.main.observe(&event);
+        self.workload.finale.observe(&event);
+        self.write(event)
+    }
+
+    fn write(&mut self, event: Event) -> Result<(), HarnessError> {
+        let now = self.state.now();
+        self.notify(&Notice::Recorded { now, event: &event })?;
+        self.state.journal.add(now, event)
+    }
+
+    pub(super) fn notify(&mut self, notice: &Notice<'_>) -> Result<(), HarnessError> {
+        for part in &mut self.parts {
+            part.notice(notice, &self.state)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,90 @@
+//! The state of a run, which the engine shares with its parts.
+
+use super::clients::Clients;
+use super::config::RunConfig;
+use super::faults::Faults;
+use super::journal::Journal;
+use cluster::internal::Cluster;
+use history::internal::Fault;
+use history::{Call, NodeId, ProcessId, Time};
+use nemesis::ClusterView;
+use nemesis::internal::Executor;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// The longest wait between two checks of the stop flag.
+pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The cluster, and what the run has done to it so far.
+pub struct State<'r> {
+    pub cluster: &'r mut dyn Cluster,
+    pub config: RunConfig,
+    pub clients: Clients,
+    pub faults: Faults,
+    pub journal: Journal<'r>,
+    /// The calls and faults that are recorded, and not yet passed to the cluster.
+    pub outbox: Vec<Action>,
+    /// Becomes true when the user interrupts the run.
+    pub stop: &'r AtomicBool,
+    /// Whether a simulated protocol has violated one of its invariants.
+    pub is_violated: bool,
+}
+
+/// A call or a fault that is executed once its record has been written.
+pub enum Action {
+    Call { process: ProcessId, node: NodeId, call: Call },
+    Fault(Fault),
+}
+
+impl<'r> State<'r> {
+    /// Creates the state of a run on a cluster that has started.
+    pub fn new(
+        cluster: &'r mut dyn Cluster,
+        config: RunConfig,
+        clients: Clients,
+        journal: Journal<'r>,
+        stop: &'r AtomicBool,
+    ) -> State<'r> {
+        State {
+            cluster,
+            config,
+            clients,
+            faults: Faults::default(),
+            journal,
+            outbox: Vec::new(),
+            stop,
+            is_violated: false,
+        }
+    }
+
+    pub fn now(&self) -> Time {
+        self.cluster.now()
+    }
+
+    /// Returns the current time as plans count it: from the beginning of the main phase.
+    pub fn plan_time(&self, executor: &Executor) -> Time {
+        Time::ZERO + self.now().since(executor.start_time())
+    }
+
+    pub fn is_interrupted(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the system elects a leader, and currently has none.
+    pub fn is_leaderless(&self) -> bool {
+        self.cluster.has_leader() && self.cluster.primaries().is_empty()
+    }
+
+    /// Returns what the plan needs to choose the nodes of a fault.
+    pub fn view(&self, now: Time) -> ClusterView {
+        ClusterView {
+            now,
+            nodes: self.cluster.nodes(),
+            spares: self.cluster.spares(),
+            primaries: self.cluster.primaries(),
+            serving: self.cluster.serving(),
+            recovering: self.cluster.recovering(),
+            received: Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! The ways to run a [`Test`], or to find out what its run would do.
+
+use super::assembly::Assembly;
+use super::{PreparedTest, Reporter, RunResult, Silent, Simulated, Test};
+use crate::spec::TestSpec;
+use crate::spec::faults::FaultPlanner;
+use cluster::HarnessError;
+use nemesis::internal::Intent;
+use std::sync::atomic::AtomicBool;
+use tempfile::TempDir;
+
+impl Test {
+    /// Runs the test, checks its history, and writes the same run directory as `tribunal test`. Prints
+    /// nothing.
+    ///
+    /// # Errors
+    /// If the description is invalid, or the harness failed before there was anything to check.
+    pub fn run(&self) -> Result<RunResult, HarnessError> {
+        self.run_with(&mut Silent)
+    }
+
+    /// Like [`Test::run`], but passes progress and warnings to `reporter`.
+    ///
+    /// # Errors
+    /// Those of [`Test::run`].
+    pub fn run_with(&self, reporter: &mut dyn Reporter) -> Result<RunResult, HarnessError> {
+        let (on, why) = self.spec.on.clone().resolve_for(&self.spec.system)?;
+        if let Some(why) = why {
+            reporter.warning(&format!("--on auto chose local: {why}"));
+        }
+        let mut result = self.clone().on(on).prepare()?.run(reporter, &AtomicBool::new(false))?;
+        if let Err(error) = result.write() {
+            result.failure.get_or_insert(error);
+        }
+        Ok(result)
+    }
+
+    /// Runs the test in the simulator without any file, which is several times as fast. It ends early once
+    /// `stop` is true.
+    ///
+    /// # Errors
+    /// If the description is invalid, or its target is not the simulator.
+    pub fn simulate(&self, stop: &AtomicBool) -> Result<Simulated, HarnessError> {
+        Assembly::new(self.clone())?.simulate(stop)
+    }
+
+    /// Validates the test and creates its run directory. The target must have been resolved.
+    pub(crate) fn prepare(&self) -> Result<PreparedTest, HarnessError> {
+        PreparedTest::new(Assembly::new(self.clone())?)
+    }
+
+    /// Returns the steps of the plan of a test that runs without files. It starts nothing.
+    pub(crate) fn planned(self) -> Result<Vec<nemesis::internal::Step>, HarnessError> {
+        let (_, faults) = Assembly::new(self)?.deploy(None)?;
+        Ok(faults.plan.0)
+    }
+
+    /// Returns the faults that the system tolerates in this test, its roles, and the test with what its seed
+    /// chooses. It starts nothing.
+    pub(crate) fn promised(self) -> Result<(Vec<Intent>, cluster::Roles, TestSpec), HarnessError> {
+        let assembly = Assembly::new(self)?;
+        let directory = if assembly.test.spec.on.properties().runs_without_files {
+            None
+        } else {
+            Some(TempDir::new().map_err(|error| HarnessError::new("create a temporary directory", error))?)
+        };
+
+        let Assembly { test, system, nodes, requested, .. } = &assembly;
+        let (_, support) = assembly.create(directory.as_ref().map(TempDir::path))?;
+        let faults = FaultPlanner { spec: &test.spec, system, nodes: *nodes, support: &support }
+            .promised(requested)?;
+        Ok((faults, system.application().roles.clone(), assembly.test.spec))
+    }
+}

@@ -1,0 +1,12 @@
+//! The features of a run, each as a [`Part`](super::engine::Part) of its engine.
+
+pub mod branch_points;
+pub mod by_hand;
+pub mod early_end;
+pub mod extension;
+pub mod interruptions;
+pub mod observation;
+pub mod pace;
+pub mod progress_checks;
+pub mod replacements;
+pub mod waits;

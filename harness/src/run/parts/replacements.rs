@@ -1,0 +1,32 @@
+//! Lets faults wait until an orchestrator has brought back all nodes. They would be skipped otherwise.
+
+use crate::run::engine::{POLL_INTERVAL, Part, State};
+use history::Time;
+use nemesis::internal::Executor;
+
+/// Postpones each fault until the repairs before it have their results.
+pub struct AwaitReplacements;
+
+impl Part for AwaitReplacements {
+    fn adjust_plan(&mut self, executor: &mut Executor, now: Time, state: &State<'_>) {
+        postpone_after_repairs(executor, now, state, || state.faults.in_progress > 0);
+    }
+}
+
+/// Postpones a fault that is due after all earlier ones were repaired, if it `is_early`.
+pub fn postpone_after_repairs(
+    executor: &mut Executor,
+    now: Time,
+    state: &State<'_>,
+    is_early: impl FnOnce() -> bool,
+) {
+    executor.part_fault_from_repairs(now);
+    if !state.faults.unrepaired.is_empty() {
+        return;
+    }
+
+    let Some(step) = executor.next_step() else { return };
+    if step.at <= now && !step.action.is_repair() && is_early() {
+        executor.postpone(now.since(step.at) + POLL_INTERVAL);
+    }
+}

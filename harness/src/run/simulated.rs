@@ -1,0 +1,104 @@
+//! Runs a test in the simulator without any file.
+
+use super::assembly::{Assembly, Recording};
+use super::engine::EndReason;
+use super::engine::places::Explored;
+use crate::check::claims::{self, Demands};
+use crate::check::reach::Reach;
+use crate::check::rules;
+use crate::store::observations::Observer;
+use checkers::{Report, Verdict};
+use cluster::HarnessError;
+use history::History;
+use history::internal::Kind;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+/// The result of a simulated run that left no files.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Simulated {
+    /// The worst verdict of the checkers.
+    pub verdict: Verdict,
+    /// The report of each checker.
+    pub reports: Vec<Report>,
+    /// The recorded history.
+    pub history: History,
+    /// Why the harness failed during the run, if it did.
+    pub failure: Option<HarnessError>,
+    pub(crate) reach: Reach,
+    pub(crate) explored: Option<Explored>,
+}
+
+impl Simulated {
+    /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its
+    /// summary.
+    pub fn reason(&self) -> Option<String> {
+        super::result::reason(&self.reports, self.verdict)
+    }
+
+    /// Returns whether the verdict is valid and the harness had no error.
+    pub(crate) fn has_passed(&self) -> bool {
+        self.verdict == Verdict::Valid && self.failure.is_none()
+    }
+}
+
+impl Assembly {
+    /// Runs and checks the test in memory.
+    ///
+    /// # Errors
+    /// If its target is not the simulator, or the run does not begin.
+    pub fn simulate(mut self, stop: &AtomicBool) -> Result<Simulated, HarnessError> {
+        if !self.test.spec.on.properties().runs_without_files {
+            let why = format!("its target is {}, not the simulator", self.test.spec.on.name());
+            return Err(HarnessError::new("run the test without files", why));
+        }
+
+        let (deployed, mut faults) = self.deploy(None)?;
+        let mut cluster = deployed.into_cluster()?;
+        cluster.start()?;
+
+        let mut history = History::new();
+        let mut observer = Observer::of_leaders();
+        let recording = Recording {
+            events: &mut history,
+            directory: None,
+            observer: &mut observer,
+            on_progress: None,
+            stop_main: None,
+            copied_at: None,
+            jobs: Arc::default(),
+            progress: None,
+            by_hand: None,
+        };
+        let end = self.execute(cluster.as_mut(), &mut faults, recording, stop)?;
+        cluster.stop()?;
+
+        let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
+        let mut reports = Vec::new();
+        if let Some(limits) = self.check_limits(&history, cluster.count_messages()) {
+            reports.push(limits);
+        }
+        reports.extend(self.check(&history, &faults)?);
+        let named_kinds = faults.required(|kind| matches!(kind, Kind::Named(_)));
+        if let Some(named) = rules::of_named_faults(&named_kinds, &history) {
+            reports.push(named);
+        }
+
+        let demands = Demands {
+            faults: faults.required(|_| true),
+            recovery: !self.test.spec.no_heal && self.test.spec.operations.is_none(),
+            has_custom_operations: self.application.operations.is_some(),
+            unreachable_file: None,
+        };
+        reports.extend(claims::of_run(&history, &reports, &demands));
+        Ok(Simulated {
+            verdict: Verdict::combine(reports.iter().map(|report| report.verdict)),
+            reports,
+            reach: self.reach(&history, &faults, &observer.finish(Vec::new())),
+            explored: self.explored(&history),
+            history,
+            failure,
+        })
+    }
+}
