@@ -6,6 +6,7 @@ use super::enclosed::shares_run_directory;
 use super::engine::{EndReason, history_write_error};
 use super::masked::{MaskedReporter, mask_reports};
 use super::online_check::OnlineCheck;
+use super::parts::observation::ProgressLine;
 use super::warden::IdleWarden;
 use super::{Reporter, RunResult, Test};
 use crate::backends::Deployed;
@@ -542,12 +543,12 @@ impl PreparedTest {
                 events: &mut writer,
                 directory: Some(&self.run_directory),
                 observer: &mut observer,
-                on_progress: Some(&mut |now, tally| {
+                progress_line: Some(ProgressLine(&mut |now, tally| {
                     reporter.progress(now, tally);
                     if planned_stop.is_some_and(|stop| stop.shell <= now) {
                         vm::stop_for_shell();
                     }
-                }),
+                })),
                 stop_main: stop_main.clone(),
                 copied_at: planned_stop.map(|stop| stop.branch),
                 jobs: checks.jobs(),

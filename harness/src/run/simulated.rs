@@ -64,7 +64,7 @@ impl Assembly {
             events: &mut history,
             directory: None,
             observer: &mut observer,
-            on_progress: None,
+            progress_line: None,
             stop_main: None,
             copied_at: None,
             jobs: Arc::default(),

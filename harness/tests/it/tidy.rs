@@ -1,6 +1,7 @@
 //! Rules for the whole repository that neither the compiler nor clippy enforces.
 
-mod packed_faults;
+mod habits;
+mod packed_variants;
 
 use crate::test_program::ProgramResult;
 use serde::Deserialize;
@@ -353,6 +354,16 @@ fn sources() -> Vec<PathBuf> {
     }
     found.sort();
     found.dedup();
+    found
+}
+
+/// Returns the Rust files of the libraries and the program, without those that hold only tests.
+fn product_sources() -> Vec<PathBuf> {
+    let mut found = sources();
+    found.retain(|path| {
+        let name = path.strip_prefix(root()).expect("it is in the workspace").to_string_lossy();
+        name.contains("/src/") && !name.contains("tests") && !name.contains("/testing")
+    });
     found
 }
 

@@ -3,7 +3,6 @@
 use super::Assembly;
 use crate::backends::Disks;
 use crate::check::rules::progress::ProgressChecks;
-use crate::check::tally::Tally;
 use crate::run::engine::{Clients, EndReason, Engine, EventStore, Journal, Part, RunConfig, State};
 use crate::run::parts::branch_points::{BranchPoint, BranchPoints};
 use crate::run::parts::by_hand::ByHand;
@@ -37,7 +36,7 @@ pub struct Recording<'r> {
     /// Receives the plan if it changes.
     pub directory: Option<&'r RunDirectory>,
     pub observer: &'r mut Observer,
-    pub on_progress: Option<&'r mut dyn FnMut(Time, &Tally)>,
+    pub progress_line: Option<ProgressLine<'r>>,
     /// Ends the main phase.
     pub stop_main: Option<Arc<AtomicBool>>,
     /// When the host copies the virtual machine in which this runs.
@@ -100,8 +99,8 @@ impl Assembly {
         if is_api(&self.workload) {
             parts.push(Box::new(EndWithWorkload::default()));
         }
-        if let Some(on_progress) = recording.on_progress {
-            parts.push(Box::new(ProgressLine(on_progress)));
+        if let Some(progress_line) = recording.progress_line {
+            parts.push(Box::new(progress_line));
         }
         parts.push(Box::new(Observation(recording.observer)));
         if tracing::enabled!(tracing::Level::DEBUG) {

@@ -1,11 +1,16 @@
-//! No reader of histories sees how newer faults are packed into `Fault::Damage`.
+//! No code outside `history::model` sees how custom operations and newer faults are packed into released
+//! types.
+//!
+//! A pattern `Call::Assign` also matches a custom operation, and a pattern `Reply::Changes` its result. Code
+//! uses `Call::view` and `Reply::view` instead.
 //!
 //! A pattern `Fault::Damage` also matches a reset of connections, a pattern `Fault::Repair` misses its
 //! repair, and `Fault::kind` calls both damage. Readers use `Fault::as_damage`, `Kind::repaired_by` and
 //! `Kind::of` instead.
 
-use super::{read, root, sources};
+use super::{product_sources, read, root};
 use proc_macro2::Span;
+use std::path::Path;
 use syn::parse::ParseStream;
 use syn::punctuated::Punctuated;
 use syn::spanned::Spanned;
@@ -19,20 +24,44 @@ const READERS: [&str; 4] = ["checkers/src", "workloads/src", "harness/src", "his
 const RELEASED_ONLY: [&str; 4] =
     ["checkers/src", "harness/src/check", "harness/src/report", "history/src/formats"];
 
+/// The folder that defines the released types, and packs the newer things into them.
+const MODEL: &str = "history/src/model";
+
+/// What the code in a file must not see.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Hidden {
+    Calls,
+    CallsAndFaults,
+    /// Also the method `Fault::kind`.
+    CallsFaultsAndKinds,
+}
+
+fn is_in(file: &Path, folders: &[&str]) -> bool {
+    folders.iter().any(|folder| file.starts_with(folder))
+}
+
 #[test]
-fn no_reader_of_histories_sees_packed_faults() {
+fn no_code_sees_packed_calls_replies_or_faults() {
     let mut found = Vec::new();
     let mut files = 0;
-    for path in sources() {
+    for path in product_sources() {
         let name = path.strip_prefix(root()).unwrap();
-        let is_in = |folders: [&str; 4]| folders.iter().any(|folder| name.starts_with(folder));
-        if is_in(READERS) && !name.with_extension("").iter().any(|part| part == "tests") {
-            files += 1;
-            let places = violations(&read(&path), is_in(RELEASED_ONLY));
-            found.extend(places.iter().map(|place| format!("{}:{place}", name.display())));
+        if name.starts_with(MODEL) {
+            continue;
+        }
+        let hidden = if is_in(name, &RELEASED_ONLY) {
+            Hidden::CallsFaultsAndKinds
+        } else if is_in(name, &READERS) {
+            Hidden::CallsAndFaults
+        } else {
+            Hidden::Calls
+        };
+        files += 1;
+        for place in violations(&read(&path), hidden) {
+            found.push(format!("{}:{place}", name.display()));
         }
     }
-    assert!(files >= 100, "only {files} files were found: the test looks at the wrong place");
+    assert!(files >= 1000, "only {files} files were found: the test looks at the wrong place");
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
@@ -46,29 +75,37 @@ fn a_look_at_the_packing_is_found_however_it_is_written() {
         ("assert!(matches!(span.fault, Fault::Damage { .. }), \"why\")", 1),
         ("span.fault.kind() == fault.kind()", 2),
         ("all.map(Fault::kind)", 1),
+        ("matches!(call, Call::Assign { .. })", 1),
+        ("if let Outcome::Ok(history::Reply::Changes(all)) = outcome {}", 1),
+        ("match call.view() { CallView::Assign { .. } => Call::Assign { keys, shared } }", 0),
+        ("if let ReplyView::Changes(all) = reply.view() { Reply::Changes(all) }", 0),
         ("inject(Fault::Repair { kind }); call.kind(); Kind::of(fault)", 0),
         ("matches!(f, Fault::Basic(Damage { .. }) | Fault::Repair(_))", 0),
         ("#[cfg(test)] mod tests { fn f() { fault.kind(); } }", 0),
     ] {
-        assert_eq!(violations(&format!("fn f() {{ {code} }}"), true).len(), count, "{code}");
+        assert_eq!(
+            violations(&format!("fn f() {{ {code} }}"), Hidden::CallsFaultsAndKinds).len(),
+            count,
+            "{code}"
+        );
     }
 }
 
 /// Returns the line and the remedy of each place that sees the packing.
-fn violations(source: &str, is_released_only: bool) -> Vec<String> {
-    let mut visitor = PackingVisitor { is_released_only, found: Vec::new() };
+fn violations(source: &str, hidden: Hidden) -> Vec<String> {
+    let mut visitor = PackingVisitor { hidden, found: Vec::new() };
     visitor.visit_file(&syn::parse_file(source).expect("it compiles"));
     visitor.found
 }
 
 struct PackingVisitor {
-    is_released_only: bool,
+    hidden: Hidden,
     found: Vec<String>,
 }
 
 impl PackingVisitor {
     fn report(&mut self, place: Span, remedy: &str) {
-        self.found.push(format!("{}: this sees how faults are packed; use {remedy}", place.start().line));
+        self.found.push(format!("{}: this sees how a variant is packed; use {remedy}", place.start().line));
     }
 }
 
@@ -93,6 +130,9 @@ impl Visit<'_> for PackingVisitor {
     }
 
     fn visit_pat_tuple_struct(&mut self, pattern: &syn::PatTupleStruct) {
+        if ends_with(&pattern.path, &["Reply", "Changes"]) {
+            self.report(pattern.span(), "Reply::view");
+        }
         // What the internal type has in this variant is not packed.
         if !ends_with(&pattern.path, &["Fault", "Basic"]) {
             visit::visit_pat_tuple_struct(self, pattern);
@@ -101,23 +141,26 @@ impl Visit<'_> for PackingVisitor {
 
     fn visit_pat_struct(&mut self, pattern: &syn::PatStruct) {
         for (variant, remedy) in [("Damage", "Fault::as_damage"), ("Repair", "Kind::repaired_by")] {
-            if ends_with(&pattern.path, &[variant]) {
+            if self.hidden > Hidden::Calls && ends_with(&pattern.path, &[variant]) {
                 self.report(pattern.span(), remedy);
             }
+        }
+        if ends_with(&pattern.path, &["Call", "Assign"]) {
+            self.report(pattern.span(), "Call::view");
         }
         visit::visit_pat_struct(self, pattern);
     }
 
     fn visit_expr_method_call(&mut self, call: &syn::ExprMethodCall) {
         let is_of_fault = || call.receiver.span().source_text().is_some_and(|text| text.ends_with("fault"));
-        if self.is_released_only && call.method == "kind" && is_of_fault() {
+        if self.hidden == Hidden::CallsFaultsAndKinds && call.method == "kind" && is_of_fault() {
             self.report(call.span(), "Kind::of");
         }
         visit::visit_expr_method_call(self, call);
     }
 
     fn visit_path(&mut self, path: &syn::Path) {
-        if self.is_released_only && ends_with(path, &["Fault", "kind"]) {
+        if self.hidden == Hidden::CallsFaultsAndKinds && ends_with(path, &["Fault", "kind"]) {
             self.report(path.span(), "Kind::of");
         }
     }
