@@ -54,8 +54,10 @@ struct Attempt<'r> {
     /// The events of the client's call, and the last read of a ledger with one of its records. Only that read
     /// makes an anomaly visible.
     events: Vec<usize>,
-    /// When the client invoked it, and when the call ended.
-    span: Option<(Time, Option<Time>)>,
+    /// When the client invoked the transaction.
+    began: Option<Time>,
+    /// When the client's call ended.
+    ended: Option<Time>,
     /// Whether another attempt at the same transaction committed.
     other_attempt_committed: bool,
 }
@@ -73,16 +75,22 @@ const BLOCKED_MS: u64 = 1000;
 /// The records of the nodes, and which logs were read to their end.
 struct NodeLogs<'r> {
     records: Vec<&'r Record>,
-    /// When each of those logs was last read; `None` if the records were given, not read by clients.
+    /// When each complete log was last read; `None` if the records were given, not read by clients.
     read_at: Option<BTreeMap<NodeId, Time>>,
     /// For each transaction, the end of the last read that has returned one of its records.
     last_reads: BTreeMap<Value, usize>,
 }
 
+/// The end of a ledger, as a read has reported it.
+struct LedgerEnd {
+    length: u64,
+    read_at: Time,
+}
+
 impl<'r> NodeLogs<'r> {
     fn collect(given: &'r [Record], history: &'r History) -> NodeLogs<'r> {
         let mut ledgers: BTreeMap<NodeId, BTreeMap<u64, &Record>> = BTreeMap::new();
-        let mut ends: BTreeMap<NodeId, (u64, Time)> = BTreeMap::new();
+        let mut ends: BTreeMap<NodeId, LedgerEnd> = BTreeMap::new();
         let mut has_ledgers = false;
         let mut last_reads = BTreeMap::new();
         for op in history.ops() {
@@ -91,19 +99,23 @@ impl<'r> NodeLogs<'r> {
             let Outcome::Ok(Reply::Ledger(page)) = op.outcome else { continue };
             let ledger = ledgers.entry(page.node).or_default();
             ledger.extend((after..).zip(&page.records));
-            last_reads.extend(page.records.iter().map(|it| (it.txn, op.completed.unwrap_or(op.invoked))));
+            for record in &page.records {
+                last_reads.insert(record.txn, op.completed.unwrap_or(op.invoked));
+            }
             if !page.more {
-                ends.insert(
-                    page.node,
-                    (after + page.records.len() as u64, history.entries()[op.invoked].time),
-                );
+                let length = after + page.records.len() as u64;
+                ends.insert(page.node, LedgerEnd { length, read_at: history.entries()[op.invoked].time });
             }
         }
-        let whole = |(node, (end, read_at)): (NodeId, (u64, Time))| {
-            let length = ledgers.get(&node).map_or(0, BTreeMap::len) as u64;
-            if length >= end { Some((node, read_at)) } else { None }
-        };
-        let read_at = if has_ledgers { Some(ends.into_iter().filter_map(whole).collect()) } else { None };
+
+        let mut read_at = BTreeMap::new();
+        for (node, end) in ends {
+            let known = ledgers.get(&node).map_or(0, BTreeMap::len) as u64;
+            if known >= end.length {
+                read_at.insert(node, end.read_at);
+            }
+        }
+        let read_at = if has_ledgers { Some(read_at) } else { None };
         let records = given.iter().chain(ledgers.values().flat_map(|ledger| ledger.values().copied()));
         NodeLogs { records: records.collect(), read_at, last_reads }
     }
@@ -164,12 +176,13 @@ impl Atomicity {
             if self.nonblocking {
                 attempt.nonblocking(&mut report);
             }
-            if is_undisturbed(disturbances, attempt.span) {
+            if attempt.is_undisturbed(disturbances) {
                 attempt.nontriviality(&mut report);
             }
-            attempt.termination(|node| had_time(&logs, (history, settled), node), &mut report);
+            attempt.termination(|node| had_time(&logs, history, settled, node), &mut report);
         }
         anomalies.extend(committed_twice(&attempts));
+
         let committed =
             attempts.values().filter(|attempt| !attempt.nodes(&Step::Committed).is_empty()).count();
         let open: usize = attempts.values().map(|attempt| attempt.undecided().len()).sum();
@@ -192,15 +205,19 @@ impl Atomicity {
             .measure("committed", committed)
             .measure("votes undecided at the end", open)
             .with_results(history);
+
         let mut times_in_doubt: Vec<u64> = attempts.values().flat_map(Attempt::times_in_doubt).collect();
         times_in_doubt.sort_unstable();
-        let at = |part: usize| {
-            times_in_doubt.get((times_in_doubt.len().saturating_sub(1)) * part / 100).copied().unwrap_or(0)
-        };
+        let [median, high, longest] = [50, 99, 100].map(|percent| percentile(&times_in_doubt, percent));
         let blocked = times_in_doubt.iter().filter(|time_in_doubt| **time_in_doubt > BLOCKED_MS).count();
         let report = report.measure("votes that were in doubt for more than a second", blocked);
-        report.measure("time in doubt, 50/99/100 %, in ms", format!("{} {} {}", at(50), at(99), at(100)))
+        report.measure("time in doubt, 50/99/100 %, in ms", format!("{median} {high} {longest}"))
     }
+}
+
+/// Returns a percentile of sorted values, or 0 if there are none.
+fn percentile(sorted: &[u64], percent: usize) -> u64 {
+    sorted.get(sorted.len().saturating_sub(1) * percent / 100).copied().unwrap_or(0)
 }
 
 /// Returns the longest time for which a running node had voted yes and lacked the decision; `None` if the
@@ -208,16 +225,26 @@ impl Atomicity {
 #[doc(hidden)]
 pub fn longest_time_in_doubt(history: &History) -> Option<Duration> {
     let attempts = attempts(&NodeLogs::collect(&[], history), history);
+    let decided = attempts.values().flat_map(Attempt::times_in_doubt).map(Duration::from_millis);
+    let mut longest = decided.max();
+
     // A vote without a decision was in doubt at least until the last record of its node.
     let records = attempts.values().flat_map(|attempt| &attempt.steps);
-    let last = |node: NodeId| records.clone().filter(|it| it.node == node).filter_map(|it| it.time).max();
-    let open = attempts.values().flat_map(|attempt| {
+    for attempt in attempts.values() {
         let undecided = attempt.undecided();
-        attempt.steps.iter().filter(move |it| it.step == Step::VotedYes && undecided.contains(&it.node))
-    });
-
-    let decided = attempts.values().flat_map(Attempt::times_in_doubt).map(Duration::from_millis);
-    decided.chain(open.filter_map(|vote| Some(last(vote.node)?.since(vote.time?)))).max()
+        for vote in &attempt.steps {
+            if vote.step != Step::VotedYes || !undecided.contains(&vote.node) {
+                continue;
+            }
+            let of_node = records.clone().filter(|record| record.node == vote.node);
+            if let Some(last) = of_node.filter_map(|record| record.time).max()
+                && let Some(voted) = vote.time
+            {
+                longest = longest.max(Some(last.since(voted)));
+            }
+        }
+    }
+    longest
 }
 
 /// Returns the first value that a transaction writes, if any: it identifies the transaction.
@@ -237,16 +264,20 @@ fn attempts<'r>(logs: &NodeLogs<'r>, history: &History) -> BTreeMap<AttemptId, A
         let attempt = attempts.entry((record.txn, record.attempt)).or_default();
         match &record.step {
             Step::Began(participants) => attempt.participants.extend(participants),
-            Step::Committed => drop(committed.entry(record.txn).or_default().insert(record.attempt)),
+            Step::Committed => {
+                committed.entry(record.txn).or_default().insert(record.attempt);
+            }
             _ => {}
         }
         attempt.steps.push(record);
     }
-    let time = |index: usize| history.entries()[index].time;
+
+    let entries = history.entries();
     for op in history.ops() {
         let Some(txn) = written(op.call) else { continue };
         for ((_, number), attempt) in attempts.range_mut((txn, 0)..=(txn, u64::MAX)) {
-            attempt.span = Some((time(op.invoked), op.completed.map(time)));
+            attempt.began = Some(entries[op.invoked].time);
+            attempt.ended = op.completed.map(|at| entries[at].time);
             attempt.client = match op.outcome {
                 Outcome::Ok(_) => Some(true),
                 Outcome::Fail(_) => Some(false),
@@ -254,8 +285,8 @@ fn attempts<'r>(logs: &NodeLogs<'r>, history: &History) -> BTreeMap<AttemptId, A
             };
             let events = [Some(op.invoked), op.completed, logs.last_reads.get(&txn).copied()];
             attempt.events = events.into_iter().flatten().collect();
-            let others = committed.get(&txn).into_iter().flatten();
-            attempt.other_attempt_committed = others.filter(|other| *other != number).count() > 0;
+            let mut committed_attempts = committed.get(&txn).into_iter().flatten();
+            attempt.other_attempt_committed = committed_attempts.any(|other| other != number);
         }
     }
     attempts
@@ -270,22 +301,23 @@ fn lost(logs: &NodeLogs<'_>, attempts: &BTreeMap<AttemptId, Attempt<'_>>, histor
     }
     // The nodes of an object are known only from the records of transactions that changed it. A node that no
     // client contacted and whose ledger was not read may have the record.
-    let is_read = |attempt: &Attempt<'_>| {
-        !attempt.participants.is_empty() && attempt.participants.iter().all(|node| read_at.contains_key(node))
-    };
     let read_objects: BTreeSet<Key> = history
         .ops()
         .filter(|op| {
-            let of_txn = written(op.call).map(|txn| attempts.range((txn, 0)..=(txn, u64::MAX)));
-            of_txn.is_some_and(|mut of_txn| of_txn.any(|(_, attempt)| is_read(attempt)))
+            let Some(txn) = written(op.call) else { return false };
+            attempts
+                .range((txn, 0)..=(txn, u64::MAX))
+                .any(|(_, attempt)| !attempt.participants.is_empty() && attempt.unread(logs).is_empty())
         })
         .flat_map(|op| op.call.keys())
         .collect();
     let last_read = logs.last_reads.values().max().copied();
-    let lost = |op: history::Op<'_>| {
-        let txn = written(op.call).filter(|_| op.outcome.is_ok())?;
-        if !op.call.keys().all(|key| read_objects.contains(&key)) {
-            return None;
+
+    let mut anomalies = Vec::new();
+    for op in history.ops() {
+        let Some(txn) = written(op.call) else { continue };
+        if !op.outcome.is_ok() || !op.call.keys().all(|key| read_objects.contains(&key)) {
+            continue;
         }
         // A transaction that began while the last ledgers were being read may be in none of them.
         let after_txn =
@@ -294,12 +326,10 @@ fn lost(logs: &NodeLogs<'_>, attempts: &BTreeMap<AttemptId, Attempt<'_>>, histor
         if after_txn && !known {
             let explanation =
                 format!("Transaction {txn}: its client got the result committed, but no log contains it.");
-            Some(Anomaly::new("AC1", None, explanation, [op.invoked].into_iter().chain(last_read)))
-        } else {
-            None
+            anomalies.push(Anomaly::new("AC1", None, explanation, [op.invoked].into_iter().chain(last_read)));
         }
-    };
-    history.ops().filter_map(lost).collect()
+    }
+    anomalies
 }
 
 /// Returns transactions of which two attempts committed.
@@ -320,7 +350,7 @@ fn committed_twice(attempts: &BTreeMap<AttemptId, Attempt<'_>>) -> Vec<Anomaly> 
 }
 
 /// Whether the log of this node was read after all nodes had had time to decide (`settled`).
-fn had_time(logs: &NodeLogs<'_>, (history, settled): (&History, Option<Time>), node: NodeId) -> bool {
+fn had_time(logs: &NodeLogs<'_>, history: &History, settled: Option<Time>, node: NodeId) -> bool {
     let last = match &logs.read_at {
         Some(read_at) => read_at.get(&node).copied(),
         None => history.entries().last().map(|entry| entry.time),
@@ -330,22 +360,33 @@ fn had_time(logs: &NodeLogs<'_>, (history, settled): (&History, Option<Time>), n
 
 /// Returns the time spans in which a fault was in force or its effects might have lasted.
 fn disturbances(history: &History, settling: Duration) -> Vec<(Time, Time)> {
-    let time = |index: usize| history.entries()[index].time;
     let ordered = fault_spans(history);
     // A fault that was skipped before it was requested was never attempted.
     let ordered = ordered.iter().filter(|span| span.result.is_none_or(|(at, _)| at > span.requested_at));
-    let faults = ordered.map(|span| (time(span.requested_at), span.effects_end(history) + settling));
+    let faults =
+        ordered.map(|span| (history.entries()[span.requested_at].time, span.effects_end(history) + settling));
     let exits = history.entries().iter().filter(|entry| matches!(entry.event, Event::Died { .. }));
     faults.chain(exits.map(|entry| (entry.time, Time::NEVER))).collect()
 }
 
-/// Whether no disturbance overlaps a transaction.
-fn is_undisturbed(disturbances: &[(Time, Time)], span: Option<(Time, Option<Time>)>) -> bool {
-    let Some((begin, Some(end))) = span else { return false };
-    disturbances.iter().all(|(from, to)| *from > end || *to < begin)
-}
-
 impl Attempt<'_> {
+    /// Returns whether no disturbance overlaps the client's call.
+    fn is_undisturbed(&self, disturbances: &[(Time, Time)]) -> bool {
+        let (Some(began), Some(ended)) = (self.began, self.ended) else { return false };
+        disturbances.iter().all(|(from, to)| *from > ended || *to < began)
+    }
+
+    /// Returns the index of the first record in which a node logged this step.
+    fn position(&self, node: NodeId, step: &Step) -> Option<usize> {
+        self.steps.iter().position(|record| record.node == node && record.step == *step)
+    }
+
+    /// Returns the first record in which a node committed or aborted.
+    fn first_decision(&self, node: NodeId) -> Option<&Record> {
+        let mut of_node = self.steps.iter().copied().filter(|record| record.node == node);
+        of_node.find(|record| matches!(record.step, Step::Committed | Step::Aborted))
+    }
+
     /// Returns the nodes that logged this step.
     fn nodes(&self, step: &Step) -> BTreeSet<NodeId> {
         self.steps.iter().filter(|record| record.step == *step).map(|record| record.node).collect()
@@ -377,8 +418,7 @@ impl Attempt<'_> {
             // Times are those of the nodes' own clocks, which restarts and clock faults change.
             parts.entry(record.node).or_default().push(steps);
         }
-        let part = |(node, steps): (NodeId, Vec<String>)| format!(" {node}: {}.", steps.join(", "));
-        parts.into_iter().map(part).collect()
+        parts.into_iter().map(|(node, steps)| format!(" {node}: {}.", steps.join(", "))).collect()
     }
 
     /// Checks AC1: all decisions are equal, including the result that the client got.
@@ -421,10 +461,7 @@ impl Attempt<'_> {
     /// Checks AC2: no node reverses its decision.
     fn stability(&self, report: &mut impl FnMut(&str, String)) {
         for node in self.nodes(&Step::Committed).intersection(&self.nodes(&Step::Aborted)) {
-            let first = self.steps.iter().find(|record| {
-                record.node == *node && matches!(record.step, Step::Committed | Step::Aborted)
-            });
-            let (was, is) = match first.map(|record| &record.step) {
+            let (was, is) = match self.first_decision(*node).map(|record| &record.step) {
                 Some(Step::Committed) => ("committed", "aborted"),
                 _ => ("aborted", "committed"),
             };
@@ -448,8 +485,7 @@ impl Attempt<'_> {
             );
         }
         for node in committed.intersection(&voted) {
-            let place = |step: &Step| self.steps.iter().position(|r| r.node == *node && r.step == *step);
-            if place(&Step::Committed) < place(&Step::VotedYes) {
+            if self.position(*node, &Step::Committed) < self.position(*node, &Step::VotedYes) {
                 report("AC3", format!("{node} committed before it voted."));
             }
         }
@@ -515,7 +551,11 @@ impl Attempt<'_> {
             );
         }
         for node in self.nodes(&Step::Applied) {
-            let times = self.steps.iter().filter(|r| r.node == node && r.step == Step::Applied).count();
+            let times = self
+                .steps
+                .iter()
+                .filter(|record| record.node == node && record.step == Step::Applied)
+                .count();
             if times > 1 {
                 report("duplicate effect", format!("{node} applied it {times} times."));
             }
@@ -524,15 +564,14 @@ impl Attempt<'_> {
 
     /// Returns how long each node that decided was in doubt, in milliseconds.
     fn times_in_doubt(&self) -> Vec<u64> {
-        let when = |node: NodeId, wanted: &dyn Fn(&Step) -> bool| {
-            self.steps.iter().find(|r| r.node == node && wanted(&r.step)).and_then(|record| record.time)
-        };
-        let time_in_doubt = |node: NodeId| {
-            let voted = when(node, &|step| *step == Step::VotedYes)?;
-            let decided = when(node, &|step| matches!(step, Step::Committed | Step::Aborted))?;
-            Some(decided.0.saturating_sub(voted.0) / 1_000_000)
-        };
-        self.nodes(&Step::VotedYes).into_iter().filter_map(time_in_doubt).collect()
+        self.nodes(&Step::VotedYes).into_iter().filter_map(|node| self.time_in_doubt(node)).collect()
+    }
+
+    /// Returns the milliseconds from the yes vote of a node to its decision.
+    fn time_in_doubt(&self, node: NodeId) -> Option<u64> {
+        let voted = self.steps[self.position(node, &Step::VotedYes)?].time?;
+        let decided = self.first_decision(node)?.time?;
+        Some(decided.0.saturating_sub(voted.0) / 1_000_000)
     }
 }
 

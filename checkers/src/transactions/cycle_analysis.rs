@@ -30,31 +30,32 @@ impl CycleAnalysis {
     pub fn of(vertices: usize, edges: &[Edge]) -> CycleAnalysis {
         let graph = Graph::new(vertices, edges);
         let all = graph.components(mask(Class::G2Item, Order::Realtime));
-        let mut analysis = CycleAnalysis {
-            counts: BTreeMap::new(),
-            cycles: Vec::new(),
-            real_time_order: all.is_acyclic().then(|| all.topological_order()),
-            graph,
-        };
-        if analysis.real_time_order.is_none() {
-            let cyclic = analysis.graph.cyclic_part(&all);
-            let findings = classify(&cyclic);
-            let phenomenon = |finding: &CycleFinding| Phenomenon::Cycle(finding.class, finding.order);
-            for finding in &findings {
-                *analysis.counts.entry(phenomenon(finding)).or_default() += 1;
-            }
-            let mut finder = CycleFinder::new(&cyclic);
-            let chosen = choose(&findings);
-            let cycles = chosen.iter().filter_map(|one| Some((phenomenon(one), finder.find(one)?)));
-            analysis.cycles = cycles.collect();
+        if all.is_acyclic() {
+            let real_time_order = Some(all.topological_order());
+            return CycleAnalysis { counts: BTreeMap::new(), cycles: Vec::new(), graph, real_time_order };
         }
-        analysis
+
+        let cyclic = graph.cyclic_part(&all);
+        let findings = classify(&cyclic);
+        let mut counts = BTreeMap::new();
+        for finding in &findings {
+            *counts.entry(Phenomenon::Cycle(finding.class, finding.order)).or_default() += 1;
+        }
+
+        let mut finder = CycleFinder::new(&cyclic);
+        let mut cycles = Vec::new();
+        for finding in choose(&findings) {
+            if let Some(cycle) = finder.find(&finding) {
+                cycles.push((Phenomenon::Cycle(finding.class, finding.order), cycle));
+            }
+        }
+        CycleAnalysis { counts, cycles, graph, real_time_order: None }
     }
 
     /// Returns the numbers of the `committed` transactions in a serial order that agrees with all
     /// dependencies and with the order that `respects` adds, or `None` if there is no such order.
     pub fn order(&self, table: &TxnTable, committed: &[bool], respects: Order) -> Option<Vec<u32>> {
-        let order = match &self.real_time_order {
+        let mut order = match &self.real_time_order {
             Some(order) => order.clone(),
             None => {
                 let components = self.graph.components(mask(Class::G2Item, respects));
@@ -64,8 +65,8 @@ impl CycleAnalysis {
                 components.topological_order()
             }
         };
-        let is_txn = |vertex: &u32| (*vertex as usize) < table.len() && committed[*vertex as usize];
-        Some(order.into_iter().filter(is_txn).collect())
+        order.retain(|vertex| (*vertex as usize) < table.len() && committed[*vertex as usize]);
+        Some(order)
     }
 }
 

@@ -17,6 +17,18 @@ const LISTED: usize = 8;
 /// The number of cycles that an explanation lists if several together rule out every order.
 const MAX_CYCLES: usize = 4;
 
+/// The names of the kinds of edges that come from the data, by their numbers in [`kind`].
+const DATA_KINDS: [&str; 3] = ["ww", "wr", "rw"];
+
+/// A transaction in an explanation.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct NamedTxn<'n> {
+    /// The number of the transaction in the [`TxnTable`].
+    pub number: u32,
+    /// The name of the transaction in the explanation, such as `T1`.
+    pub name: &'n str,
+}
+
 /// Describes the transactions of a history and the dependencies between them. Lists and registers each have
 /// an implementation.
 pub(crate) trait Explainer {
@@ -27,10 +39,9 @@ pub(crate) trait Explainer {
     /// `read k0 [1 2]`.
     fn describe_mop(&self, txn: u32, at: usize) -> String;
 
-    /// Explains why `from` must come before `to`, by a dependency of this [`kind`]. Each transaction is given
-    /// by its number and its name in the explanation (`T1`). Returns the number of the object concerned and
-    /// the reason, or `None` if there is no such dependency.
-    fn because(&self, from: (u32, &str), to: (u32, &str), kind: u32) -> Option<(u32, String)>;
+    /// Explains why `from` must come before `to`, by a dependency of this [`kind`]. Returns the number of the
+    /// object concerned and the reason, or `None` if there is no such dependency.
+    fn because(&self, from: NamedTxn<'_>, to: NamedTxn<'_>, kind: u32) -> Option<(u32, String)>;
 }
 
 /// Describes the transaction with this number: its process, node, micro-operations, events and times.
@@ -56,9 +67,11 @@ fn describe_mops(explainer: &dyn Explainer, number: u32) -> Vec<String> {
 /// Describes when a transaction ran.
 fn when(table: &TxnTable, number: u32) -> String {
     let ended = table.completed(number);
-    let (from, to) = (EventNumber::from(table.invoked(number)), EventNumber::from(ended));
+    let from = EventNumber::from(table.invoked(number));
+    let to = EventNumber::from(ended);
     let (begin, end) = table.times(number);
-    let late = table.times(table.len() as u32 - 1).0.max(if ended == NEVER { begin } else { end });
+    let (last_begin, _) = table.times(table.len() as u32 - 1);
+    let late = last_begin.max(if ended == NEVER { begin } else { end });
     let [both, begin, end] = [&[begin, end][..], &[begin], &[end]].map(|times| shown_times(times, late));
     match (table.outcome_of(number), ended) {
         (_, NEVER) => format!("event {from}{begin}, never completed"),
@@ -87,9 +100,8 @@ pub(crate) fn link(explainer: &dyn Explainer, number: u32, name: &str, kind: u32
 
 /// Returns the indexes of the events that invoked and completed these transactions, ascending.
 pub(crate) fn events(table: &TxnTable, txns: &[u32]) -> Vec<usize> {
-    let both = |txn: &u32| [table.invoked(*txn), table.completed(*txn)];
-    let mut events: Vec<usize> =
-        txns.iter().flat_map(both).filter(|event| *event != NEVER).map(|event| event as usize).collect();
+    let ends = txns.iter().flat_map(|txn| [table.invoked(*txn), table.completed(*txn)]);
+    let mut events: Vec<usize> = ends.filter(|event| *event != NEVER).map(|event| event as usize).collect();
     events.sort_unstable();
     events.dedup();
     events
@@ -158,7 +170,7 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
         let next = (place + 1) % cycle.len();
         let one = &names[place];
         let other = &names[next];
-        let to = cycle[next].0;
+        let (to, _) = cycle[next];
         let (why, of_what) = match *kind {
             kind::PROCESS => {
                 (format!("both are of {}, one after the other", table.process_name(to)), "process")
@@ -171,13 +183,17 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
                 );
                 (why, "real time")
             }
-            kind => match explainer.because((*from, one), (to, other), kind) {
+            kind => match explainer.because(
+                NamedTxn { number: *from, name: one },
+                NamedTxn { number: to, name: other },
+                kind,
+            ) {
                 Some((number, why)) => {
                     several |= key.is_some_and(|key| key != table.key(number));
                     key = Some(table.key(number));
-                    (why, ["ww", "wr", "rw"][kind as usize])
+                    (why, DATA_KINDS[kind as usize])
                 }
-                None => ("the data show it".to_owned(), ["ww", "wr", "rw"][kind as usize]),
+                None => ("the data show it".to_owned(), DATA_KINDS[kind as usize]),
             },
         };
         links.push(link(explainer, *from, one, *kind, why.clone()));
@@ -197,7 +213,7 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
     });
     explanation.push(rules_out(what));
     let txns: Vec<u32> = cycle.iter().map(|(txn, _)| *txn).collect();
-    let key = if !several { key } else { None };
+    let key = if several { None } else { key };
     let named =
         txns.iter().zip(&names).map(|(number, name)| format!("{name} is {}.", txn(explainer, *number)));
     let anomaly = Anomaly::new(&what.to_string(), key, lines(explanation, named), events(table, &txns));
@@ -208,6 +224,11 @@ pub(crate) fn cycle(explainer: &dyn Explainer, what: impl Into<Finding>, cycle: 
 /// of `cycles` closes; the text explains the first few of them.
 pub(crate) fn no_version_order(explainer: &dyn Explainer, what: Finding, cycles: &[Cycle]) -> Anomaly {
     no_version_order_by(explainer, what, cycles, &[])
+}
+
+/// Returns the name of a transaction by its position among the sorted `txns` of an explanation.
+pub(crate) fn name_among(txns: &[u32], number: u32) -> String {
+    format!("T{}", txns.partition_point(|txn| *txn < number) + 1)
 }
 
 /// Creates the anomaly like [`no_version_order`], with an explainer of its own for each of the first cycles.
@@ -221,26 +242,31 @@ pub(crate) fn no_version_order_by(
     let mut txns: Vec<u32> = cycles.iter().flatten().map(|(txn, _)| *txn).collect();
     txns.sort_unstable();
     txns.dedup();
-    let name = |number: u32| format!("T{}", txns.partition_point(|txn| *txn < number) + 1);
     let mut explanation = Vec::new();
     let mut drawn = Vec::new();
     for (number, cycle) in cycles.iter().enumerate() {
         let explainer = of_cycles.get(number).copied().unwrap_or(explainer);
-        let edge = |place: usize| {
-            let (from, kind) = cycle[place];
+        let mut edges = Vec::new();
+        let mut links = Vec::new();
+        for (place, &(from, kind)) in cycle.iter().enumerate() {
             let (to, _) = cycle[(place + 1) % cycle.len()];
-            let one = name(from);
-            let other = name(to);
+            let one = name_among(&txns, from);
+            let other = name_among(&txns, to);
             let why = match kind {
                 kind::PROCESS => Some("the same process".to_owned()),
                 kind::REALTIME => Some("completed before the other was invoked".to_owned()),
-                kind => explainer.because((from, &one), (to, &other), kind).map(|(_, why)| why),
+                kind => explainer
+                    .because(
+                        NamedTxn { number: from, name: &one },
+                        NamedTxn { number: to, name: &other },
+                        kind,
+                    )
+                    .map(|(_, why)| why),
             };
             let why = why.unwrap_or_else(|| "if its version came first".to_owned());
-            let text = format!("{one} before {other} ({why})");
-            (text, link(explainer, from, &one, kind, why))
-        };
-        let (edges, links): (Vec<String>, Vec<CycleStep>) = (0..cycle.len()).map(edge).unzip();
+            edges.push(format!("{one} before {other} ({why})"));
+            links.push(link(explainer, from, &one, kind, why));
+        }
         drawn.push(links);
         explanation.push(format!("A cycle: {}.", edges.join(", ")));
     }
@@ -253,21 +279,26 @@ pub(crate) fn no_version_order_by(
     );
     explanation.push(rules_out(what));
     let events = events(explainer.table(), &txns);
-    let named = txns.iter().map(|number| format!("{} is {}.", name(*number), txn(explainer, *number)));
+    let named =
+        txns.iter().map(|number| format!("{} is {}.", name_among(&txns, *number), txn(explainer, *number)));
     let anomaly = Anomaly::new(&what.to_string(), None, lines(explanation, named), events);
     Anomaly { circles: drawn, ..anomaly }
 }
 
 /// Returns the strongest consistency models that allow all these anomalies.
 pub(crate) fn strongest_allowed(found: impl Iterator<Item = Finding> + Clone) -> Vec<Isolation> {
-    let allowed = |model: &Isolation| !found.clone().any(|what| what.forbidden_by(*model));
-    let left: Vec<Isolation> = Isolation::ALL.into_iter().filter(allowed).collect();
+    let left: Vec<Isolation> = Isolation::ALL
+        .into_iter()
+        .filter(|model| !found.clone().any(|what| what.forbidden_by(*model)))
+        .collect();
     Isolation::strongest(&left)
 }
 
 /// Returns the weakest consistency models that forbid at least one of these anomalies.
 pub(crate) fn weakest_forbidding(found: impl Iterator<Item = Finding> + Clone) -> Vec<Isolation> {
-    let forbidden = |model: &Isolation| found.clone().any(|what| what.forbidden_by(*model));
-    let refuted: Vec<Isolation> = Isolation::ALL.into_iter().filter(forbidden).collect();
+    let refuted: Vec<Isolation> = Isolation::ALL
+        .into_iter()
+        .filter(|model| found.clone().any(|what| what.forbidden_by(*model)))
+        .collect();
     Isolation::weakest(&refuted)
 }

@@ -41,7 +41,9 @@ pub(crate) const MAX_VERTICES: usize = 1 << 29;
 /// vertex after those of another.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Graph {
+    /// Where the edges of each vertex begin in `edges`, and one more.
     row: Vec<u32>,
+    /// The edges, packed like [`Edge::to`].
     edges: Vec<u32>,
 }
 
@@ -59,6 +61,7 @@ pub(crate) struct Components {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Edge {
     from: u32,
+    /// The target, above the three bits of the kind.
     to: u32,
 }
 
@@ -111,8 +114,7 @@ impl Graph {
     /// Tarjan's algorithm in Pearce's form (*A space-efficient algorithm for finding strongly connected
     /// components*, 2016), without recursion: it stores one number per vertex.
     pub fn components(&self, mask: u32) -> Components {
-        let step = |vertex: u32, at: u32| self.step(vertex, at, mask);
-        components(self.len(), |vertex| self.row[vertex as usize], step)
+        components(self.len(), |vertex| self.row[vertex as usize], |vertex, at| self.step(vertex, at, mask))
     }
 
     /// Returns the first edge of `vertex`, from position `at` on, whose kind is in `mask`, and the position
@@ -134,27 +136,33 @@ impl Graph {
     /// that snapshot isolation forbids. Vertex `v` exists twice there: as `2v + 1` when it is reached by a
     /// read-write edge, else as `2v`. No read-write edge leaves `2v + 1`.
     pub fn doubled_components(&self, mask: u32) -> Components {
-        let step = |vertex: u32, mut at: u32| {
-            let end = self.row[vertex as usize / 2 + 1];
-            let layer = vertex & 1;
-            while at < end {
-                let edge = self.edges[at as usize];
-                let to = edge >> 3;
-                let kind = edge & 7;
-                at += 1;
-                if mask >> kind & 1 == 0 {
-                    continue;
-                }
-                match kind {
-                    kind::RW if layer == 1 => {}
-                    kind::RW => return Some((to << 1 | 1, at)),
-                    kind::CONTINUATION => return Some((to << 1 | layer, at)),
-                    _ => return Some((to << 1, at)),
-                }
+        components(
+            2 * self.len(),
+            |vertex| self.row[vertex as usize / 2],
+            |vertex, at| self.doubled_step(vertex, at, mask),
+        )
+    }
+
+    /// Like [`Graph::step`], for a vertex of the doubled graph.
+    fn doubled_step(&self, vertex: u32, mut at: u32, mask: u32) -> Option<(u32, u32)> {
+        let end = self.row[vertex as usize / 2 + 1];
+        let layer = vertex & 1;
+        while at < end {
+            let edge = self.edges[at as usize];
+            let to = edge >> 3;
+            let kind = edge & 7;
+            at += 1;
+            if mask >> kind & 1 == 0 {
+                continue;
             }
-            None
-        };
-        components(2 * self.len(), |vertex| self.row[vertex as usize / 2], step)
+            match kind {
+                kind::RW if layer == 1 => {}
+                kind::RW => return Some((to << 1 | 1, at)),
+                kind::CONTINUATION => return Some((to << 1 | layer, at)),
+                _ => return Some((to << 1, at)),
+            }
+        }
+        None
     }
 
     /// Returns the part of this graph that lies on cycles: the vertices of `components` with more than one
@@ -168,26 +176,28 @@ impl Graph {
                 original.push(vertex as u32);
             }
         }
+
         let mut row = Vec::with_capacity(original.len() + 1);
         let mut edges = Vec::new();
         row.push(0);
         for vertex in &original {
-            let own = components.of[*vertex as usize];
-            let inside = self.out(*vertex).filter(|(to, _)| components.of[*to as usize] == own);
+            let component = components.of[*vertex as usize];
+            let inside = self.out(*vertex).filter(|(to, _)| components.of[*to as usize] == component);
             edges.extend(inside.map(|(to, kind)| new[to as usize] << 3 | kind));
             row.push(edges.len() as u32);
         }
-        let mut names = vec![u32::MAX; components.sizes.len()];
+
+        let mut new_components = vec![u32::MAX; components.sizes.len()];
         let mut count = 0;
-        let name = |vertex: &u32| {
-            let name = &mut names[components.of[*vertex as usize] as usize];
-            if *name == u32::MAX {
-                *name = count;
+        let mut component = Vec::with_capacity(original.len());
+        for vertex in &original {
+            let number = &mut new_components[components.of[*vertex as usize] as usize];
+            if *number == u32::MAX {
+                *number = count;
                 count += 1;
             }
-            *name
-        };
-        let component = original.iter().map(name).collect();
+            component.push(*number);
+        }
         CyclicPart { graph: Graph { row, edges }, original, component, components: count as usize }
     }
 }
@@ -209,6 +219,18 @@ pub(crate) struct CyclicPart {
 /// Larger than the number of any vertex whose component is incomplete.
 const DONE: u32 = u32::MAX;
 
+/// A vertex on the current path of the depth-first search.
+#[derive(Clone, Copy)]
+struct Frame {
+    vertex: u32,
+    /// The position of the next edge to follow.
+    next_edge: u32,
+    /// The number of the vertex in the order of the visits, from 1.
+    number: u32,
+}
+
+/// Finds strongly connected components. `first` returns the position of the first edge of a vertex, and
+/// `step` works like [`Graph::step`].
 fn components(
     vertices: usize,
     first: impl Fn(u32) -> u32,
@@ -218,7 +240,7 @@ fn components(
     // component.
     let mut low = vec![0u32; vertices];
     let mut sizes: Vec<u32> = Vec::new();
-    let mut frames: Vec<(u32, u32, u32)> = Vec::new();
+    let mut frames: Vec<Frame> = Vec::new();
     let mut stack: Vec<u32> = Vec::new();
     let mut number = 0u32;
     for root in 0..vertices as u32 {
@@ -227,29 +249,32 @@ fn components(
         }
         number += 1;
         low[root as usize] = number;
-        frames.push((root, first(root), number));
-        while let Some((vertex, at, own)) = frames.last_mut() {
-            if let Some((to, next)) = step(*vertex, *at) {
-                *at = next;
+        frames.push(Frame { vertex: root, next_edge: first(root), number });
+        while let Some(frame) = frames.last_mut() {
+            let vertex = frame.vertex;
+            if let Some((to, next)) = step(vertex, frame.next_edge) {
+                frame.next_edge = next;
                 let seen = low[to as usize];
                 if seen == 0 {
                     number += 1;
                     low[to as usize] = number;
-                    frames.push((to, first(to), number));
-                } else if seen < low[*vertex as usize] {
-                    low[*vertex as usize] = seen;
+                    frames.push(Frame { vertex: to, next_edge: first(to), number });
+                } else if seen < low[vertex as usize] {
+                    low[vertex as usize] = seen;
                 }
                 continue;
             }
-            let vertex = *vertex;
-            let own = *own;
+
+            // All edges of the vertex were followed. If it reaches no lower number, its component is
+            // complete.
+            let visited_as = frame.number;
             frames.pop();
             let lowest = low[vertex as usize];
-            if lowest == own {
+            if lowest == visited_as {
                 let done = DONE - sizes.len() as u32;
                 let mut size = 1;
                 low[vertex as usize] = done;
-                while let Some(member) = stack.pop_if(|member| low[*member as usize] >= own) {
+                while let Some(member) = stack.pop_if(|member| low[*member as usize] >= visited_as) {
                     low[member as usize] = done;
                     size += 1;
                 }
@@ -257,8 +282,8 @@ fn components(
             } else {
                 stack.push(vertex);
             }
-            if let Some((parent, _, _)) = frames.last() {
-                let parent = *parent as usize;
+            if let Some(parent) = frames.last() {
+                let parent = parent.vertex as usize;
                 low[parent] = low[parent].min(low[vertex as usize]);
             }
         }

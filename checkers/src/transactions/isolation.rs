@@ -225,14 +225,18 @@ impl Isolation {
 
     /// Returns the weakest of `models`: those that imply no other of them.
     pub fn weakest(models: &[Isolation]) -> Vec<Isolation> {
-        let is_weakest = |one: &Isolation| !models.iter().any(|other| other != one && one.implies(*other));
-        Isolation::ALL.into_iter().filter(|one| models.contains(one) && is_weakest(one)).collect()
+        let mut weakest: Vec<Isolation> =
+            Isolation::ALL.into_iter().filter(|one| models.contains(one)).collect();
+        weakest.retain(|one| !models.iter().any(|other| other != one && one.implies(*other)));
+        weakest
     }
 
     /// Returns the strongest of `models`: those that no other of them implies.
     pub fn strongest(models: &[Isolation]) -> Vec<Isolation> {
-        let is_strongest = |one: &Isolation| !models.iter().any(|other| other != one && other.implies(*one));
-        Isolation::ALL.into_iter().filter(|one| models.contains(one) && is_strongest(one)).collect()
+        let mut strongest: Vec<Isolation> =
+            Isolation::ALL.into_iter().filter(|one| models.contains(one)).collect();
+        strongest.retain(|one| !models.iter().any(|other| other != one && other.implies(*one)));
+        strongest
     }
 }
 
@@ -282,8 +286,7 @@ const OTHER_NAMES: &[(&str, Isolation)] = &[
     ("prefix-consistency", PrefixConsistency),
 ];
 
-/// The names of two levels of Adya that [`Isolation`] has no variant for. The first of each is that in
-/// reports.
+/// The names of two levels of Adya that [`Isolation`] has no variant for. Reports use the first name of each.
 pub(super) const MONOTONIC_VIEW: [&str; 2] = ["monotonic-view", "pl-2l"];
 pub(super) const MONOTONIC_SNAPSHOT_READ: [&str; 2] = ["monotonic-snapshot-read", "pl-msr"];
 
@@ -322,21 +325,24 @@ impl FromStr for Isolation {
     /// Parses any known name, in any case, with or without the colon of a keyword.
     fn from_str(text: &str) -> Result<Isolation, String> {
         let plain = normalize(text);
-        let named = Isolation::ALL.into_iter().find(|model| model.name() == plain);
-        let other = || OTHER_NAMES.iter().find(|(name, _)| *name == plain).map(|(_, model)| *model);
-        named.or_else(other).ok_or_else(|| {
-            if let Some(instead) = ambiguous_name_advice(&plain) {
-                return format!("{text:?} is not a consistency model of transactions: {instead}");
-            }
-            if MONOTONIC_VIEW.contains(&&*plain) || MONOTONIC_SNAPSHOT_READ.contains(&&*plain) {
-                return format!(
-                    "Isolation has no variant for {text:?}: get a checker of this level from catalog::lookup"
-                );
-            }
-            let names: Vec<&str> = Level::all().into_iter().map(Level::name).collect();
-            let hint = did_you_mean(text, known_names());
-            format!("{text:?} is not a consistency model{hint}: there are {}", names.join(", "))
-        })
+        if let Some(model) = Isolation::ALL.into_iter().find(|model| model.name() == plain) {
+            return Ok(model);
+        }
+        if let Some((_, model)) = OTHER_NAMES.iter().find(|(name, _)| *name == plain) {
+            return Ok(*model);
+        }
+
+        if let Some(instead) = ambiguous_name_advice(&plain) {
+            return Err(format!("{text:?} is not a consistency model of transactions: {instead}"));
+        }
+        if MONOTONIC_VIEW.contains(&&*plain) || MONOTONIC_SNAPSHOT_READ.contains(&&*plain) {
+            return Err(format!(
+                "Isolation has no variant for {text:?}: get a checker of this level from catalog::lookup"
+            ));
+        }
+        let names: Vec<&str> = Level::all().into_iter().map(Level::name).collect();
+        let hint = did_you_mean(text, known_names());
+        Err(format!("{text:?} is not a consistency model{hint}: there are {}", names.join(", ")))
     }
 }
 

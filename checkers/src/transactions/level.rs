@@ -49,15 +49,16 @@ impl Level {
     pub fn implies(self, other: impl Into<Level>) -> bool {
         use Isolation::{ConsistentView, ParallelSnapshotIsolation, RepeatableRead, SnapshotIsolation};
         let other = other.into();
-        let implies_any = |models: &[Isolation]| models.iter().any(|model| self.base().implies(*model));
+        let base = self.base();
         match other {
             _ if self == other => true,
-            Level::Isolation(model) => self.base().implies(model),
+            Level::Isolation(model) => base.implies(model),
             Level::MonotonicView => {
                 self.implies(Level::MonotonicSnapshotRead)
-                    || implies_any(&[ConsistentView, ParallelSnapshotIsolation])
+                    || base.implies(ConsistentView)
+                    || base.implies(ParallelSnapshotIsolation)
             }
-            Level::MonotonicSnapshotRead => implies_any(&[SnapshotIsolation, RepeatableRead]),
+            Level::MonotonicSnapshotRead => base.implies(SnapshotIsolation) || base.implies(RepeatableRead),
         }
     }
 

@@ -41,8 +41,12 @@ pub(crate) trait TxnRecorder: Default {
 
     /// Records the event at `index`. After an event that cannot be checked, the others are ignored.
     fn observe(&mut self, index: usize, entry: &TimedEvent) {
-        if self.txns_and_error().1.is_none() {
-            *self.txns_and_error().1 = self.try_observe(index, entry).err().map(|why| (index, why));
+        let (_, error) = self.txns_and_error();
+        if error.is_none()
+            && let Err(why) = self.try_observe(index, entry)
+        {
+            let (_, error) = self.txns_and_error();
+            *error = Some((index, why));
         }
     }
 
@@ -53,7 +57,7 @@ pub(crate) trait TxnRecorder: Default {
         {
             return Ok(());
         }
-        let table = self.txns_and_error().0;
+        let (table, _) = self.txns_and_error();
         match &entry.event {
             Event::Invoke { call, .. } => {
                 let mop_count = if let Call::Txn { mops } = call { mops.len() } else { 1 };
@@ -106,10 +110,10 @@ impl<J: TxnChecker> OnlineChecker for OnlineTxnChecker<J> {
     }
 
     fn violation(&mut self, budget: &Budget) -> Option<String> {
-        let supported = self.checker.supports_online();
-        supported.then(|| {
-            violation(&self.checker, self.checker.check_recorded(self.level, &self.recorded, budget))
-        })?
+        if !self.checker.supports_online() {
+            return None;
+        }
+        violation(&self.checker, self.checker.check_recorded(self.level, &self.recorded, budget))
     }
 
     fn finish(self: Box<Self>, budget: &Budget) -> Report {

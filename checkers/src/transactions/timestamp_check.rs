@@ -41,24 +41,26 @@ impl TimestampCheck {
         objects: impl ObjectState,
     ) -> TimestampCheck {
         let table = explainer.table();
-        let Some(execution) = execution.filter(|_| !table.stamps().is_empty()) else {
+        let Some(execution) = execution else { return TimestampCheck::Absent };
+        if table.stamps().is_empty() {
             return TimestampCheck::Absent;
-        };
+        }
+
         let stamps = Stamped::of(table);
-        let without = (0..table.len()).filter(|txn| committed[*txn] && stamps.0[*txn].is_none()).count();
+        let without = (0..table.len()).filter(|txn| committed[*txn] && stamps.by_txn[*txn].is_none()).count();
         if without > 0 {
             let all = committed.iter().filter(|committed| **committed).count();
             return TimestampCheck::NoProof(format!(
                 "{without} of {all} transactions that took effect have no timestamp"
             ));
         }
-        let begun = |txn: usize| stamps.0[txn].is_some_and(|stamp| stamp.start.is_some());
-        let from =
-            execution != ExecutionKind::Serial && (0..table.len()).all(|txn| !committed[txn] || begun(txn));
-        let steps = stamps.steps(table, committed, from);
+
+        let uses_starts = execution != ExecutionKind::Serial
+            && (0..table.len()).all(|txn| !committed[txn] || stamps.has_start(txn));
+        let steps = stamps.steps(table, committed, uses_starts);
         match snapshots::explains(table, &steps, (execution, respects), objects) {
             Ok(()) => TimestampCheck::Proof,
-            Err(_) if execution != ExecutionKind::Serial && !from => {
+            Err(_) if execution != ExecutionKind::Serial && !uses_starts => {
                 let why = "they lack start times, and executing the transactions one after another does not explain the reads";
                 TimestampCheck::NoProof(why.to_owned())
             }
@@ -81,8 +83,44 @@ impl TimestampCheck {
     }
 }
 
-/// The timestamps of each transaction; `None` if the system reported none.
-struct Stamped(Vec<Option<Stamp>>);
+/// The timestamps that the system reported.
+struct Stamped {
+    by_txn: Vec<Option<Stamp>>,
+}
+
+/// The order of the steps that have equal timestamps.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    /// The commit of a transaction that began before.
+    Commit,
+    /// A transaction that begins, writes and commits at this time.
+    InstantWriter,
+    /// A transaction that begins and commits at this time, and only reads.
+    InstantReader,
+    /// The beginning of a transaction that commits later.
+    Begin,
+}
+
+/// A step with the keys by which it is sorted.
+struct TimedStep {
+    time: u64,
+    rank: Rank,
+    /// The event that completed the transaction.
+    completed: u32,
+    step: ExecutionStep,
+}
+
+fn steps_before(steps: &[ExecutionStep], until: ExecutionStep) -> &[ExecutionStep] {
+    &steps[..steps.iter().position(|step| *step == until).unwrap_or(0)]
+}
+
+/// Returns the last transaction that commits a write of `key` in these steps.
+fn last_writer(table: &TxnTable, steps: &[ExecutionStep], key: u32) -> Option<u32> {
+    let commits = steps.iter().filter(|step| matches!(step, ExecutionStep::Commit(_)));
+    commits
+        .map(|step| step.txn())
+        .rfind(|txn| table.mops(*txn).iter().any(|mop| mop.is_write() && mop.key() == key))
+}
 
 impl Stamped {
     fn of(table: &TxnTable) -> Stamped {
@@ -90,91 +128,97 @@ impl Stamped {
         for (txn, stamp) in table.stamps().iter() {
             stamps[*txn as usize] = Some(*stamp);
         }
-        Stamped(stamps)
+        Stamped { by_txn: stamps }
     }
 
-    /// Returns when the transactions begin and commit; both at once unless `from` is set, which uses the
-    /// start timestamps. At equal timestamps those commit first that began before, then follow transactions
-    /// that begin and commit at this time, writers first, then those begin that commit later.
-    fn steps(&self, table: &TxnTable, committed: &[bool], from: bool) -> Vec<ExecutionStep> {
-        let mut steps: Vec<(u64, u8, u32, ExecutionStep)> = Vec::new();
+    fn has_start(&self, txn: usize) -> bool {
+        self.by_txn[txn].is_some_and(|stamp| stamp.start.is_some())
+    }
+
+    /// Returns the order in which the transactions begin and commit. Unless `uses_starts` is set, each
+    /// transaction begins at its commit timestamp.
+    fn steps(&self, table: &TxnTable, committed: &[bool], uses_starts: bool) -> Vec<ExecutionStep> {
+        let mut steps = Vec::new();
         for txn in (0..table.len() as u32).filter(|txn| committed[*txn as usize]) {
-            let Some(stamp) = self.0[txn as usize] else { continue };
-            let start = stamp.start.filter(|_| from).unwrap_or(stamp.commit);
+            let Some(stamp) = self.by_txn[txn as usize] else { continue };
+            let start = match stamp.start {
+                Some(start) if uses_starts => start,
+                _ => stamp.commit,
+            };
             let writes = table.mops(txn).iter().any(|mop| mop.is_write());
             let (first, last) = match start.cmp(&stamp.commit) {
-                Ordering::Equal if writes => (1, 1),
-                Ordering::Equal => (2, 2),
-                _ => (3, 0),
+                Ordering::Equal if writes => (Rank::InstantWriter, Rank::InstantWriter),
+                Ordering::Equal => (Rank::InstantReader, Rank::InstantReader),
+                _ => (Rank::Begin, Rank::Commit),
             };
-            let place = table.completed(txn);
-            steps.push((start, first, place, ExecutionStep::Begin(txn)));
-            steps.push((stamp.commit, last, place, ExecutionStep::Commit(txn)));
+            let completed = table.completed(txn);
+            steps.push(TimedStep { time: start, rank: first, completed, step: ExecutionStep::Begin(txn) });
+            steps.push(TimedStep {
+                time: stamp.commit,
+                rank: last,
+                completed,
+                step: ExecutionStep::Commit(txn),
+            });
         }
         // The sort is stable, so that no transaction commits before it begins.
-        steps.sort_by_key(|(time, rank, place, step)| (*time, *rank, *place, step.txn()));
-        steps.into_iter().map(|(.., step)| step).collect()
+        steps.sort_by_key(|timed| (timed.time, timed.rank, timed.completed, timed.step.txn()));
+        steps.into_iter().map(|timed| timed.step).collect()
+    }
+
+    /// Says which transaction `name` stands for, with its timestamps.
+    fn introduce(&self, explainer: &dyn Explainer, name: &str, txn: u32) -> String {
+        let stamp = self.by_txn[txn as usize].map_or_else(String::new, |stamp| stamp.to_string());
+        format!("{name} is {}, {stamp}", explainer::txn(explainer, txn))
     }
 
     /// Explains why the timestamps are not the order in which the transactions took effect.
     fn explain(&self, explainer: &dyn Explainer, steps: &[ExecutionStep], error: SnapshotError) -> String {
         let table = explainer.table();
-        let name = |name: &str, txn: u32| {
-            let stamp = self.0[txn as usize].map_or_else(String::new, |stamp| stamp.to_string());
-            format!("{name} is {}, {stamp}", explainer::txn(explainer, txn))
-        };
-        let one = |txn: u32| name("T1", txn);
-        let before = |until: ExecutionStep| {
-            let until = steps.iter().position(|step| *step == until).unwrap_or(0);
-            steps[..until].iter().rev().copied()
-        };
-        let commits = |step: &ExecutionStep| matches!(step, ExecutionStep::Commit(_));
-        let writes =
-            |txn: u32, key: u32| table.mops(txn).iter().any(|mop| mop.is_write() && mop.key() == key);
         match error {
             SnapshotError::WrongResult { txn, at } => {
                 let key = table.mops(txn)[at].key();
-                let mut commits = before(ExecutionStep::Begin(txn)).filter(commits).map(ExecutionStep::txn);
-                let last = commits.find(|other| writes(*other, key));
-                let last = last.map_or_else(
-                    || format!("no transaction before it wrote {}", table.key(key)),
-                    |other| {
-                        format!("the last one before it that wrote {}: {}", table.key(key), name("T2", other))
-                    },
-                );
+                let last = match last_writer(table, steps_before(steps, ExecutionStep::Begin(txn)), key) {
+                    Some(other) => format!(
+                        "the last one before it that wrote {}: {}",
+                        table.key(key),
+                        self.introduce(explainer, "T2", other)
+                    ),
+                    None => format!("no transaction before it wrote {}", table.key(key)),
+                };
                 format!(
                     "they are not the order of commits: {}; its part {} ({}) does not fit this order; {last}",
-                    one(txn),
+                    self.introduce(explainer, "T1", txn),
                     at + 1,
                     explainer.describe_mop(txn, at)
                 )
             }
             SnapshotError::Conflict { txn, key } => {
-                let mut commits = before(ExecutionStep::Commit(txn)).filter(commits).map(ExecutionStep::txn);
-                let other = commits.find(|other| writes(*other, key)).map(|other| name("T2", other));
+                let other = last_writer(table, steps_before(steps, ExecutionStep::Commit(txn)), key);
+                let other = other.map(|other| self.introduce(explainer, "T2", other)).unwrap_or_default();
                 let key = table.key(key);
-                let other = other.unwrap_or_default();
                 format!(
                     "they are not the order of commits: {}; meanwhile another transaction wrote \
                      {key}: {other}",
-                    one(txn)
+                    self.introduce(explainer, "T1", txn)
                 )
             }
             SnapshotError::OutOfOrder { txn } => {
-                let later = |other: &u32| table.invoked(*other) > table.completed(txn);
-                let others = || before(ExecutionStep::Commit(txn)).map(ExecutionStep::txn).filter(later);
-                let own = others().find(|other| table.process(*other) == table.process(txn));
-                let other = own.or_else(|| others().next()).map(|other| name("T2", other));
-                let other = other.unwrap_or_default();
+                let before =
+                    steps_before(steps, ExecutionStep::Commit(txn)).iter().rev().map(|step| step.txn());
+                let mut invoked_later = before.filter(|other| table.invoked(*other) > table.completed(txn));
+                let of_same_process =
+                    invoked_later.clone().find(|other| table.process(*other) == table.process(txn));
+                let other = of_same_process.or_else(|| invoked_later.next());
+                let other = other.map(|other| self.introduce(explainer, "T2", other)).unwrap_or_default();
                 format!(
                     "they are not the order of commits: {}; it had completed before a transaction that \
                      precedes it in this order was invoked: {other}",
-                    one(txn)
+                    self.introduce(explainer, "T1", txn)
                 )
             }
             SnapshotError::Malformed { txn } => format!(
                 "they are not the order of commits: {}; its start timestamp is after its commit",
-                one(txn)
+                self.introduce(explainer, "T1", txn)
             ),
         }
     }

@@ -74,17 +74,20 @@ impl<'r> ReportBuilder<'r> {
             report = report.measure("anomalies that the expected level allows", allowed.join(", "));
         }
         if report.verdict != Verdict::Unknown || !self.found.is_empty() {
-            let names = |models: Vec<Isolation>| match models.is_empty() {
-                true => "none".to_owned(),
-                false => models.iter().map(|model| model.name()).collect::<Vec<_>>().join(", "),
-            };
             let all = self.found.keys().copied();
             report = report
-                .measure("models ruled out", names(explainer::weakest_forbidding(all.clone())))
-                .measure("strongest models left", names(explainer::strongest_allowed(all)));
+                .measure("models ruled out", names(&explainer::weakest_forbidding(all.clone())))
+                .measure("strongest models left", names(&explainer::strongest_allowed(all)));
         }
         report
     }
+}
+
+fn names(models: &[Isolation]) -> String {
+    if models.is_empty() {
+        return "none".to_owned();
+    }
+    models.iter().map(|model| model.name()).collect::<Vec<_>>().join(", ")
 }
 
 fn counted(what: Finding, count: usize) -> String {

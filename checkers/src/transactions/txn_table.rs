@@ -27,6 +27,7 @@ pub(crate) enum TxnOutcome {
 /// micro-operation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TxnTable {
+    /// Where the micro-operations of each transaction begin in `mops`.
     first: Vec<u32>,
     invoked: Vec<u32>,
     completed: Vec<u32>,
@@ -43,8 +44,9 @@ pub(crate) struct TxnTable {
     key_numbers: FxHashMap<Key, u32>,
     processes: FxHashMap<ProcessId, u32>,
     process_names: Vec<ProcessId>,
+    /// The open transaction of each process, or [`NEVER`].
     open: Vec<u32>,
-    /// The reasons of failures that do not say whether the transaction took effect.
+    /// The failed transactions that may have taken effect all the same, each with an index into `reasons`.
     unclear: Vec<(u32, u32)>,
     reasons: Vec<String>,
 }
@@ -57,6 +59,7 @@ pub(crate) struct MicroOp {
     pub arg: u32,
 }
 
+/// The bit of [`MicroOp::key_and_kind`] that marks a write.
 const WRITE: u32 = 1 << 31;
 
 /// The most different reasons of failures that are kept.
@@ -139,8 +142,11 @@ impl TxnTable {
 
     /// Records the timestamps that the system reported for the open transaction of this process.
     pub fn stamp(&mut self, process: ProcessId, stamp: Stamp) {
-        let open = self.processes.get(&process).map(|process| self.open[*process as usize]);
-        self.stamps.extend(open.filter(|txn| *txn != NEVER).map(|txn| (txn, stamp)));
+        let Some(process) = self.processes.get(&process) else { return };
+        let txn = self.open[*process as usize];
+        if txn != NEVER {
+            self.stamps.push((txn, stamp));
+        }
     }
 
     /// Records the completion of this process's open transaction. Returns the transaction's number, or `None`
@@ -153,7 +159,8 @@ impl TxnTable {
         }
         let at = number as usize;
         self.completed[at] = index as u32;
-        self.times[at].1 = time;
+        let (_, end) = &mut self.times[at];
+        *end = time;
         self.outcomes[at] = match outcome {
             Outcome::Ok(_) => TxnOutcome::Ok,
             Outcome::Fail(_) => TxnOutcome::Fail,
@@ -187,8 +194,8 @@ impl TxnTable {
 
     /// Returns whether a transaction certainly took effect and the result of one of its reads is known.
     pub fn has_result(&self, txn: u32) -> bool {
-        let is_known = |mop: &MicroOp| !mop.is_write() && mop.arg != UNREAD;
-        self.outcome_of(txn) == TxnOutcome::Ok && self.mops(txn).iter().any(is_known)
+        self.outcome_of(txn) == TxnOutcome::Ok
+            && self.mops(txn).iter().any(|mop| !mop.is_write() && mop.arg != UNREAD)
     }
 
     /// Returns the micro-operations of a transaction, to fill in what was read.

@@ -21,10 +21,10 @@ pub(super) fn add_to(
         .rev()
         .filter(|level| Level::from(*level) != expect && expect.implies(*level));
     let mut left = weaker.filter(|level| !found.keys().any(|what| what.forbidden_by(*level)));
-    // Without its anomalies, the dependencies of reads on writes have no cycle, and versions can be in their
-    // order.
+    // Read committed needs no proof: without its anomalies, the dependencies of reads on writes have no
+    // cycle, and the versions can be in the order of these dependencies.
     let strongest = budget.for_explanation(|limit| {
-        left.find(|level| *level == Isolation::ReadCommitted || !limit.is_over() && proves(*level, limit))
+        left.find(|level| *level == Isolation::ReadCommitted || (!limit.is_over() && proves(*level, limit)))
     });
     let Some(level) = strongest else { return report };
     report.summary += &format!("; {level} holds");

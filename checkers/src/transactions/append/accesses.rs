@@ -23,32 +23,14 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
             if txn != last {
                 writers.push(txn);
             }
-            (last, slot) = (txn, slot + 1);
+            last = txn;
+            slot += 1;
             version_at[slot] = writers.len() as u32 - 1;
         }
         unordered.push(writers.len() as u32);
         writers.extend(versions.unseen(key).iter().filter(|txn| **txn != last));
         base.push(writers.len() as u32);
     }
-
-    let written = |txn: u32, key: u32, append: u32| {
-        let begin = unordered[key as usize];
-        let end = base[key as usize + 1];
-        match versions.position[append as usize] {
-            // If the transaction is not among the unordered writers, it continues the last version that was
-            // read.
-            NONE => match writers[begin as usize..end as usize].binary_search(&txn) {
-                Ok(at) => begin + at as u32,
-                Err(_) => begin - 1,
-            },
-            position => version_at[versions.slot(key, position + 1)],
-        }
-    };
-    let read = |txn: u32, key: u32, length: u32| match version_at[versions.slot(key, length)] {
-        version if version == INITIAL || writers[version as usize] != txn => version,
-        own if own == base[key as usize] => INITIAL,
-        own => own - 1,
-    };
 
     let mut all = Vec::with_capacity(table.all_mops().len());
     let mut starts = vec![0];
@@ -57,10 +39,22 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
         for (at, mop) in (0..).zip(mops) {
             let key = mop.key();
             let is_write = mop.is_write();
-            let version = match ListReadResult::of(mop.arg) {
-                _ if is_write && versions.is_final[mop.arg as usize] => written(txn, key, mop.arg),
-                ListReadResult::Length(length) if !is_write => read(txn, key, length),
-                _ => continue,
+            let version = if is_write {
+                if !versions.is_final[mop.arg as usize] {
+                    continue;
+                }
+                match versions.position[mop.arg as usize] {
+                    NONE => unseen_version(&writers, unordered[key as usize]..base[key as usize + 1], txn),
+                    position => version_at[versions.slot(key, position + 1)],
+                }
+            } else {
+                let ListReadResult::Length(length) = ListReadResult::of(mop.arg) else { continue };
+                match version_at[versions.slot(key, length)] {
+                    version if version == INITIAL || writers[version as usize] != txn => version,
+                    // A read of the transaction's own version counts as one of the version before.
+                    version if version == base[key as usize] => INITIAL,
+                    version => version - 1,
+                }
             };
             all.push(Access { txn, at, key, version, is_write });
         }
@@ -70,4 +64,14 @@ pub(super) fn of<'h>(recorded: &'h RecordedLists, versions: &'h ListVersions) ->
     let committed = &versions.committed;
     let certain = Vec::new();
     Accesses { table, committed, are_lists: true, all, starts, writers, base, unordered, certain }
+}
+
+/// Returns the version of an append of `txn` that no read returned. `unordered` are the versions of its list
+/// that have no known order.
+fn unseen_version(writers: &[u32], unordered: std::ops::Range<u32>, txn: u32) -> u32 {
+    match writers[unordered.start as usize..unordered.end as usize].binary_search(&txn) {
+        Ok(at) => unordered.start + at as u32,
+        // The transaction continues the last version that was read.
+        Err(_) => unordered.start - 1,
+    }
 }

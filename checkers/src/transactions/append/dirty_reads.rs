@@ -13,7 +13,9 @@ use rustc_hash::FxHashMap;
 /// reads agree with one another as they are, if none has such an element, or if the result of a read was not
 /// kept.
 pub(super) fn without_failed(recorded: &RecordedLists) -> Option<RecordedLists> {
-    recorded.lists.divergent_reads().first()?;
+    if recorded.lists.divergent_reads().is_empty() {
+        return None;
+    }
 
     let mut only_failed: FxHashMap<(u32, Value), bool> = FxHashMap::default();
     for append in recorded.table.all_mops().iter().filter(|mop| mop.is_write()) {
@@ -33,17 +35,17 @@ pub(super) fn without_failed(recorded: &RecordedLists) -> Option<RecordedLists> 
                 ListReadResult::NotKept => return None,
                 ListReadResult::Unknown => continue,
             };
-            let stays = |value: &Value| only_failed.get(&(key, *value)) != Some(&true);
-            let left: Vec<Value> = list.iter().copied().filter(stays).collect();
+            let left: Vec<Value> =
+                list.iter().copied().filter(|value| only_failed.get(&(key, *value)) != Some(&true)).collect();
             is_changed |= left.len() < list.len();
             read.arg = lists.record_read(key, *txn, &left);
         }
     }
 
-    let values = recorded.values.clone();
-    let txn_of_append = recorded.txn_of_append.clone();
     if !is_changed {
         return None;
     }
+    let values = recorded.values.clone();
+    let txn_of_append = recorded.txn_of_append.clone();
     Some(RecordedLists { table, lists, values, txn_of_append, unsupported: None })
 }

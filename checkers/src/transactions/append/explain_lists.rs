@@ -6,7 +6,7 @@ use super::versions::ListVersions;
 use crate::Anomaly;
 use crate::explanation::phrase::list;
 use crate::transactions::direct_anomalies::{DirectAnomaly, NONE};
-use crate::transactions::explainer::{Explainer, direct_anomaly, names};
+use crate::transactions::explainer::{Explainer, NamedTxn, direct_anomaly, names};
 use crate::transactions::graph::kind;
 use crate::transactions::phenomenon::Phenomenon;
 use crate::transactions::txn_table::{MicroOp, TxnOutcome, TxnTable};
@@ -46,99 +46,96 @@ impl<'h> ListExplainer<'h> {
     /// Returns the reads of a transaction of lists to which it had not appended before.
     fn external(&self, txn: u32) -> impl Iterator<Item = (MicroOp, &'h [Value])> {
         let mops = self.recorded.table.mops(txn);
-        let own = |before: &MicroOp, at: usize| before.is_write() && before.key() == mops[at].key();
-        let fresh = move |at: &usize| !mops[..*at].iter().any(|before| own(before, *at));
-        let reads = (0..mops.len()).filter(|at| !mops[*at].is_write()).filter(fresh);
-        reads.filter_map(|at| Some((mops[at], self.seen(mops[at])?)))
+        mops.iter().enumerate().filter_map(move |(at, mop)| {
+            if mop.is_write()
+                || mops[..at].iter().any(|before| before.is_write() && before.key() == mop.key())
+            {
+                return None;
+            }
+            Some((*mop, self.seen(*mop)?))
+        })
     }
 
     /// Returns the append by which `to` follows the first `length` elements of a list, and whether it was
     /// ever read.
     fn follows(&self, key: u32, length: u32, to: u32) -> Option<(u32, bool)> {
         match self.versions.next(self.recorded, key, length) {
-            Some(next) => {
-                if self.recorded.txn_of_append[next as usize] == to {
-                    Some((next, true))
-                } else {
-                    None
-                }
-            }
+            Some(next) if self.recorded.txn_of_append[next as usize] == to => Some((next, true)),
+            Some(_) => None,
             None if !self.versions.unseen(key).contains(&to) => None,
-            None => {
-                let mops = self.recorded.table.mops(to).iter();
-                let appends = mops.filter(|mop| mop.is_write() && mop.key() == key).map(|mop| mop.arg);
-                let mut unseen = appends.filter(|append| self.versions.position[*append as usize] == NONE);
-                unseen.next().map(|append| (append, false))
-            }
+            None => self.unseen_appends(to).find(|mop| mop.key() == key).map(|mop| (mop.arg, false)),
         }
     }
 
+    /// Returns the appends of a transaction that no read returned.
+    fn unseen_appends(&self, txn: u32) -> impl Iterator<Item = &MicroOp> {
+        let mops = self.recorded.table.mops(txn).iter();
+        mops.filter(|mop| mop.is_write() && self.versions.position[mop.arg as usize] == NONE)
+    }
+
     /// Explains a `ww` dependency: `to` appended to a list right after `from`.
-    fn next_version(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
-        let mops = self.recorded.table.mops(from.0).iter();
+    fn next_version(&self, from: NamedTxn<'_>, to: NamedTxn<'_>) -> Option<(u32, String)> {
+        let mops = self.recorded.table.mops(from.number).iter();
         mops.filter(|mop| mop.is_write()).find_map(|mop| {
             let position = self.versions.position[mop.arg as usize];
             if position == NONE {
                 return None;
             }
-            let (next, seen) = self.follows(mop.key(), position + 1, to.0)?;
+            let (next, seen) = self.follows(mop.key(), position + 1, to.number)?;
             let name = self.recorded.table.key(mop.key());
 let value = self.value(mop.arg);
-            let one = from.1;
-let other = to.1;
+            let one = from.name;
+let other = to.name;
 let next = self.value(next);
-            let why = match seen {
-                true => {
+let why = if seen {
                     let seen = self.longer_read(mop.key(), position + 2);
                     format!("{one} appended {value} to {name} and {other} appended {next} right after it{seen}")
-                }
-                false => format!(
+} else { format!(
                     "{one} appended {value} to {name}, the last element that any read returned, and {other} appended \
                      {next}, which no read returned and so came later"
-                ),
+)
             };
             Some((mop.key(), why))
         })
     }
 
     /// Explains an `rw` dependency: `from` read a list without the next element, which `to` appended.
-    fn missed(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
-        self.external(from.0).find_map(|(mop, seen)| {
+    fn missed(&self, from: NamedTxn<'_>, to: NamedTxn<'_>) -> Option<(u32, String)> {
+        self.external(from.number).find_map(|(mop, seen)| {
             let ListReadResult::Length(length) = ListReadResult::of(mop.arg) else { return None };
-            let (next, was_seen) = self.follows(mop.key(), length, to.0)?;
+            let (next, was_seen) = self.follows(mop.key(), length, to.number)?;
             let name = self.recorded.table.key(mop.key());
             let seen = list(seen);
             let next = self.value(next);
-            let one = from.1;
-            let other = to.1;
-            let why = match was_seen {
-                true => format!(
-                    "{one} read {seen} of {name} without the next element {next}, which {other} appended"
-                ),
-                false => format!(
+            let one = from.name;
+            let other = to.name;
+            let why = if was_seen {
+                format!("{one} read {seen} of {name} without the next element {next}, which {other} appended")
+            } else {
+                format!(
                     "{one} read {seen} of {name} without {next}, which {other} appended and no read returned"
-                ),
+                )
             };
             Some((mop.key(), why))
         })
     }
 
     /// Explains a `wr` dependency: `to` read a list that ends with an element of `from`.
-    fn read_from(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
-        self.reads(to.0).find_map(|(mop, seen)| {
+    fn read_from(&self, from: NamedTxn<'_>, to: NamedTxn<'_>) -> Option<(u32, String)> {
+        self.reads(to.number).find_map(|(mop, seen)| {
             let last = match ListReadResult::of(mop.arg) {
                 ListReadResult::Length(length) => self.versions.last(self.recorded, mop.key(), length)?,
                 ListReadResult::Divergent(divergent) => self.versions.divergent_last[divergent as usize],
                 _ => return None,
             };
-            if last == NONE || self.recorded.txn_of_append[last as usize] != from.0 {
+            if last == NONE || self.recorded.txn_of_append[last as usize] != from.number {
                 return None;
             }
             let name = self.recorded.table.key(mop.key());
             let value = self.value(last);
             Some((
                 mop.key(),
-                format!("{} read {} of {name}, of which {value} is {}'s", to.1, list(seen), from.1),
+                format!("{} read {} of {name}, of which {value} is {}'s", to.name, list(seen), from.name),
             ))
         })
     }
@@ -147,13 +144,12 @@ let next = self.value(next);
     fn longer_read(&self, key: u32, length: u32) -> String {
         let table = &self.recorded.table;
         let reader = self.reader(key, length);
-        let Some(mop) = (reader != NONE).then(|| table.mops(reader)).and_then(|mops| {
-            let long = |mop: &&MicroOp| match ListReadResult::of(mop.arg) {
-                ListReadResult::Length(seen) => !mop.is_write() && mop.key() == key && seen >= length,
-                _ => false,
-            };
-            mops.iter().find(long)
-        }) else {
+        if reader == NONE {
+            return String::new();
+        }
+        let Some(mop) =
+            table.mops(reader).iter().find(|mop| read_length(**mop, key).is_some_and(|seen| seen >= length))
+        else {
             return String::new();
         };
         let process = table.process_name(reader);
@@ -163,18 +159,14 @@ let next = self.value(next);
 
     /// Explains `from` before `to` by appends to one list that were never read: it holds if the append of
     /// `from` came first.
-    fn either(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
-        let unseen = |txn: u32| {
-            let mops = self.recorded.table.mops(txn).iter();
-            mops.filter(|mop| mop.is_write() && self.versions.position[mop.arg as usize] == NONE)
-        };
-        unseen(from.0).find_map(|mop| {
-            let next = unseen(to.0).find(|other| other.key() == mop.key())?;
+    fn either(&self, from: NamedTxn<'_>, to: NamedTxn<'_>) -> Option<(u32, String)> {
+        self.unseen_appends(from.number).find_map(|mop| {
+            let next = self.unseen_appends(to.number).find(|other| other.key() == mop.key())?;
             let name = self.recorded.table.key(mop.key());
             let value = self.value(mop.arg);
             let next = self.value(next.arg);
-            let one = from.1;
-            let other = to.1;
+            let one = from.name;
+            let other = to.name;
             let why = format!(
                 "if {value}, which {one} appended to {name}, came before {next}, which {other} appended"
             );
@@ -191,16 +183,11 @@ let next = self.value(next);
     /// Returns the transaction with the shortest read of at least `length` elements of a list.
     fn reader(&self, key: u32, length: u32) -> u32 {
         let table = &self.recorded.table;
-        let read = |txn: u32| {
-            let mops = table.mops(txn).iter().filter(|mop| !mop.is_write() && mop.key() == key);
-            let lengths = mops.filter_map(|mop| match ListReadResult::of(mop.arg) {
-                ListReadResult::Length(seen) if seen >= length => Some(seen),
-                _ => None,
-            });
-            lengths.min().map(|seen| (seen, txn))
-        };
         let ok = (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) == TxnOutcome::Ok);
-        ok.filter_map(read).min().map_or(NONE, |(_, txn)| txn)
+        let reads = ok.flat_map(|txn| {
+            table.mops(txn).iter().filter_map(move |mop| Some((read_length(*mop, key)?, txn)))
+        });
+        reads.filter(|(seen, _)| *seen >= length).min().map_or(NONE, |(_, txn)| txn)
     }
 
     /// Creates the anomaly for the report, with its explanation, for one that is visible without a cycle.
@@ -250,11 +237,9 @@ let next = self.value(next);
                 )
             }
             Phenomenon::IncompatibleOrder => {
-                let element = |list: &[Value]| list.get(differs).map(Value::to_string).unwrap_or_default();
-                let [seen, longest] = [
-                    element(&self.recorded.lists.divergent_reads()[anomaly.at as usize].list),
-                    element(self.recorded.lists.longest(anomaly.key)),
-                ];
+                let divergent = &self.recorded.lists.divergent_reads()[anomaly.at as usize].list[..];
+                let [seen, longest] = [divergent, self.recorded.lists.longest(anomaly.key)]
+                    .map(|list| list.get(differs).map(Value::to_string).unwrap_or_default());
                 format!(
                     "Element {differs} of {key}, counted from 0, is {seen} for {one} and {longest} for {other}. But a list only grows at its \
                      end, so that the shorter of two reads is the beginning of the longer."
@@ -311,6 +296,14 @@ let next = self.value(next);
     }
 }
 
+/// Returns the length that a read of the list `key` returned, if the result is a prefix of the longest read.
+fn read_length(mop: MicroOp, key: u32) -> Option<u32> {
+    match ListReadResult::of(mop.arg) {
+        ListReadResult::Length(length) if !mop.is_write() && mop.key() == key => Some(length),
+        _ => None,
+    }
+}
+
 impl Explainer for ListExplainer<'_> {
     fn table(&self) -> &TxnTable {
         &self.recorded.table
@@ -319,13 +312,14 @@ impl Explainer for ListExplainer<'_> {
     fn describe_mop(&self, txn: u32, at: usize) -> String {
         let mop = self.recorded.table.mops(txn)[at];
         let key = self.recorded.table.key(mop.key());
-        match mop.is_write() {
-            true => format!("append {key} {}", self.value(mop.arg)),
-            false => format!("read {key} {}", self.seen(mop).map_or_else(|| "?".to_owned(), list)),
+        if mop.is_write() {
+            format!("append {key} {}", self.value(mop.arg))
+        } else {
+            format!("read {key} {}", self.seen(mop).map_or_else(|| "?".to_owned(), list))
         }
     }
 
-    fn because(&self, from: (u32, &str), to: (u32, &str), kind: u32) -> Option<(u32, String)> {
+    fn because(&self, from: NamedTxn<'_>, to: NamedTxn<'_>, kind: u32) -> Option<(u32, String)> {
         match kind {
             kind::WW => self.next_version(from, to).or_else(|| self.either(from, to)),
             kind::WR => self.read_from(from, to),

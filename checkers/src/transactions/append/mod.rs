@@ -58,7 +58,7 @@ use history::{EventNumber, History};
 use lists::ListReadResult;
 use recorded::RecordedLists;
 use scan::Scan;
-use versions::ListVersions;
+use versions::{AmbiguousList, ListVersions};
 
 /// The bytes that the check takes for a transaction or a micro-operation.
 const BYTES: usize = 70;
@@ -76,15 +76,19 @@ const BYTES: usize = 70;
 /// use history::{Call, Event, History, Key, Mop, MopResult, NodeId, Outcome, ProcessId, Reply, Time, Value};
 ///
 /// // Two concurrent transactions: each reads the list that the other appends to, and both find it empty.
-/// let (x, y) = (Key(0), Key(1));
-/// let skew = |read, append| Call::Txn { mops: vec![Mop::Read { key: read }, Mop::Append { key: append, value: Value(1) }] };
+/// let x = Key(0);
+/// let y = Key(1);
+/// fn skew(read: Key, append: Key) -> Call {
+///     Call::Txn { mops: vec![Mop::Read { key: read }, Mop::Append { key: append, value: Value(1) }] }
+/// }
 /// let empty = Outcome::Ok(Reply::Txn(vec![MopResult::List(vec![]), MopResult::Done]));
 /// let mut history = History::new();
 /// for (process, call) in [(0, skew(x, y)), (1, skew(y, x))] {
 ///     history.push(Time(0), Event::Invoke { process: ProcessId(process), node: NodeId(1), call }).unwrap();
 /// }
 /// for process in [0, 1] {
-///     history.push(Time(1), Event::Complete { process: ProcessId(process), outcome: empty.clone() }).unwrap();
+///     let outcome = empty.clone();
+///     history.push(Time(1), Event::Complete { process: ProcessId(process), outcome }).unwrap();
 /// }
 ///
 /// let report = ListAppend::new(Isolation::Serializable).check(&history, &Budget::default());
@@ -120,6 +124,7 @@ impl TxnChecker for ListAppend {
             let why = format!("{txns} transactions need {needed} MiB, but --memory-budget allows {have} MiB");
             return Report::unknown(self.name(), why);
         }
+
         let mut direct = DirectAnomalies::default();
         let versions = ListVersions::of(recorded, &mut direct);
         let mut scan = Scan::new(recorded, &versions);
@@ -131,6 +136,7 @@ impl TxnChecker for ListAppend {
         let edges = std::mem::take(&mut scan.edges);
         drop(scan);
         let analysis = CycleAnalysis::of(vertices as usize, &edges);
+
         let mut report_builder =
             ReportBuilder::new(self.name(), level, &recorded.table, [&direct.counts, &analysis.counts]);
         let explainer = ListExplainer { recorded, versions: &versions };
@@ -142,6 +148,7 @@ impl TxnChecker for ListAppend {
         let stamps = TimestampCheck::check_order(&explainer, &versions.committed, execution, respects, lists);
         let analysed =
             Analysed { explainer: &explainer, analysis: &analysis, vertices, edges: &edges, has_internal };
+
         let mut report = if report_builder.is_violated() {
             let direct = direct.kept.iter().filter(|anomaly| anomaly.what.forbidden_by(expect));
             let cycles = analysis.cycles.iter().filter(|(what, _)| what.forbidden_by(expect));
@@ -169,12 +176,12 @@ impl TxnChecker for ListAppend {
                 }
             }
         };
+
         if report_builder.is_violated() && versions.ambiguous.is_empty() {
-            let proves = |level: Isolation, budget: &Budget| {
-                level.implies(Isolation::SnapshotIsolation)
-                    && analysed.confirm(level.into(), false, budget).is_ok()
-            };
-            report = weaker_level::add_to(report, level, &report_builder.found, budget, proves);
+            report = weaker_level::add_to(report, level, &report_builder.found, budget, |weaker, budget| {
+                weaker.implies(Isolation::SnapshotIsolation)
+                    && analysed.confirm(weaker.into(), false, budget).is_ok()
+            });
         }
         stamps.measure(report).measure("committed appends never read", versions.unseen_appends)
     }
@@ -245,8 +252,10 @@ impl Analysed<'_> {
                 Err(Failure::Undecided(checker_bug_message()))
             }
             PolygraphResult::Snapshots(mut steps) => {
-                let is_txn = |v: u32| (v as usize) < recorded.table.len() && versions.committed[v as usize];
-                steps.retain(|step| is_txn(step.txn()));
+                steps.retain(|step| {
+                    let vertex = step.txn() as usize;
+                    vertex < recorded.table.len() && versions.committed[vertex]
+                });
                 let explains = replay::explains_snapshots(recorded, &steps, respects);
                 if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) }
             }
@@ -265,15 +274,16 @@ impl Analysed<'_> {
 /// Returns why the verdict must be unknown, although no forbidden anomaly was found.
 fn unknown_reason(recorded: &RecordedLists, versions: &ListVersions) -> Option<String> {
     let table = &recorded.table;
-    if let Some((key, one, other)) = versions.ambiguous.first() {
-        let event = |append: &u32| EventNumber::from(table.invoked(recorded.txn_of_append[*append as usize]));
+    if let Some(AmbiguousList { key, one, other }) = versions.ambiguous.first() {
+        let [first, second] = [one, other]
+            .map(|append| EventNumber::from(table.invoked(recorded.txn_of_append[*append as usize])));
         return Some(format!(
             "duplicate appends: {} was appended to {} at event {} and again at event {}; every value must be appended once \
              at most to each list",
             recorded.values[*one as usize],
             table.key(*key),
-            event(one),
-            event(other)
+            first,
+            second
         ));
     }
     if !(0..table.len() as u32).any(|txn| table.has_result(txn)) {
@@ -292,15 +302,21 @@ fn unknown_reason(recorded: &RecordedLists, versions: &ListVersions) -> Option<S
 
 /// Returns the appends that were never read, by list. Their order is unknown.
 fn unseen(recorded: &RecordedLists, versions: &ListVersions) -> Vec<VersionGroup> {
-    let several = (0..recorded.table.keys() as u32).filter(|key| versions.unseen(*key).len() > 1);
-    let group = |key: u32| {
-        // Under snapshot isolation the writers of a list do not overlap, and a snapshot is taken soon after
-        // the invocation.
-        let version =
-            |txn: &u32| Version { writer: *txn, guessed_time: u64::from(*txn), readers: Vec::new() };
-        VersionGroup { versions: versions.unseen(key).iter().map(version).collect(), certain: Vec::new() }
-    };
-    several.map(group).collect()
+    let mut groups = Vec::new();
+    for key in 0..recorded.table.keys() as u32 {
+        let writers = versions.unseen(key);
+        if writers.len() > 1 {
+            // Under snapshot isolation the writers of a list do not overlap, and a snapshot is taken soon
+            // after the invocation.
+            let versions = writers.iter().map(|&writer| Version {
+                writer,
+                guessed_time: u64::from(writer),
+                readers: Vec::new(),
+            });
+            groups.push(VersionGroup { versions: versions.collect(), certain: Vec::new() });
+        }
+    }
+    groups
 }
 
 impl Checker for ListAppend {

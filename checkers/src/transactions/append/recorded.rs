@@ -51,8 +51,8 @@ impl TxnRecorder for RecordedLists {
         let mops = self.table.mops_mut(txn);
         match reply {
             Reply::Txn(results) if results.len() == mops.len() => {
-                for (mop, got) in mops.iter_mut().zip(results) {
-                    match got {
+                for (mop, result) in mops.iter_mut().zip(results) {
+                    match result {
                         MopResult::List(list) if !mop.is_write() => {
                             mop.arg = self.lists.record_read(mop.key(), txn, list);
                         }

@@ -20,9 +20,11 @@ pub(crate) fn explains(recorded: &RecordedLists, order: &[u32], respects: Order)
     let mut latest_call = 0;
     let mut last_call = vec![0; table.processes()];
     for txn in order {
-        if std::mem::replace(&mut done[*txn as usize], true) || table.outcome_of(*txn) == TxnOutcome::Fail {
+        if done[*txn as usize] || table.outcome_of(*txn) == TxnOutcome::Fail {
             return false;
         }
+        done[*txn as usize] = true;
+
         let invoked = table.invoked(*txn);
         let completed = table.completed(*txn);
         let end = if table.outcome_of(*txn) == TxnOutcome::Ok { completed } else { NEVER };
@@ -34,6 +36,7 @@ pub(crate) fn explains(recorded: &RecordedLists, order: &[u32], respects: Order)
         }
         latest_call = latest_call.max(invoked);
         *last_call = (*last_call).max(invoked);
+
         for mop in table.mops(*txn) {
             let length = &mut lengths[mop.key() as usize];
             let longest = recorded.lists.longest(mop.key());
@@ -88,32 +91,38 @@ impl<'h> ListLengths<'h> {
 
 impl ObjectState for ListLengths<'_> {
     fn mismatch(&self, txn: u32) -> Option<usize> {
-        let mut own: Vec<MicroOp> = Vec::new();
-        self.recorded.table.mops(txn).iter().position(|mop| {
+        let is_ok = self.recorded.table.outcome_of(txn) == TxnOutcome::Ok;
+        let mut appends: Vec<MicroOp> = Vec::new();
+        for (at, mop) in self.recorded.table.mops(txn).iter().enumerate() {
             if mop.is_write() {
-                own.push(*mop);
-                return false;
+                appends.push(*mop);
+                continue;
             }
-            let before = self.lengths[mop.key() as usize];
-            let mut length = before;
+            // A read returns the snapshot, followed by the earlier appends of its own transaction.
+            let mut length = self.lengths[mop.key() as usize];
             let mut fits = true;
-            for append in own.iter().filter(|append| append.key() == mop.key()) {
+            for append in appends.iter().filter(|append| append.key() == mop.key()) {
                 fits &= self.fits_at(*append, length);
                 length += 1;
             }
             let seen = fits && ListReadResult::of(mop.arg) == ListReadResult::Length(length as u32);
-            self.recorded.table.outcome_of(txn) == TxnOutcome::Ok && mop.arg != UNREAD && !seen
-        })
+            if is_ok && mop.arg != UNREAD && !seen {
+                return Some(at);
+            }
+        }
+        None
     }
 
     fn apply(&mut self, txn: u32) -> Option<usize> {
-        self.recorded.table.mops(txn).iter().position(|mop| {
-            if !mop.is_write() {
-                return false;
+        for (at, mop) in self.recorded.table.mops(txn).iter().enumerate() {
+            if mop.is_write() {
+                let place = self.lengths[mop.key() as usize];
+                self.lengths[mop.key() as usize] += 1;
+                if !self.fits_at(*mop, place) {
+                    return Some(at);
+                }
             }
-            let place = self.lengths[mop.key() as usize];
-            self.lengths[mop.key() as usize] += 1;
-            !self.fits_at(*mop, place)
-        })
+        }
+        None
     }
 }

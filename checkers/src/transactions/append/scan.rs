@@ -108,6 +108,8 @@ impl<'h> Scan<'h> {
         }
     }
 
+    /// Handles the append at the index `at` of all micro-operations. Those of its transaction begin at
+    /// `first`.
     fn write(&mut self, txn: u32, first: u32, at: u32, direct: &mut DirectAnomalies) {
         let mop = self.recorded.table.all_mops()[at as usize];
         let key = mop.key();
@@ -143,6 +145,7 @@ impl<'h> Scan<'h> {
         last.is_none_or(|last| self.recorded.txn_of_append[last as usize] != txn)
     }
 
+    /// Handles a read. The arguments are those of [`Scan::write`].
     fn read(&mut self, txn: u32, first: u32, at: u32, direct: &mut DirectAnomalies) {
         let mop = self.recorded.table.all_mops()[at as usize];
         let key = mop.key();
@@ -184,9 +187,10 @@ impl<'h> Scan<'h> {
         let key = recorded.table.all_mops()[at as usize].key();
         let last = match seen {
             ListReadResult::Length(length) => versions.last(recorded, key, length),
-            ListReadResult::Divergent(divergent) => {
-                Some(versions.divergent_last[divergent as usize]).filter(|append| *append != NONE)
-            }
+            ListReadResult::Divergent(divergent) => match versions.divergent_last[divergent as usize] {
+                NONE => None,
+                append => Some(append),
+            },
             ListReadResult::NotKept | ListReadResult::Unknown => None,
         };
         if let Some(last) = last {
@@ -202,6 +206,7 @@ impl<'h> Scan<'h> {
                 }
             }
         }
+
         let ListReadResult::Length(length) = seen else { return };
         if appended {
             return;

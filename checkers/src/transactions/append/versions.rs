@@ -5,7 +5,16 @@ use crate::transactions::direct_anomalies::{DirectAnomalies, DirectAnomaly, NONE
 use crate::transactions::phenomenon::Phenomenon;
 use crate::transactions::txn_table::TxnOutcome;
 use history::Value;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
+
+/// A list to which one value was appended twice.
+#[derive(Debug)]
+pub(crate) struct AmbiguousList {
+    pub key: u32,
+    /// The numbers of the two appends.
+    pub one: u32,
+    pub other: u32,
+}
 
 /// The versions of every list, taken from its longest read: which append made each element, and which appends
 /// were never read.
@@ -24,12 +33,12 @@ pub(crate) struct ListVersions {
     pub divergent_last: Vec<u32>,
     /// For each transaction, whether it certainly took effect: it is ok, or one of its appends was read.
     pub committed: Vec<bool>,
-    /// The lists that cannot be checked, because one value was appended twice: the number of each list, and
-    /// of the two appends.
-    pub ambiguous: Vec<(u32, u32, u32)>,
+    /// The lists that cannot be checked, because one value was appended twice.
+    pub ambiguous: Vec<AmbiguousList>,
     is_ambiguous: Vec<bool>,
-    /// By key, the transactions with appends that were never read, each once, ascending.
+    /// Where the transactions of each key begin in `unseen`, and one more.
     unseen_base: Vec<u32>,
+    /// By key, the transactions with appends that were never read, each once, ascending.
     unseen: Vec<u32>,
     /// The number of committed appends that no read returned.
     pub unseen_appends: usize,
@@ -59,6 +68,7 @@ impl ListVersions {
             unseen: Vec::new(),
             unseen_appends: 0,
         };
+
         let mut divergent: Vec<u32> = (0..recorded.lists.divergent_reads().len() as u32).collect();
         divergent.sort_by_key(|divergent| recorded.lists.divergent_reads()[*divergent as usize].key);
         let mut lookup = Lookup::default();
@@ -69,7 +79,7 @@ impl ListVersions {
                 .iter()
                 .take_while(|divergent| recorded.lists.divergent_reads()[**divergent as usize].key == key)
                 .count();
-            let (own, rest) = divergent.split_at(here);
+            let (of_key, rest) = divergent.split_at(here);
             divergent = rest;
             for pair in appends.windows(2) {
                 let same =
@@ -78,17 +88,17 @@ impl ListVersions {
             }
             match lookup.fill(recorded, appends) {
                 Ok(()) => {
-                    versions.key(recorded, key, &lookup, direct);
-                    if own.is_empty() {
+                    versions.assign_elements(recorded, key, &lookup, direct);
+                    if of_key.is_empty() {
                         versions.find_gaps(recorded, key, appends, direct);
                     }
-                    for divergent in own.iter() {
+                    for divergent in of_key {
                         versions.check_divergent(recorded, *divergent, &lookup, direct);
                     }
                 }
                 Err((one, other)) => {
                     versions.is_ambiguous[key as usize] = true;
-                    versions.ambiguous.push((key, one, other));
+                    versions.ambiguous.push(AmbiguousList { key, one, other });
                 }
             }
         }
@@ -97,41 +107,57 @@ impl ListVersions {
     }
 
     /// Assigns the elements of the longest read of one key to their appends.
-    fn key(&mut self, recorded: &RecordedLists, key: u32, lookup: &Lookup, direct: &mut DirectAnomalies) {
+    fn assign_elements(
+        &mut self,
+        recorded: &RecordedLists,
+        key: u32,
+        lookup: &Lookup,
+        direct: &mut DirectAnomalies,
+    ) {
         let base = self.base[key as usize];
-        let mut report = |what, txns, at| direct.add(DirectAnomaly { what, key, txns, at });
         let mut dirty = None;
         let mut before = NONE;
         for (at, value) in recorded.lists.longest(key).iter().enumerate() {
             let at = at as u32;
             let Some(append) = lookup.get(*value) else {
-                report(Phenomenon::GarbageRead, [NONE, NONE], at);
+                direct.add(DirectAnomaly { what: Phenomenon::GarbageRead, key, txns: [NONE, NONE], at });
                 continue;
             };
             let position = &mut self.position[append as usize];
             let txn = recorded.txn_of_append[append as usize];
             if *position != NONE {
-                report(Phenomenon::DuplicateElements, [NONE, txn], at);
+                direct.add(DirectAnomaly { what: Phenomenon::DuplicateElements, key, txns: [NONE, txn], at });
                 continue;
             }
+
             *position = at;
             self.writer[(base + at) as usize] = append;
             if recorded.table.outcome_of(txn) != TxnOutcome::Fail {
                 // Appends are numbered in the order of their invocations.
                 if before != NONE && before > append && recorded.txn_of_append[before as usize] == txn {
-                    report(Phenomenon::CyclicVersions, [NONE, txn], at);
+                    direct.add(DirectAnomaly {
+                        what: Phenomenon::CyclicVersions,
+                        key,
+                        txns: [NONE, txn],
+                        at,
+                    });
                 }
                 before = append;
             }
             match recorded.table.outcome_of(txn) {
                 TxnOutcome::Fail => {
-                    report(Phenomenon::AbortedRead, [NONE, txn], at);
+                    direct.add(DirectAnomaly { what: Phenomenon::AbortedRead, key, txns: [NONE, txn], at });
                     dirty = Some(txn);
                 }
                 TxnOutcome::Unknown => self.committed[txn as usize] = true,
                 TxnOutcome::Ok => {
                     if let Some(failed) = dirty.take() {
-                        report(Phenomenon::DirtyUpdate, [txn, failed], at);
+                        direct.add(DirectAnomaly {
+                            what: Phenomenon::DirtyUpdate,
+                            key,
+                            txns: [txn, failed],
+                            at,
+                        });
                     }
                 }
             }
@@ -162,19 +188,26 @@ impl ListVersions {
         direct: &mut DirectAnomalies,
     ) {
         let divergent = &recorded.lists.divergent_reads()[number as usize];
-        let mut report = |what, other, at| {
-            direct.add(DirectAnomaly { what, key: divergent.key, txns: [divergent.txn, other], at });
-        };
-        report(Phenomenon::IncompatibleOrder, NONE, number);
+        let key = divergent.key;
+        let reader = divergent.txn;
+        direct.add(DirectAnomaly {
+            what: Phenomenon::IncompatibleOrder,
+            key,
+            txns: [reader, NONE],
+            at: number,
+        });
+
         let mut seen = Vec::with_capacity(divergent.list.len());
         for (at, value) in (divergent.start..).zip(&divergent.list) {
             let Some(append) = lookup.get(*value) else {
-                report(Phenomenon::GarbageRead, NONE, at);
+                direct.add(DirectAnomaly { what: Phenomenon::GarbageRead, key, txns: [reader, NONE], at });
                 continue;
             };
             let txn = recorded.txn_of_append[append as usize];
             match recorded.table.outcome_of(txn) {
-                TxnOutcome::Fail => report(Phenomenon::AbortedRead, txn, at),
+                TxnOutcome::Fail => {
+                    direct.add(DirectAnomaly { what: Phenomenon::AbortedRead, key, txns: [reader, txn], at })
+                }
                 TxnOutcome::Unknown => self.committed[txn as usize] = true,
                 TxnOutcome::Ok => {}
             }
@@ -183,18 +216,24 @@ impl ListVersions {
                 self.divergent_last[number as usize] = append;
             }
         }
+
         seen.sort_unstable();
-        for pair in seen.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
-            report(Phenomenon::DuplicateElements, recorded.txn_of_append[pair[1].0 as usize], pair[1].1);
+        for pair in seen.windows(2) {
+            let (previous, _) = pair[0];
+            let (append, at) = pair[1];
+            if append == previous {
+                let txns = [reader, recorded.txn_of_append[append as usize]];
+                direct.add(DirectAnomaly { what: Phenomenon::DuplicateElements, key, txns, at });
+            }
         }
     }
 
-    /// Finds the committed transactions with appends that were never read. Those come after all that were.
+    /// Finds the committed transactions with appends that were never read. Such appends come after all
+    /// others.
     fn find_unseen(&mut self, recorded: &RecordedLists, starts: &[u32], by_key: &[u32]) {
         self.unseen_base.push(0);
-        let divergent_keys: Vec<u32> =
+        let divergent_keys: FxHashSet<u32> =
             recorded.lists.divergent_reads().iter().map(|divergent| divergent.key).collect();
-        let divergent_keys: rustc_hash::FxHashSet<u32> = divergent_keys.into_iter().collect();
         for key in 0..recorded.table.keys() {
             // If a list was read in two orders, it is not known which appends were never read.
             if !self.is_ambiguous[key] && !divergent_keys.contains(&(key as u32)) {
@@ -261,18 +300,18 @@ impl ListVersions {
     }
 }
 
-/// Returns the appends of each key, in the order of their invocations.
+/// Returns where the appends of each key begin, and all appends by key, in the order of their invocations.
 fn grouped(recorded: &RecordedLists) -> (Vec<u32>, Vec<u32>) {
     let mut starts = vec![0u32; recorded.table.keys() + 2];
-    let appends = || recorded.table.all_mops().iter().filter(|mop| mop.is_write());
-    for mop in appends() {
+    let appends = recorded.table.all_mops().iter().filter(|mop| mop.is_write());
+    for mop in appends.clone() {
         starts[mop.key() as usize + 2] += 1;
     }
     for i in 2..starts.len() {
         starts[i] += starts[i - 1];
     }
     let mut by_key = vec![0; recorded.values.len()];
-    for mop in appends() {
+    for mop in appends {
         let place = &mut starts[mop.key() as usize + 1];
         by_key[*place as usize] = mop.arg;
         *place += 1;
@@ -297,9 +336,9 @@ impl Lookup {
     /// # Errors
     /// If one value was, or may have been, appended twice.
     fn fill(&mut self, recorded: &RecordedLists, appends: &[u32]) -> Result<(), (u32, u32)> {
-        let values = || appends.iter().map(|append| recorded.values[*append as usize].0);
-        let least = values().min().unwrap_or(0);
-        let most = values().max().unwrap_or(0);
+        let values = appends.iter().map(|append| recorded.values[*append as usize].0);
+        let least = values.clone().min().unwrap_or(0);
+        let most = values.max().unwrap_or(0);
         let range = most.abs_diff(least);
         self.dense.clear();
         self.sparse.clear();
@@ -310,9 +349,10 @@ impl Lookup {
         }
         for append in appends {
             let value = recorded.values[*append as usize];
-            let slot = match is_dense {
-                true => &mut self.dense[value.0.abs_diff(least) as usize],
-                false => self.sparse.entry(value).or_insert(NONE),
+            let slot = if is_dense {
+                &mut self.dense[value.0.abs_diff(least) as usize]
+            } else {
+                self.sparse.entry(value).or_insert(NONE)
             };
             if *slot == NONE || recorded.outcome_of_append(*slot) == TxnOutcome::Fail {
                 *slot = *append;
@@ -324,11 +364,13 @@ impl Lookup {
     }
 
     fn get(&self, value: Value) -> Option<u32> {
-        let append = match self.dense.is_empty() {
-            true => self.sparse.get(&value).copied(),
-            false if value.0 < self.least => None,
-            false => self.dense.get(value.0.abs_diff(self.least) as usize).copied(),
+        let append = if self.dense.is_empty() {
+            *self.sparse.get(&value)?
+        } else if value.0 < self.least {
+            NONE
+        } else {
+            *self.dense.get(value.0.abs_diff(self.least) as usize)?
         };
-        append.filter(|append| *append != NONE)
+        if append == NONE { None } else { Some(append) }
     }
 }

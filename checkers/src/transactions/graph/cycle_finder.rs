@@ -1,7 +1,7 @@
 //! Finds short cycles of dependent transactions, as evidence for each class of cycles in a history.
 
 use super::cycles::{CycleFinding, mask};
-use super::{Components, CyclicPart, kind};
+use super::{Components, CyclicPart, Edge, kind};
 use crate::transactions::phenomenon::{Class, Order};
 use std::collections::VecDeque;
 
@@ -12,24 +12,46 @@ const STEPS: usize = 1_000_000;
 /// last edge leads to the first transaction.
 pub(crate) type Cycle = Vec<(u32, u32)>;
 
+/// How a search reached a node. Node `2v + 1` is the vertex `v` reached by an `rw` edge that no other may
+/// follow, and node `2v` is `v` reached in any other way.
+#[derive(Clone, Copy, Default)]
+struct Visit {
+    /// The number of the search. The visits of earlier searches count as none, so they need not be cleared.
+    search: u32,
+    /// The number of transactions on the path to the node.
+    distance: u32,
+    /// The node before this one on the path.
+    previous: u32,
+    /// The [`kind`] of the edge from `previous`.
+    edge_kind: u32,
+}
+
+/// The strongly connected components that the edges of one class of cycles form.
+struct CachedComponents {
+    class: Class,
+    order: Order,
+    components: Components,
+}
+
 /// Finds short cycles of transactions in a dependency graph.
 pub(crate) struct CycleFinder<'t> {
     cyclic: &'t CyclicPart,
-    /// The vertices of each component, ascending: where they begin, and all of them.
+    /// Where the vertices of each component begin in `members`, and one more.
     starts: Vec<u32>,
+    /// The vertices of each component, ascending.
     members: Vec<u32>,
-    /// By vertex and layer: the search that reached it, the distance, and the previous vertex with the kind
-    /// of edge.
-    reached: Vec<(u32, u32, u32, u32)>,
+    /// The last visit of each node.
+    reached: Vec<Visit>,
+    /// The number of the current search, from 1.
     search: u32,
-    cache: Option<((Class, Order), Components)>,
+    cache: Option<CachedComponents>,
 }
 
 impl<'t> CycleFinder<'t> {
     /// Prepares the search in the part of a dependency graph that lies on cycles.
     pub fn new(cyclic: &'t CyclicPart) -> CycleFinder<'t> {
         let mut starts = vec![0; cyclic.components + 2];
-        for component in cyclic.component.iter() {
+        for component in &cyclic.component {
             starts[*component as usize + 2] += 1;
         }
         for component in 2..starts.len() {
@@ -42,32 +64,32 @@ impl<'t> CycleFinder<'t> {
             *place += 1;
         }
         starts.pop();
-        let reached = vec![(0, 0, 0, 0); 2 * cyclic.graph.len()];
+        let reached = vec![Visit::default(); 2 * cyclic.graph.len()];
         CycleFinder { cyclic, starts, members, reached, search: 0, cache: None }
     }
 
     /// Returns the shortest cycle of this finding's class, or a short one if its component is large. Returns
     /// `None` if there is none.
     pub fn find(&mut self, finding: &CycleFinding) -> Option<Cycle> {
-        let doubled = finding.class == Class::GNonadjacent;
         let mut best: Option<Cycle> = None;
         let mut steps = STEPS;
+        // No limit applies until a first cycle is found.
+        let mut unlimited = usize::MAX;
         if let Some((from, to)) = finding.hint {
-            best = self.cycle(finding, (from, to, kind::RW), u32::MAX, &mut usize::MAX.clone());
+            best = self.cycle(finding, Edge::new(from, to, kind::RW), u32::MAX, &mut unlimited);
         }
         let wanted = match finding.class {
             Class::G0 => kind::WW,
             Class::G1c => kind::WR,
             _ => kind::RW,
         };
-        for (from, to) in self.candidates(finding, wanted, doubled) {
+        for edge in self.candidates(finding, wanted) {
             let shortest = best.as_ref().map_or(u32::MAX, |best| best.len() as u32);
             if shortest == 2 || steps == 0 {
                 break;
             }
-            let mut unlimited = usize::MAX;
             let left = if best.is_some() { &mut steps } else { &mut unlimited };
-            let cycle = self.cycle(finding, (from, to, wanted), shortest, left);
+            let cycle = self.cycle(finding, edge, shortest, left);
             best = cycle.or(best);
         }
         best.map(|cycle| self.without_auxiliary(cycle))
@@ -79,25 +101,25 @@ impl<'t> CycleFinder<'t> {
     pub fn several(&mut self, finding: &CycleFinding, limit: usize) -> Vec<Cycle> {
         let mut cycles = Vec::new();
         let mut taken = vec![false; self.cyclic.graph.len()];
-        let candidates: Vec<(u32, u32, u32)> = [kind::RW, kind::WW, kind::WR]
-            .into_iter()
-            .flat_map(|kind| {
-                let of_kind = self.candidates(finding, kind, finding.class == Class::GNonadjacent);
-                of_kind.into_iter().map(move |(from, to)| (from, to, kind))
-            })
-            .collect();
+        let mut candidates = Vec::new();
+        for kind in [kind::RW, kind::WW, kind::WR] {
+            candidates.extend(self.candidates(finding, kind));
+        }
+
         let mut steps = STEPS;
-        for (from, to, first) in candidates {
+        // No limit applies until a first cycle is found.
+        let mut unlimited = usize::MAX;
+        for edge in candidates {
+            let (from, to, _) = edge.ends();
             if cycles.len() == limit || (steps == 0 && !cycles.is_empty()) {
                 break;
             }
             if taken[from as usize] || taken[to as usize] {
                 continue;
             }
-            let mut unlimited = usize::MAX;
             let left = if cycles.is_empty() { &mut unlimited } else { &mut steps };
-            if let Some(cycle) = self.cycle(finding, (from, to, first), u32::MAX, left) {
-                for (vertex, _) in cycle.iter() {
+            if let Some(cycle) = self.cycle(finding, edge, u32::MAX, left) {
+                for (vertex, _) in &cycle {
                     taken[*vertex as usize] = true;
                 }
                 cycles.push(self.without_auxiliary(cycle));
@@ -107,58 +129,57 @@ impl<'t> CycleFinder<'t> {
     }
 
     /// Returns the edges of a kind on which a cycle of the class may lie.
-    fn candidates(&mut self, finding: &CycleFinding, wanted: u32, doubled: bool) -> Vec<(u32, u32)> {
+    fn candidates(&mut self, finding: &CycleFinding, wanted: u32) -> Vec<Edge> {
+        let CycleFinding { class, order, .. } = *finding;
         let graph = &self.cyclic.graph;
-        let wanted_for = (finding.class, finding.order);
-        if self.cache.as_ref().is_none_or(|(known, _)| *known != wanted_for) {
-            let components = match finding.class {
-                Class::GSingle | Class::GNonadjacent => {
-                    graph.doubled_components(mask(Class::GNonadjacent, finding.order))
-                }
-                class => graph.components(mask(class, finding.order)),
+        let doubled = matches!(class, Class::GSingle | Class::GNonadjacent);
+        if self.cache.as_ref().is_none_or(|cached| cached.class != class || cached.order != order) {
+            let components = if doubled {
+                graph.doubled_components(mask(Class::GNonadjacent, order))
+            } else {
+                graph.components(mask(class, order))
             };
-            self.cache = Some((wanted_for, components));
+            self.cache = Some(CachedComponents { class, order, components });
         }
-        let Some((_, components)) = &self.cache else { return Vec::new() };
-        let doubled = doubled || finding.class == Class::GSingle;
-        let together = |from: u32, to: u32| match doubled {
-            true if wanted == kind::RW => {
-                components.of[2 * from as usize] == components.of[2 * to as usize + 1]
-            }
-            true => {
-                (0..2).any(|layer| components.of[2 * from as usize + layer] == components.of[2 * to as usize])
-            }
-            false => components.of[from as usize] == components.of[to as usize],
-        };
+        let Some(CachedComponents { components, .. }) = &self.cache else { return Vec::new() };
+
         let component = finding.component as usize;
-        let inside = self.members[self.starts[component] as usize..self.starts[component + 1] as usize]
-            .iter()
-            .copied();
-        let out =
-            |from: u32| graph.out(from).filter(move |edge| edge.1 == wanted).map(move |edge| (from, edge.0));
-        inside.flat_map(out).filter(|(from, to)| together(*from, *to)).collect()
+        let mut candidates = Vec::new();
+        for &from in &self.members[self.starts[component] as usize..self.starts[component + 1] as usize] {
+            for (to, _) in graph.out(from).filter(|(_, kind)| *kind == wanted) {
+                let edge = Edge::new(from, to, wanted);
+                if is_inside_component(components, edge, doubled) {
+                    candidates.push(edge);
+                }
+            }
+        }
+        candidates
     }
 
     /// Returns the shortest cycle through an edge, if it has fewer than `shortest` transactions.
     fn cycle(
         &mut self,
         finding: &CycleFinding,
-        (from, to, first): (u32, u32, u32),
+        edge: Edge,
         shortest: u32,
         steps: &mut usize,
     ) -> Option<Cycle> {
+        let (from, to, first) = edge.ends();
         let doubled = finding.class == Class::GNonadjacent;
         let mask = match finding.class {
             Class::GSingle => mask(Class::G1c, finding.order),
             class => mask(class, finding.order),
         };
         let graph = &self.cyclic.graph;
+
+        // A breadth-first search from the target of the edge back to its source.
         self.search += 1;
         let start = 2 * to + u32::from(doubled && first == kind::RW);
         let mut queue = VecDeque::from([start]);
-        self.reached[start as usize] = (self.search, 1, start, first);
+        self.reached[start as usize] =
+            Visit { search: self.search, distance: 1, previous: start, edge_kind: first };
         while let Some(at) = queue.pop_front() {
-            let (_, far, _, _) = self.reached[at as usize];
+            let distance = self.reached[at as usize].distance;
             if at / 2 == from && (at & 1 == 0 || first != kind::RW) {
                 return Some(self.back(at, start, from, first));
             }
@@ -173,14 +194,16 @@ impl<'t> CycleFinder<'t> {
                     _ => 0,
                 };
                 let next = 2 * next + layer;
-                let cost = u32::from(kind != kind::CONTINUATION);
-                let (search, known, _, _) = self.reached[next as usize];
-                let far = far + cost;
-                if far >= shortest || (search == self.search && known <= far) {
+                // An edge that leaves an auxiliary vertex adds no transaction.
+                let is_free = kind == kind::CONTINUATION;
+                let distance = if is_free { distance } else { distance + 1 };
+                let known = self.reached[next as usize];
+                if distance >= shortest || (known.search == self.search && known.distance <= distance) {
                     continue;
                 }
-                self.reached[next as usize] = (self.search, far, at, kind);
-                if cost == 0 { queue.push_front(next) } else { queue.push_back(next) }
+                self.reached[next as usize] =
+                    Visit { search: self.search, distance, previous: at, edge_kind: kind };
+                if is_free { queue.push_front(next) } else { queue.push_back(next) }
             }
             if *steps == 0 {
                 return None;
@@ -194,9 +217,9 @@ impl<'t> CycleFinder<'t> {
         let mut cycle = Vec::new();
         let mut at = end;
         while at != start {
-            let (_, _, before, kind) = self.reached[at as usize];
-            cycle.push((before / 2, kind));
-            at = before;
+            let Visit { previous, edge_kind, .. } = self.reached[at as usize];
+            cycle.push((previous / 2, edge_kind));
+            at = previous;
         }
         cycle.push((from, first));
         cycle.reverse();
@@ -206,10 +229,25 @@ impl<'t> CycleFinder<'t> {
     /// Returns the cycle by the transactions' own numbers, without auxiliary vertices, beginning with the
     /// first transaction.
     fn without_auxiliary(&self, cycle: Cycle) -> Cycle {
-        let own = cycle.iter().filter(|(_, kind)| *kind != kind::CONTINUATION);
-        let mut own: Cycle = own.map(|(v, kind)| (self.cyclic.original[*v as usize], *kind)).collect();
-        let first = own.iter().enumerate().min_by_key(|(_, (vertex, _))| *vertex).map_or(0, |(at, _)| at);
-        own.rotate_left(first);
-        own
+        let txns = cycle.iter().filter(|(_, kind)| *kind != kind::CONTINUATION);
+        let mut txns: Cycle =
+            txns.map(|(vertex, kind)| (self.cyclic.original[*vertex as usize], *kind)).collect();
+        let first = txns.iter().enumerate().min_by_key(|(_, (txn, _))| *txn).map_or(0, |(at, _)| at);
+        txns.rotate_left(first);
+        txns
+    }
+}
+
+/// Returns whether both ends of an edge are in one of the `components`, which may be of the `doubled` graph.
+fn is_inside_component(components: &Components, edge: Edge, doubled: bool) -> bool {
+    let (from, to, kind) = edge.ends();
+    let from = from as usize;
+    let to = to as usize;
+    if !doubled {
+        components.of[from] == components.of[to]
+    } else if kind == kind::RW {
+        components.of[2 * from] == components.of[2 * to + 1]
+    } else {
+        (0..2).any(|layer| components.of[2 * from + layer] == components.of[2 * to])
     }
 }

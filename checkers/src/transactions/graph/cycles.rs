@@ -49,8 +49,8 @@ pub(crate) fn classify(cyclic: &CyclicPart) -> Vec<CycleFinding> {
             let worst = &mut worst[finding.component as usize];
             let what = Phenomenon::Cycle(finding.class, order);
             let says_more =
-                |worst: Phenomenon| what.refutes().iter().any(|model| !worst.forbidden_by(*model));
-            if worst.is_none_or(says_more) {
+                worst.is_none_or(|worst| what.refutes().iter().any(|model| !worst.forbidden_by(*model)));
+            if says_more {
                 *worst = Some(what);
                 findings.push(finding);
             }
@@ -60,50 +60,62 @@ pub(crate) fn classify(cyclic: &CyclicPart) -> Vec<CycleFinding> {
     findings
 }
 
+/// Records `class` in `found` for each component that has a vertex on a cycle. Returns whether there is one.
+fn mark(
+    found: &mut [Option<Class>],
+    cyclic: &CyclicPart,
+    class: Class,
+    is_on_cycle: impl Fn(u32) -> bool,
+) -> bool {
+    let mut any = false;
+    for vertex in (0..cyclic.graph.len() as u32).filter(|vertex| is_on_cycle(*vertex)) {
+        found[cyclic.component[vertex as usize] as usize] = Some(class);
+        any = true;
+    }
+    any
+}
+
 /// Returns the worst class of each component for one order.
 fn worst_classes(cyclic: &CyclicPart, order: Order) -> Vec<CycleFinding> {
     let graph = &cyclic.graph;
     let mut found: Vec<Option<Class>> = vec![None; cyclic.components];
-    let mut mark = |class: Class, on_cycle: &dyn Fn(u32) -> bool| {
-        let mut any = false;
-        for vertex in (0..graph.len() as u32).filter(|vertex| on_cycle(*vertex)) {
-            found[cyclic.component[vertex as usize] as usize] = Some(class);
-            any = true;
-        }
-        any
-    };
     let all = graph.components(mask(Class::G2Item, order));
-    if !mark(Class::G2Item, &|vertex| all.is_on_cycle(vertex)) {
+    if !mark(&mut found, cyclic, Class::G2Item, |vertex| all.is_on_cycle(vertex)) {
         return Vec::new();
     }
+
+    // Each worse class needs a cycle of the class before it.
     let doubled = graph.doubled_components(mask(Class::GNonadjacent, order));
-    let mut data = None;
-    if mark(Class::GNonadjacent, &|vertex| {
+    let has_nonadjacent = mark(&mut found, cyclic, Class::GNonadjacent, |vertex| {
         doubled.is_on_cycle(2 * vertex) || doubled.is_on_cycle(2 * vertex + 1)
-    }) {
-        let known = graph.components(mask(Class::G1c, order));
-        if mark(Class::G1c, &|vertex| known.is_on_cycle(vertex)) {
-            let writes = graph.components(mask(Class::G0, order));
-            mark(Class::G0, &|vertex| writes.is_on_cycle(vertex));
-        }
-        data = Some(known);
-    }
+    });
     let mut g_singles = GSingleSearch { steps: STEPS, hints: vec![None; cyclic.components] };
-    if let Some(data) = &data {
+    if has_nonadjacent {
+        let data = graph.components(mask(Class::G1c, order));
+        if mark(&mut found, cyclic, Class::G1c, |vertex| data.is_on_cycle(vertex)) {
+            let writes = graph.components(mask(Class::G0, order));
+            mark(&mut found, cyclic, Class::G0, |vertex| writes.is_on_cycle(vertex));
+        }
         let wanted: Vec<bool> = found.iter().map(|class| *class == Some(Class::GNonadjacent)).collect();
-        g_singles.search(cyclic, &doubled, data, mask(Class::G1c, order), &wanted);
+        g_singles.search(cyclic, &doubled, &data, mask(Class::G1c, order), &wanted);
     }
-    let finding = |(component, class): (usize, Option<Class>)| {
+
+    let mut findings = Vec::new();
+    for (component, class) in found.into_iter().enumerate() {
         let hint = g_singles.hints[component];
-        let class = if hint.is_some() { Class::GSingle } else { class? };
-        Some(CycleFinding { component: component as u32, class, order, hint })
-    };
-    found.into_iter().enumerate().filter_map(finding).collect()
+        let class = if hint.is_some() { Some(Class::GSingle) } else { class };
+        if let Some(class) = class {
+            findings.push(CycleFinding { component: component as u32, class, order, hint });
+        }
+    }
+    findings
 }
 
 /// The search for cycles with exactly one `rw` edge.
 struct GSingleSearch {
+    /// The number of edges that may still be followed.
     steps: usize,
+    /// For each component, the source and the target of the `rw` edge of such a cycle, if one was found.
     hints: Vec<Option<(u32, u32)>>,
 }
 

@@ -21,22 +21,20 @@ pub(crate) fn add_order_edges(
     let mut completions = table.completions().iter().peekable();
     let mut last = vec![NEVER; table.processes()];
     for txn in (0..table.len() as u32).filter(|txn| committed[*txn as usize]) {
-        let mut moment = None;
+        // The transactions that have completed since the last invocation share a new moment.
+        let moment = vertices;
         while let Some(done) = completions.next_if(|done| table.completed(**done) < table.invoked(txn)) {
-            let moment = *moment.get_or_insert_with(|| {
-                vertices += 1;
-                vertices - 1
-            });
             edges.push(Edge::new(*done, moment, kind::REALTIME));
+            vertices = moment + 1;
         }
-        if let Some(moment) = moment
-            && moment > begin
-        {
+        let is_used = vertices > moment;
+        if is_used && moment > begin {
             edges.push(Edge::new(moment - 1, moment, kind::CONTINUATION));
         }
         if vertices > begin {
             edges.push(Edge::new(vertices - 1, txn, kind::CONTINUATION));
         }
+
         let last = &mut last[table.process(txn) as usize];
         if *last != NEVER {
             edges.push(Edge::new(*last, txn, kind::PROCESS));

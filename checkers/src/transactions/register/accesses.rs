@@ -9,19 +9,20 @@ use crate::transactions::visibility::accesses::{Access, Accesses, INITIAL};
 /// Returns the accesses of a history that is read committed.
 pub(super) fn of<'h>(recorded: &'h RecordedRegisters, versions: &'h RegisterVersions) -> Accesses<'h> {
     let table = &recorded.table;
-    let key_of = |version: u32| recorded.versions[version as usize].0;
     let mut by_key: Vec<u32> =
         (0..recorded.versions.len() as u32).filter(|one| versions.counts(*one)).collect();
-    by_key.sort_by_key(|version| key_of(*version));
+    by_key.sort_by_key(|version| recorded.key_of(*version));
     let writers = by_key.iter().map(|version| versions.writer[*version as usize]).collect();
-    let start = |key: u32| by_key.partition_point(|version| key_of(*version) < key) as u32;
-    let base: Vec<u32> = (0..=table.keys() as u32).map(start).collect();
+    let base: Vec<u32> = (0..=table.keys() as u32)
+        .map(|key| by_key.partition_point(|version| recorded.key_of(*version) < key) as u32)
+        .collect();
 
     let mut number = vec![INITIAL; recorded.versions.len()];
     for (new, old) in (0..).zip(&by_key) {
         number[*old as usize] = new;
     }
-    let updates = versions.updates.iter().map(|(old, new, _)| (number[*old as usize], number[*new as usize]));
+    let updates =
+        versions.updates.iter().map(|update| (number[update.old as usize], number[update.new as usize]));
     let mut certain: Vec<(u32, u32)> = updates.filter(|(old, _)| *old != INITIAL).collect();
     certain.sort_unstable();
     certain.dedup();

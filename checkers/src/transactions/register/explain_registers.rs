@@ -5,7 +5,9 @@ use super::versions::RegisterVersions;
 use super::weak::{ForcedOrder, reason};
 use crate::explanation::{hints, phrase};
 use crate::transactions::direct_anomalies::{DirectAnomaly, NONE};
-use crate::transactions::explainer::{Explainer, direct_anomaly, events, lines, link, names, rules_out, txn};
+use crate::transactions::explainer::{
+    Explainer, NamedTxn, direct_anomaly, events, lines, link, name_among, names, rules_out, txn,
+};
 use crate::transactions::finding::Finding;
 use crate::transactions::graph::cycle_finder::Cycle;
 use crate::transactions::graph::kind;
@@ -21,6 +23,17 @@ pub(crate) struct RegisterExplainer<'h> {
     pub recorded: &'h RecordedRegisters,
     /// The writer and the readers of each version.
     pub versions: &'h RegisterVersions,
+}
+
+/// An edge in a cycle of commits.
+struct CommitStep {
+    from: u32,
+    to: u32,
+    kind: u32,
+    /// The read that forces this order, if the order was derived.
+    forced: Option<ForcedOrder>,
+    /// The path by which the reader of `forced` had to see `from`.
+    path: Vec<u32>,
 }
 
 impl RegisterExplainer<'_> {
@@ -39,54 +52,56 @@ impl RegisterExplainer<'_> {
     }
 
     /// Explains a `wr` dependency: `to` read a value that `from` wrote.
-    fn read_from(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
-        let read = self.reads(to.0).find(|mop| self.versions.writer[mop.arg as usize] == from.0)?;
+    fn read_from(&self, from: NamedTxn<'_>, to: NamedTxn<'_>) -> Option<(u32, String)> {
+        let read = self.reads(to.number).find(|mop| self.versions.writer[mop.arg as usize] == from.number)?;
         let key = self.recorded.table.key(read.key());
         let value = self.value(read.arg);
-        Some((read.key(), format!("{} read {value} of {key}, which {} wrote", to.1, from.1)))
+        Some((read.key(), format!("{} read {value} of {key}, which {} wrote", to.name, from.name)))
     }
 
     /// Explains an `rw` dependency: `from` read a version that `to` replaced.
-    fn missed(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
-        let one = from.1;
-        let other = to.1;
-        let explain = |certain: bool| {
-            self.reads(from.0).find_map(|read| {
-                let new = self.written(to.0, read.key()).filter(|new| *new != read.arg)?;
-                let replaced = self.reads(to.0).any(|mop| mop.arg == read.arg);
-                let initial = self.versions.is_initial[read.arg as usize];
-                let key = self.recorded.table.key(read.key());
-                let old = self.value(read.arg);
-                let new = self.value(new);
-                let why = match (initial, replaced) {
-                    (true, _) => {
-                        format!("{one} read the initial {old} of {key}, which {other} replaced by {new}")
-                    }
-                    (_, true) => {
-                        format!("{one} read {old} of {key}, which {other} read as well and replaced by {new}")
-                    }
-                    _ if certain => return None,
-                    _ => format!(
-                        "{one} read {old} of {key}, and {other} wrote {new} later, if {old} came before {new}"
-                    ),
-                };
-                Some((read.key(), why))
-            })
-        };
-        explain(true).or_else(|| explain(false))
+    fn missed(&self, from: NamedTxn<'_>, to: NamedTxn<'_>) -> Option<(u32, String)> {
+        let one = from.name;
+        let other = to.name;
+        // An explanation that depends on the order of two versions is used only if there is no certain one.
+        let mut conditional = None;
+        for read in self.reads(from.number) {
+            let Some(new) = self.written(to.number, read.key()).filter(|new| *new != read.arg) else {
+                continue;
+            };
+            let key = self.recorded.table.key(read.key());
+            let old = self.value(read.arg);
+            let new = self.value(new);
+            if self.versions.is_initial[read.arg as usize] {
+                let why = format!("{one} read the initial {old} of {key}, which {other} replaced by {new}");
+                return Some((read.key(), why));
+            }
+            if self.reads(to.number).any(|mop| mop.arg == read.arg) {
+                let why =
+                    format!("{one} read {old} of {key}, which {other} read as well and replaced by {new}");
+                return Some((read.key(), why));
+            }
+            if conditional.is_none() {
+                let why = format!(
+                    "{one} read {old} of {key}, and {other} wrote {new} later, if {old} came before {new}"
+                );
+                conditional = Some((read.key(), why));
+            }
+        }
+        conditional
     }
 
     /// Explains a `ww` dependency: `from` and `to` wrote the same register, in this order.
-    fn overwrote(&self, from: (u32, &str), to: (u32, &str)) -> Option<(u32, String)> {
-        let mut writes = self.recorded.table.mops(from.0).iter().filter(|mop| mop.is_write());
+    fn overwrote(&self, from: NamedTxn<'_>, to: NamedTxn<'_>) -> Option<(u32, String)> {
+        let mut writes = self.recorded.table.mops(from.number).iter().filter(|mop| mop.is_write());
         writes.find_map(|mop| {
-            let old = self.written(from.0, mop.key())?;
-            let new = self.written(to.0, mop.key())?;
+            let old = self.written(from.number, mop.key())?;
+            let new = self.written(to.number, mop.key())?;
             let key = self.recorded.table.key(mop.key());
             let old = self.value(old);
             let new = self.value(new);
-            let one = from.1;
-            let other = to.1;
+            let one = from.name;
+            let other = to.name;
             Some((
                 mop.key(),
                 format!("{one} wrote {old} to {key} and {other} wrote {new}, if {old} came before {new}"),
@@ -98,26 +113,29 @@ impl RegisterExplainer<'_> {
     /// a value which no write explains, and that began before any write of the register had completed.
     pub fn hinted(&self, mut anomalies: Vec<Anomaly>) -> Vec<Anomaly> {
         let table = &self.recorded.table;
-        let ok = || (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) == TxnOutcome::Ok);
+        let ok = (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) == TxnOutcome::Ok);
         let mut first = vec![NEVER; table.keys()];
-        for txn in ok() {
+        for txn in ok.clone() {
             for mop in table.mops(txn).iter().filter(|mop| mop.is_write()) {
                 let first = &mut first[mop.key() as usize];
                 *first = (*first).min(table.completed(txn));
             }
         }
+
         let mut unexplained: BTreeMap<usize, Vec<(Key, Value)>> = BTreeMap::new();
-        for txn in ok() {
+        for txn in ok {
             for read in self.reads(txn).filter(|read| table.invoked(txn) < first[read.key() as usize]) {
                 let writer = self.versions.writer[read.arg as usize];
                 // If the write failed, the anomaly names it already.
                 let explained = writer != NONE && table.invoked(writer) < table.completed(txn);
-                if let (false, Some(value)) = (explained, self.recorded.versions[read.arg as usize].1) {
+                let value = self.recorded.value_of(read.arg);
+                if !explained && let Some(value) = value {
                     let of_txn = unexplained.entry(table.invoked(txn) as usize).or_default();
                     of_txn.push((table.key(read.key()), value));
                 }
             }
         }
+
         for anomaly in &mut anomalies {
             let mut read = anomaly.events.iter().filter_map(|event| unexplained.get(event)).flatten();
             if let Some((_, value)) = read.find(|(key, _)| anomaly.key.is_none_or(|of| of == *key)) {
@@ -179,58 +197,56 @@ impl RegisterExplainer<'_> {
     pub fn explain_commit_cycle(&self, what: Finding, cycle: &Cycle, forced: &[ForcedOrder]) -> Anomaly {
         let table = &self.recorded.table;
         let beginning = table.len() as u32;
-        let edges: Vec<(u32, u32, u32)> = (0..cycle.len())
-            .map(|place| (cycle[place].0, cycle[(place + 1) % cycle.len()].0, cycle[place].1))
-            .collect();
-        let reasons =
-            edges.iter().map(|(from, to, kind)| (*kind == kind::RW).then(|| reason(forced, *from, *to)));
-        let reasons: Vec<Option<ForcedOrder>> = reasons.map(Option::flatten).collect();
-        let paths: Vec<Vec<u32>> = (edges.iter().zip(&reasons))
-            .map(|((from, ..), forced)| {
-                forced.map_or_else(Vec::new, |forced| self.causal_path(*from, forced.reader))
-            })
-            .collect();
-        let mut txns: Vec<u32> =
-            cycle.iter().map(|(txn, _)| *txn).chain(paths.iter().flatten().copied()).collect();
-        txns.extend(reasons.iter().flatten().map(|forced| forced.reader));
+        let mut steps = Vec::new();
+        for (place, &(from, kind)) in cycle.iter().enumerate() {
+            let (to, _) = cycle[(place + 1) % cycle.len()];
+            let forced = if kind == kind::RW { reason(forced, from, to) } else { None };
+            let path = forced.map_or_else(Vec::new, |forced| self.causal_path(from, forced.reader));
+            steps.push(CommitStep { from, to, kind, forced, path });
+        }
+
+        let mut txns: Vec<u32> = Vec::new();
+        for step in &steps {
+            txns.push(step.from);
+            txns.extend(&step.path);
+            if let Some(forced) = step.forced {
+                txns.push(forced.reader);
+            }
+        }
         txns.retain(|txn| *txn != beginning);
         txns.sort_unstable();
         txns.dedup();
-        let name = |number: u32| match number == beginning {
-            true => "the beginning".to_owned(),
-            false => format!("T{}", txns.partition_point(|txn| *txn < number) + 1),
-        };
         let mut explanation = Vec::new();
         let mut links = Vec::new();
-        for (((from, to, kind), forced), path) in edges.into_iter().zip(&reasons).zip(&paths) {
-            let one = name(from);
-            let other = name(to);
+        for &CommitStep { from, to, kind, forced, ref path } in &steps {
+            let one = self.name(&txns, from);
+            let other = self.name(&txns, to);
             let why = match (kind, forced) {
                 (_, Some(ForcedOrder { reader, key, .. })) => {
-                    let reader = name(*reader);
-                    let key = table.key(*key);
-                    let seen = self.seen(path, &name);
-                    match to == beginning {
-                        true => format!(
+                    let reader = self.name(&txns, reader);
+                    let key = table.key(key);
+                    let seen = self.seen(path, &txns);
+                    if to == beginning {
+                        format!(
                             "{reader} read {key} as it was in the beginning, but {one} had written it, which it had to see: \
                              {seen}."
-                        ),
-                        false => format!(
+                        )
+                    } else {
+                        format!(
                             "{one} committed before {other}: {reader} read {key} as {other} left it, although {one} had \
                              written it, too, which it had to see: {seen}."
-                        ),
+                        )
                     }
                 }
                 (kind::WR, _) => format!("{one} committed before {other}, which read from it."),
                 _ if from == beginning => String::new(),
                 _ => format!("{one} committed before {other}, which is later in the same session."),
             };
-            let step = match from == beginning {
-                true => {
-                    let why = "nothing was written yet".to_owned();
-                    CycleStep { name: one, who: String::new(), parts: Vec::new(), kind: "commit", why }
-                }
-                false => link(self, from, &one, kind, why.clone()),
+            let step = if from == beginning {
+                let why = "nothing was written yet".to_owned();
+                CycleStep { name: one, who: String::new(), parts: Vec::new(), kind: "commit", why }
+            } else {
+                link(self, from, &one, kind, why.clone())
             };
             // This edge is a derived order of commits, not a dependency.
             links.push(if kind == kind::RW { CycleStep { kind: "commit", ..step } } else { step });
@@ -242,10 +258,20 @@ impl RegisterExplainer<'_> {
             explanation.push("So each would have committed before itself.".to_owned());
         }
         explanation.push(rules_out(what));
-        let key = reasons.iter().flatten().map(|forced| table.key(forced.key)).next();
-        let named = txns.iter().map(|number| format!("{} is {}.", name(*number), txn(self, *number)));
+        let key = steps.iter().find_map(|step| step.forced).map(|forced| table.key(forced.key));
+        let named =
+            txns.iter().map(|number| format!("{} is {}.", self.name(&txns, *number), txn(self, *number)));
         let anomaly = Anomaly::new(&what.to_string(), key, lines(explanation, named), events(table, &txns));
         Anomaly { circles: vec![links], ..anomaly }
+    }
+
+    /// Returns the name of a vertex of a cycle of commits. `txns` are the sorted transactions of the
+    /// explanation.
+    fn name(&self, txns: &[u32], number: u32) -> String {
+        if number == self.recorded.table.len() as u32 {
+            return "the beginning".to_owned();
+        }
+        name_among(txns, number)
     }
 
     /// Returns the shortest path from a transaction to another that had to see it: each transaction read from
@@ -274,16 +300,22 @@ impl RegisterExplainer<'_> {
     }
 
     /// Explains why the last transaction of a path had to see the first.
-    fn seen(&self, path: &[u32], name: &dyn Fn(u32) -> String) -> String {
-        let step = |pair: &[u32]| {
-            let one = name(pair[0]);
-            let other = name(pair[1]);
-            match self.read_from((pair[0], &one), (pair[1], &other)) {
-                Some((_, why)) => why,
-                None => format!("{other} came after {one} in the same session"),
-            }
-        };
-        path.windows(2).map(step).collect::<Vec<_>>().join(", and ")
+    fn seen(&self, path: &[u32], txns: &[u32]) -> String {
+        let mut steps = Vec::new();
+        for pair in path.windows(2) {
+            let one = self.name(txns, pair[0]);
+            let other = self.name(txns, pair[1]);
+            steps.push(
+                match self.read_from(
+                    NamedTxn { number: pair[0], name: &one },
+                    NamedTxn { number: pair[1], name: &other },
+                ) {
+                    Some((_, why)) => why,
+                    None => format!("{other} came after {one} in the same session"),
+                },
+            );
+        }
+        steps.join(", and ")
     }
 }
 
@@ -302,7 +334,7 @@ impl Explainer for RegisterExplainer<'_> {
         }
     }
 
-    fn because(&self, from: (u32, &str), to: (u32, &str), kind: u32) -> Option<(u32, String)> {
+    fn because(&self, from: NamedTxn<'_>, to: NamedTxn<'_>, kind: u32) -> Option<(u32, String)> {
         match kind {
             kind::WW => self.overwrote(from, to),
             kind::WR => self.read_from(from, to),

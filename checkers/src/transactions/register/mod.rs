@@ -55,7 +55,7 @@ use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
 use explain_registers::RegisterExplainer;
 use history::{EventNumber, History, Value};
 use recorded::RecordedRegisters;
-use versions::RegisterVersions;
+use versions::{RegisterVersions, Update};
 use weak::WeakResult;
 
 /// The bytes that the check takes for a micro-operation.
@@ -112,6 +112,7 @@ impl TxnChecker for RwRegister {
             let why = format!("{txns} transactions need {needed} MiB, but --memory-budget allows {have} MiB");
             return Report::unknown(self.name(), why);
         }
+
         let mut direct = DirectAnomalies::default();
         let versions = RegisterVersions::of(recorded, self.initial, &mut direct);
         let known = KnownDependencies::of(recorded, &versions);
@@ -124,6 +125,7 @@ impl TxnChecker for RwRegister {
         let registers = replay::Registers::new(recorded, self.initial);
         let stamps =
             TimestampCheck::check_order(&explainer, &versions.committed, execution, respects, registers);
+
         let mut anomalies = Vec::new();
         let decided = if report_builder.is_violated() {
             let direct = direct.kept.iter().filter(|anomaly| anomaly.what.forbidden_by(self.expect));
@@ -149,16 +151,16 @@ impl TxnChecker for RwRegister {
                 anomalies = found;
             }
         }
+
         if !report_builder.is_violated() {
             return stamps.measure(report_builder.report(Vec::new(), None));
         }
         let mut report = report_builder.report(self.hinted(&explainer, anomalies), None);
         if versions.ambiguous.is_empty() {
-            let proves = |expect: Isolation, budget: &Budget| {
+            report = weaker_level::add_to(report, level, &report_builder.found, budget, |expect, budget| {
                 is_candidate(expect)
                     && RwRegister { expect, ..self }.search(expect.into(), &explainer, &known, budget).is_ok()
-            };
-            report = weaker_level::add_to(report, level, &report_builder.found, budget, proves);
+            });
         }
         stamps.measure(report)
     }
@@ -222,31 +224,40 @@ impl RwRegister {
 
         let recorded = explainer.recorded;
         let versions = explainer.versions;
-        let polynomial = |until| {
-            RwRegister::explain_weak(
-                explainer,
-                weak::check_recorded(recorded, versions, until, budget),
-                budget,
-            )
-        };
         match level {
             Level::Isolation(Isolation::MonotonicAtomicView) => {
                 RwRegister::explain_weak(explainer, weak::check_atomic_view(recorded, versions), budget)
             }
-            Level::Isolation(Isolation::RcAtomicVisibility) => polynomial(Phenomenon::NonMonotonicRead),
-            Level::Isolation(Isolation::ReadAtomic) => polynomial(Phenomenon::FracturedRead),
-            Level::Isolation(Isolation::Causal) => polynomial(Phenomenon::CausalityViolation),
+            Level::Isolation(Isolation::RcAtomicVisibility) => {
+                RwRegister::check_weak(explainer, Phenomenon::NonMonotonicRead, budget)
+            }
+            Level::Isolation(Isolation::ReadAtomic) => {
+                RwRegister::check_weak(explainer, Phenomenon::FracturedRead, budget)
+            }
+            Level::Isolation(Isolation::Causal) => {
+                RwRegister::check_weak(explainer, Phenomenon::CausalityViolation, budget)
+            }
             // A violation is reported as that of the weakest model that is violated.
             Level::Isolation(Isolation::UpdateAtomic) => {
-                polynomial(Phenomenon::FracturedRead)?;
+                RwRegister::check_weak(explainer, Phenomenon::FracturedRead, budget)?;
                 self.find_version_order(level, explainer, known, budget)
             }
             Level::Isolation(Isolation::PrefixConsistency) => {
-                polynomial(Phenomenon::CausalityViolation)?;
+                RwRegister::check_weak(explainer, Phenomenon::CausalityViolation, budget)?;
                 self.find_version_order(level, explainer, known, budget)
             }
             _ => self.find_version_order(level, explainer, known, budget),
         }
+    }
+
+    /// Runs the checks that take polynomial time, from the weakest to the one that finds `until`.
+    fn check_weak(
+        explainer: &RegisterExplainer<'_>,
+        until: Phenomenon,
+        budget: &Budget,
+    ) -> Result<(), Failure> {
+        let result = weak::check_recorded(explainer.recorded, explainer.versions, until, budget);
+        RwRegister::explain_weak(explainer, result, budget)
     }
 
     /// Explains the result of one of the checks that take polynomial time.
@@ -284,13 +295,19 @@ impl RwRegister {
         let versions = explainer.versions;
         let respects = self.expect.respects();
         let index = serial_order::build_version_index(recorded, versions);
-        if serial_order::order(recorded, versions, &index, (self.initial, respects), budget).is_some() {
+        if serial_order::order(recorded, versions, &index, self.initial, respects, budget).is_some() {
             return Ok(());
         }
         let Some(execution) = self.expect.execution() else {
             let places = guess_places(&recorded.table, &index, known, ExecutionKind::Snapshots, &[]);
-            let guess = |txn: u32| u64::from(places[txn as usize]);
-            return visibility::decide(level, &accesses::of(recorded, versions), explainer, &guess, budget);
+            let accesses = accesses::of(recorded, versions);
+            return visibility::decide(
+                level,
+                &accesses,
+                explainer,
+                &|txn| u64::from(places[txn as usize]),
+                budget,
+            );
         };
 
         let mut groups = groups(recorded, versions);
@@ -301,15 +318,14 @@ impl RwRegister {
             }
         }
         let polygraph = Polygraph::new(known.vertices as usize, &known.edges, &groups, execution, respects);
-        let is_txn = |v: &u32| (*v as usize) < recorded.table.len() && versions.committed[*v as usize];
         match polygraph.solve(budget) {
             PolygraphResult::Serial(mut order) => {
-                order.retain(is_txn);
+                order.retain(|vertex| is_committed_txn(recorded, versions, *vertex));
                 let explains = replay::explains(recorded, self.initial, &order, respects);
                 if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) }
             }
             PolygraphResult::Snapshots(mut steps) => {
-                steps.retain(|step| is_txn(&step.txn()));
+                steps.retain(|step| is_committed_txn(recorded, versions, step.txn()));
                 let explains =
                     replay::explains_snapshots(recorded, self.initial, &steps, (execution, respects));
                 if explains { Ok(()) } else { Err(Failure::Undecided(checker_bug_message())) }
@@ -332,6 +348,11 @@ impl RwRegister {
     }
 }
 
+/// Returns whether a vertex of the graph is a transaction that took effect, and not an auxiliary vertex.
+fn is_committed_txn(recorded: &RecordedRegisters, versions: &RegisterVersions, vertex: u32) -> bool {
+    (vertex as usize) < recorded.table.len() && versions.committed[vertex as usize]
+}
+
 /// Whether an execution with snapshots explains a history of registers that are initially nil.
 #[cfg(test)]
 pub(super) fn explains_snapshots(
@@ -349,7 +370,7 @@ pub(super) fn runs(history: &History, respects: Order) -> bool {
     let recorded = RecordedRegisters::of(history);
     let versions = RegisterVersions::of(&recorded, None, &mut DirectAnomalies::default());
     let index = serial_order::build_version_index(&recorded, &versions);
-    serial_order::order(&recorded, &versions, &index, (None, respects), &Budget::default()).is_some()
+    serial_order::order(&recorded, &versions, &index, None, respects, &Budget::default()).is_some()
 }
 
 /// Returns why the verdict must be unknown, although no forbidden anomaly was found.
@@ -386,17 +407,18 @@ impl KnownDependencies {
                 later.push((first[*key as usize], versions.writer[version]));
             }
         }
-        let updates = versions.updates.iter().filter(|(old, _, _)| !versions.is_initial[*old as usize]);
-        later.extend(updates.map(|(old, _, txn)| (*old, *txn)));
+        let updates = versions.updates.iter().filter(|update| !versions.is_initial[update.old as usize]);
+        later.extend(updates.map(|update| (update.old, update.txn)));
         later.sort_unstable();
         later.dedup();
+
         let mut reads: Vec<(u32, u32)> = versions.reads.clone();
         reads.sort_unstable();
         reads.dedup();
         let mut later = later.as_slice();
-        for of_version in reads.chunk_by(|one, other| one.0 == other.0) {
-            let version = of_version[0].0;
-            let writer = versions.writer[of_version[0].0 as usize];
+        for of_version in reads.chunk_by(|(one, _), (other, _)| one == other) {
+            let (version, _) = of_version[0];
+            let writer = versions.writer[version as usize];
             let skip = later.partition_point(|(old, _)| *old < version);
             let count = later[skip..].iter().take_while(|(old, _)| *old == version).count();
             let members: Vec<u32> = later[skip..skip + count].iter().map(|(_, txn)| *txn).collect();
@@ -409,6 +431,7 @@ impl KnownDependencies {
                 fan.link(*reader, kind::RW, &mut edges);
             }
         }
+
         let after_writes = versions.reads_after_writes.iter();
         edges.extend(after_writes.map(|(writer, reader)| Edge::new(*writer, *reader, kind::WR)));
         let vertices = order::add_order_edges(table, &versions.committed, vertices, &mut edges);
@@ -423,20 +446,21 @@ fn groups(recorded: &RecordedRegisters, versions: &RegisterVersions) -> Vec<Vers
     let mut place = vec![NONE; recorded.versions.len()];
     for (version, (key, _)) in recorded.versions.iter().enumerate() {
         if versions.counts(version as u32) && !versions.is_ambiguous(*key) {
-            let own = &mut groups[*key as usize].versions;
-            place[version] = own.len() as u32;
-            own.push(Version { writer: versions.writer[version], ..Version::default() });
+            let of_key = &mut groups[*key as usize].versions;
+            place[version] = of_key.len() as u32;
+            of_key.push(Version { writer: versions.writer[version], ..Version::default() });
         }
     }
     for (version, reader) in versions.reads.iter().filter(|(version, _)| place[*version as usize] != NONE) {
-        let key = recorded.versions[*version as usize].0;
+        let key = recorded.key_of(*version);
         groups[key as usize].versions[place[*version as usize] as usize].readers.push(*reader);
     }
-    for (old, new, _) in &versions.updates {
+    for Update { old, new, .. } in &versions.updates {
         let from = place[*old as usize];
         let to = place[*new as usize];
         if from != NONE && to != NONE {
-            groups[recorded.versions[*old as usize].0 as usize].certain.push((from, to));
+            let key = recorded.key_of(*old);
+            groups[key as usize].certain.push((from, to));
         }
     }
     for group in &mut groups {
@@ -445,12 +469,14 @@ fn groups(recorded: &RecordedRegisters, versions: &RegisterVersions) -> Vec<Vers
         for version in &mut group.versions {
             // A version certainly existed from the first completion to the last invocation of the
             // transactions that used it (Gibbons and Korach 1997). That orders versions with disjoint spans.
-            let involved = || version.readers.iter().chain([&version.writer]);
-            let end = |txn: &u32| {
-                if table.outcome_of(*txn) == TxnOutcome::Ok { table.completed(*txn) } else { NEVER }
-            };
-            let first = involved().map(end).min().unwrap_or(NEVER);
-            let last = involved().map(|txn| table.invoked(*txn)).max().unwrap_or(0);
+            let mut first = NEVER;
+            let mut last = 0;
+            for &txn in version.readers.iter().chain([&version.writer]) {
+                if table.outcome_of(txn) == TxnOutcome::Ok {
+                    first = first.min(table.completed(txn));
+                }
+                last = last.max(table.invoked(txn));
+            }
             version.guessed_time = u64::from(first.min(last)) << 32 | u64::from(version.writer);
         }
     }
@@ -468,21 +494,34 @@ fn guess_places(
     groups: &[VersionGroup],
 ) -> Vec<u32> {
     let places = serial_order::session_places(table);
-    let time = |txn: u32| u64::from(table.completed(txn).max(table.invoked(txn)));
-    let rank = |txn: u32| places.as_ref().map_or_else(|| time(txn), |places| places[txn as usize].into());
-    let mut rank: Vec<u64> = (0..table.len() as u32).map(rank).collect();
-    // With snapshots, a replaced version may still be read.
-    let binds =
-        |kind: u32| kind != kind::REALTIME && !(execution != ExecutionKind::Serial && kind == kind::RW);
-    let mut edges: Vec<Edge> = known.edges.iter().copied().filter(|edge| binds(edge.ends().2)).collect();
+    let mut rank: Vec<u64> = (0..table.len() as u32)
+        .map(|txn| match &places {
+            Some(places) => u64::from(places[txn as usize]),
+            None => u64::from(table.completed(txn).max(table.invoked(txn))),
+        })
+        .collect();
+    let mut edges: Vec<Edge> =
+        known.edges.iter().copied().filter(|edge| binds_guess(*edge, execution)).collect();
     if places.is_none() && execution == ExecutionKind::Serial {
         let mut timed = known.edges.clone();
         outlived(table, index, groups, &mut timed);
         if let Some(deadlines) = heuristic_order::deadlines(known.vertices as usize, &timed, &rank) {
-            (edges, rank) = (timed, deadlines);
+            edges = timed;
+            rank = deadlines;
         }
     }
     heuristic_order::places(known.vertices as usize, &edges, &rank, index)
+}
+
+/// Returns whether a guessed order must respect an edge.
+fn binds_guess(edge: Edge, execution: ExecutionKind) -> bool {
+    let (_, _, edge_kind) = edge.ends();
+    match edge_kind {
+        kind::REALTIME => false,
+        // With snapshots, a replaced version may still be read.
+        kind::RW => execution == ExecutionKind::Serial,
+        _ => true,
+    }
 }
 
 /// The most concurrent writers that are compared with one another. This is only for a guess.

@@ -79,9 +79,9 @@ impl TxnRecorder for RecordedRegisters {
             Reply::Done if self.table.mops(txn).iter().all(|mop| mop.is_write()) => return Ok(()),
             other => return Err(format!("a read of a register returned {other}, not its value")),
         };
-        for (at, got) in results.iter().enumerate() {
+        for (at, result) in results.iter().enumerate() {
             let mop = self.table.mops(txn)[at];
-            match got {
+            match result {
                 _ if mop.is_write() => {}
                 // The result of the read is unknown.
                 MopResult::Done => {}
@@ -97,6 +97,18 @@ impl TxnRecorder for RecordedRegisters {
 }
 
 impl RecordedRegisters {
+    /// Returns the number of the register that a version belongs to.
+    pub fn key_of(&self, version: u32) -> u32 {
+        let (key, _) = self.versions[version as usize];
+        key
+    }
+
+    /// Returns the value of a version, or `None` for nil.
+    pub fn value_of(&self, version: u32) -> Option<Value> {
+        let (_, value) = self.versions[version as usize];
+        value
+    }
+
     fn read(&mut self, key: Key) {
         let key = self.table.key_number(key);
         self.table.push(MicroOp::read(key));

@@ -12,7 +12,7 @@ use crate::consistency::linearizable::{Linearized, NoOrder, linearize_reducing};
 use crate::transactions::explainer;
 use crate::transactions::finding::Failure;
 use crate::transactions::phenomenon::{Order, Phenomenon};
-use crate::transactions::txn_table::{MicroOp, TxnOutcome, UNREAD};
+use crate::transactions::txn_table::{MicroOp, TxnOutcome, TxnTable, UNREAD};
 use crate::{Anomaly, Budget, Interpretation, Item, Model, NEVER, Object};
 use history::{EventNumber, Op, Value};
 use petgraph::unionfind::UnionFind;
@@ -110,18 +110,23 @@ pub(super) fn find_order(
     result
 }
 
+/// Returns the writes of a transaction, and its reads with a known result.
+fn known_mops(table: &TxnTable, txn: u32) -> impl Iterator<Item = &MicroOp> {
+    table.mops(txn).iter().filter(|mop| mop.is_write() || mop.arg != UNREAD)
+}
+
 /// Returns each group of registers that transactions connect, with the transactions that may have taken
 /// effect.
 fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registers, Vec<Item<Vec<Access>>>)> {
     let table = &recorded.table;
-    let known = |txn: u32| table.mops(txn).iter().filter(|mop| mop.is_write() || mop.arg != UNREAD);
-    let txns = || (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) != TxnOutcome::Fail);
+    let txns = (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) != TxnOutcome::Fail);
     let mut groups = UnionFind::<u32>::new(table.keys());
-    for txn in txns() {
-        for (one, next) in known(txn).zip(known(txn).skip(1)) {
+    for txn in txns.clone() {
+        for (one, next) in known_mops(table, txn).zip(known_mops(table, txn).skip(1)) {
             groups.union(one.key(), next.key());
         }
     }
+
     let groups = groups.into_labeling();
     let mut objects = BTreeMap::new();
     let mut places = Vec::new();
@@ -130,15 +135,18 @@ fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registe
         places.push(*count);
         *count += 1;
     }
-    let access = |mop: &MicroOp| {
-        let version = if recorded.versions[mop.arg as usize].1 == initial { INITIAL } else { mop.arg };
-        Access { register: places[mop.key() as usize], version, is_write: mop.is_write() }
-    };
-    for txn in txns() {
-        let object = known(txn).next().and_then(|mop| objects.get_mut(&groups[mop.key() as usize]));
-        let Some((_, items)) = object else { continue };
+
+    for txn in txns {
+        let Some(first) = known_mops(table, txn).next() else { continue };
+        let Some((_, items)) = objects.get_mut(&groups[first.key() as usize]) else { continue };
+        let mut accesses = Vec::new();
+        for mop in known_mops(table, txn) {
+            let value = recorded.value_of(mop.arg);
+            let version = if value == initial { INITIAL } else { mop.arg };
+            accesses.push(Access { register: places[mop.key() as usize], version, is_write: mop.is_write() });
+        }
         let returned = if table.outcome_of(txn) == TxnOutcome::Ok { table.completed(txn) } else { NEVER };
-        items.push(Item { action: known(txn).map(access).collect(), invoked: table.invoked(txn), returned });
+        items.push(Item { action: accesses, invoked: table.invoked(txn), returned });
     }
     objects.into_values().collect()
 }
@@ -148,8 +156,9 @@ fn explain(explainer: &RegisterExplainer<'_>, what: Phenomenon, evidence: &NoOrd
     let table = &explainer.recorded.table;
     let NoOrder { stuck, core, .. } = evidence;
     let last = &core[core.len().saturating_sub(LISTED)..];
-    let is_listed = |txn: &u32| last.contains(&table.invoked(*txn)) || table.completed(*txn) == *stuck;
-    let txns: Vec<u32> = (0..table.len() as u32).filter(is_listed).collect();
+    let txns: Vec<u32> = (0..table.len() as u32)
+        .filter(|txn| last.contains(&table.invoked(*txn)) || table.completed(*txn) == *stuck)
+        .collect();
     let earlier = if core.len() > txns.len() { " and the earlier ones" } else { "" };
     let mut story = format!(
         "No serial order that respects real time explains what these transactions{earlier} read, whichever write of a \

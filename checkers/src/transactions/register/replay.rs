@@ -21,9 +21,11 @@ pub(crate) fn explains(
     let mut latest_call = 0;
     let mut last_call = vec![0; table.processes()];
     for txn in order {
-        if std::mem::replace(&mut done[*txn as usize], true) || table.outcome_of(*txn) == TxnOutcome::Fail {
+        if done[*txn as usize] || table.outcome_of(*txn) == TxnOutcome::Fail {
             return false;
         }
+        done[*txn as usize] = true;
+
         let ok = table.outcome_of(*txn) == TxnOutcome::Ok;
         let invoked = table.invoked(*txn);
         let end = if ok { table.completed(*txn) } else { NEVER };
@@ -35,10 +37,11 @@ pub(crate) fn explains(
         }
         latest_call = latest_call.max(invoked);
         *last_call = (*last_call).max(invoked);
+
         for mop in table.mops(*txn) {
             let held = &mut held[mop.key() as usize];
             if mop.is_write() {
-                *held = recorded.versions[mop.arg as usize].1;
+                *held = recorded.value_of(mop.arg);
             } else if ok && differs(recorded, *mop, *held) {
                 return false;
             }
@@ -60,7 +63,7 @@ pub(crate) fn explains_snapshots(
 
 /// Returns whether a read returned another value than `held`. The result of some reads is unknown.
 fn differs(recorded: &RecordedRegisters, read: MicroOp, held: Option<Value>) -> bool {
-    read.arg != UNREAD && recorded.versions[read.arg as usize].1 != held
+    read.arg != UNREAD && recorded.value_of(read.arg) != held
 }
 
 /// The value of every register while an execution is verified.
@@ -78,22 +81,28 @@ impl<'h> Registers<'h> {
 
 impl ObjectState for Registers<'_> {
     fn mismatch(&self, txn: u32) -> Option<usize> {
-        let mut own: Vec<(u32, Option<Value>)> = Vec::new();
-        self.recorded.table.mops(txn).iter().position(|mop| {
-            let key = mop.key();
-            let now = own.iter().rev().find(|(written, _)| *written == key);
-            let now = now.map_or(self.held[key as usize], |(_, value)| *value);
+        let is_ok = self.recorded.table.outcome_of(txn) == TxnOutcome::Ok;
+        let mut writes: Vec<MicroOp> = Vec::new();
+        for (at, mop) in self.recorded.table.mops(txn).iter().enumerate() {
             if mop.is_write() {
-                own.push((key, self.recorded.versions[mop.arg as usize].1));
-                return false;
+                writes.push(*mop);
+                continue;
             }
-            self.recorded.table.outcome_of(txn) == TxnOutcome::Ok && differs(self.recorded, *mop, now)
-        })
+            // A read returns the last write of its own transaction, or else the snapshot.
+            let expected = match writes.iter().rfind(|write| write.key() == mop.key()) {
+                Some(write) => self.recorded.value_of(write.arg),
+                None => self.held[mop.key() as usize],
+            };
+            if is_ok && differs(self.recorded, *mop, expected) {
+                return Some(at);
+            }
+        }
+        None
     }
 
     fn apply(&mut self, txn: u32) -> Option<usize> {
         for mop in self.recorded.table.mops(txn).iter().filter(|mop| mop.is_write()) {
-            self.held[mop.key() as usize] = self.recorded.versions[mop.arg as usize].1;
+            self.held[mop.key() as usize] = self.recorded.value_of(mop.arg);
         }
         None
     }

@@ -17,23 +17,32 @@ pub(crate) fn order(
     recorded: &RecordedRegisters,
     versions: &RegisterVersions,
     index: &VersionIndex,
-    (initial, respects): (Option<Value>, Order),
+    initial: Option<Value>,
+    respects: Order,
     budget: &Budget,
 ) -> Option<Vec<u32>> {
     let table = &recorded.table;
     let places = session_places(table);
     // Most databases respect real time even if they need not, so it is tried first.
-    let timely = if places.is_none() && respects != Order::Realtime { Some(Order::Realtime) } else { None };
-    timely.into_iter().chain([respects]).find_map(|order| {
-        let due = |txn: &u32| match &places {
-            Some(places) if order != Order::Realtime => (*txn, places[*txn as usize]),
-            _ => (*txn, table.completed(*txn)),
-        };
-        let mut dues: Vec<(u32, u32)> = table.completions().iter().map(due).collect();
+    let tries_real_time = places.is_none() && respects != Order::Realtime;
+    let attempts: &[Order] = if tries_real_time { &[Order::Realtime, respects] } else { &[respects] };
+    for &attempt in attempts {
+        let mut dues = Vec::with_capacity(table.completions().len());
+        for &txn in table.completions() {
+            let due = match &places {
+                Some(places) if attempt != Order::Realtime => places[txn as usize],
+                _ => table.completed(txn),
+            };
+            dues.push((txn, due));
+        }
         dues.sort_by_key(|(_, due)| *due);
-        let found = schedule::order(table, &versions.committed, index, order, &dues, budget);
-        found.filter(|order| replay::explains(recorded, initial, order, respects))
-    })
+        if let Some(order) = schedule::order(table, &versions.committed, index, attempt, &dues, budget)
+            && replay::explains(recorded, initial, &order, respects)
+        {
+            return Some(order);
+        }
+    }
+    None
 }
 
 /// Builds the index of versions: which transactions wrote and read each of them.
@@ -41,7 +50,7 @@ pub(crate) fn build_version_index(recorded: &RecordedRegisters, versions: &Regis
     let txns = recorded.table.len();
     let count = recorded.versions.len();
     let mut reads: Vec<(u32, u32)> = Vec::with_capacity(versions.reads.len());
-    for of_txn in versions.reads.chunk_by(|one, other| one.1 == other.1) {
+    for of_txn in versions.reads.chunk_by(|(_, one), (_, other)| one == other) {
         let begin = reads.len();
         for (version, txn) in of_txn {
             if !reads[begin..].contains(&(*txn, *version)) {
@@ -55,15 +64,15 @@ pub(crate) fn build_version_index(recorded: &RecordedRegisters, versions: &Regis
             held[*key as usize] = version as u32;
         }
     }
-    let is_written = |version: &u32| !versions.is_initial[*version as usize];
-    let writer = |version: u32| if is_written(&version) { versions.writer[version as usize] } else { NONE };
+    let writers =
+        (0..count).map(|version| if versions.is_initial[version] { NONE } else { versions.writer[version] });
     let left = (0..count as u32).filter(|version| versions.counts(*version));
     VersionIndex {
         reads: Rows::of(txns, reads.iter().copied()),
         readers: Rows::of(count, reads.iter().map(|(txn, version)| (*version, *txn))),
         final_writes: Rows::of(txns, left.map(|version| (versions.writer[version as usize], version))),
         object: recorded.versions.iter().map(|(key, _)| *key).collect(),
-        writer: (0..count as u32).map(writer).collect(),
+        writer: writers.collect(),
         initial_versions: held,
     }
 }
@@ -74,11 +83,16 @@ pub(crate) fn session_places(table: &TxnTable) -> Option<Vec<u32>> {
     let txns = 0..table.len() as u32;
     let changes = txns.clone().skip(1).filter(|txn| table.process(*txn) != table.process(*txn - 1)).count();
     let timeless = changes + 1 == table.processes() && table.len() > table.processes();
+    if !timeless {
+        return None;
+    }
+
     let mut done = vec![0; table.processes()];
-    let place = |txn: u32| {
+    let mut places = Vec::with_capacity(table.len());
+    for txn in txns {
         let done = &mut done[table.process(txn) as usize];
         *done += 1;
-        *done
-    };
-    if timeless { Some(txns.map(place).collect()) } else { None }
+        places.push(*done);
+    }
+    Some(places)
 }

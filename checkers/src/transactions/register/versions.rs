@@ -6,6 +6,14 @@ use crate::transactions::phenomenon::Phenomenon;
 use crate::transactions::txn_table::{TxnOutcome, UNREAD};
 use history::Value;
 
+/// A transaction that read a version and then replaced it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Update {
+    pub old: u32,
+    pub new: u32,
+    pub txn: u32,
+}
+
 /// The versions of all registers: which transaction wrote each, and which read it.
 #[derive(Debug)]
 pub(crate) struct RegisterVersions {
@@ -29,9 +37,8 @@ pub(crate) struct RegisterVersions {
     /// The reads that returned a version of another transaction although the reader had written the register:
     /// that other transaction and the reader. Models from read atomic on forbid such reads.
     pub reads_after_writes: Vec<(u32, u32)>,
-    /// The cases in which a transaction read a version and then replaced it: the old version, the new one,
-    /// and the transaction.
-    pub updates: Vec<(u32, u32, u32)>,
+    /// The cases in which a transaction read a version and then replaced it.
+    pub updates: Vec<Update>,
 }
 
 /// The state of one register within the transaction that is being scanned.
@@ -70,8 +77,9 @@ impl RegisterVersions {
             updates: Vec::new(),
         };
         for txn in 0..table.len() as u32 {
-            versions.write(recorded, txn);
+            versions.add_writes(recorded, txn);
         }
+
         for txn in (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) == TxnOutcome::Ok) {
             for mop in table.mops(txn).iter().filter(|mop| !mop.is_write() && mop.arg != UNREAD) {
                 let writer = versions.writer[mop.arg as usize];
@@ -83,27 +91,31 @@ impl RegisterVersions {
                 }
             }
         }
+
         let nothing = RegisterState { touched: NONE, now: NONE, external: NONE, wrote: false };
         let mut known = vec![nothing; table.keys()];
         let mut updater = vec![NONE; count];
         for txn in (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) == TxnOutcome::Ok) {
-            versions.txn(recorded, txn, &mut known, &mut updater, direct);
+            versions.scan_txn(recorded, txn, &mut known, &mut updater, direct);
         }
         versions
     }
 
-    fn write(&mut self, recorded: &RecordedRegisters, txn: u32) {
+    /// Records a transaction as the writer of its versions.
+    fn add_writes(&mut self, recorded: &RecordedRegisters, txn: u32) {
         let table = &recorded.table;
-        let failed = |txn: u32| table.outcome_of(txn) == TxnOutcome::Fail;
+        let has_failed = table.outcome_of(txn) == TxnOutcome::Fail;
         let span = table.span(txn);
         for (at, mop) in span.clone().zip(table.mops(txn)).filter(|(_, mop)| mop.is_write()) {
             let version = mop.arg as usize;
             let known = self.writer[version];
-            if self.is_initial[version] || (known != NONE && !failed(known) && !failed(txn)) {
-                if !std::mem::replace(&mut self.is_ambiguous[mop.key() as usize], true) {
+            let has_writer = known != NONE && table.outcome_of(known) != TxnOutcome::Fail;
+            if self.is_initial[version] || (has_writer && !has_failed) {
+                if !self.is_ambiguous(mop.key()) {
+                    self.is_ambiguous[mop.key() as usize] = true;
                     self.ambiguous.push(mop.arg);
                 }
-            } else if known == NONE || failed(known) {
+            } else if !has_writer {
                 self.writer[version] = txn;
                 self.mop[version] = at as u32;
                 let rest = &table.all_mops()[at + 1..span.end];
@@ -113,7 +125,9 @@ impl RegisterVersions {
         }
     }
 
-    fn txn(
+    /// Follows the micro-operations of a transaction. `known` has the state of each register, and `updater`
+    /// the last transaction that replaced each version after reading it.
+    fn scan_txn(
         &mut self,
         recorded: &RecordedRegisters,
         txn: u32,
@@ -144,7 +158,11 @@ impl RegisterVersions {
                     }
                     let writes = recorded.table.mops(txn).iter().rev();
                     let last = writes.copied().find(|mop| mop.is_write() && mop.key() == key);
-                    self.updates.push((external, last.map_or(version, |mop| mop.arg), txn));
+                    self.updates.push(Update {
+                        old: external,
+                        new: last.map_or(version, |mop| mop.arg),
+                        txn,
+                    });
                 }
                 *known = RegisterState { touched: at, now: version, external: NONE, wrote: true };
                 continue;
@@ -181,32 +199,34 @@ impl RegisterVersions {
         let mop = recorded.table.all_mops()[at as usize];
         let key = mop.key();
         let version = mop.arg as usize;
-        let mut report = |what, other| {
-            if news {
-                direct.add(DirectAnomaly { what, key, txns: [txn, other], at });
-            }
-        };
         let writer = self.writer[version];
-        if !self.is_initial[version] && writer == NONE {
-            return report(Phenomenon::GarbageRead, NONE);
-        }
-        if !self.is_initial[version] && recorded.table.outcome_of(writer) == TxnOutcome::Fail {
-            return report(Phenomenon::AbortedRead, writer);
-        }
-        // All else depends on which of several equal writes was read.
-        if self.is_ambiguous(key) {
-            return;
+        let is_initial = self.is_initial[version];
+
+        // `has_dependency` is whether the read shows which other transaction, if any, came before this one.
+        let (anomaly, has_dependency) = if is_initial {
+            (None, !self.is_ambiguous(key))
+        } else if writer == NONE {
+            (Some((Phenomenon::GarbageRead, NONE)), false)
+        } else if recorded.table.outcome_of(writer) == TxnOutcome::Fail {
+            (Some((Phenomenon::AbortedRead, writer)), false)
+        } else if self.is_ambiguous(key) {
+            // All else depends on which of several equal writes was read.
+            (None, false)
+        } else if writer == txn && self.mop[version] > at {
+            (Some((Phenomenon::FutureRead, NONE)), false)
+        } else if writer == txn {
+            (None, false)
+        } else if !self.is_final[version] {
+            (Some((Phenomenon::IntermediateRead, writer)), true)
+        } else {
+            (None, true)
+        };
+        if news && let Some((what, other)) = anomaly {
+            direct.add(DirectAnomaly { what, key, txns: [txn, other], at });
         }
 
-        if !self.is_initial[version] {
-            if writer == txn {
-                if self.mop[version] > at {
-                    report(Phenomenon::FutureRead, NONE);
-                }
-                return;
-            } else if !self.is_final[version] {
-                report(Phenomenon::IntermediateRead, writer);
-            }
+        if !has_dependency {
+            return;
         }
         if !wrote {
             self.reads.push((version as u32, txn));

@@ -17,6 +17,9 @@ use crate::transactions::graph::{Edge, Graph, kind};
 use crate::transactions::phenomenon::{Class, Order, Phenomenon};
 use rustc_hash::FxHashMap;
 
+/// The most cycles that are looked for as evidence.
+const MAX_CYCLES: usize = 20;
+
 /// An order of two commits that the expected model requires: `first` must have committed before `second`,
 /// because `reader` should have seen the write of `first` to `key`, and read the version that `second` wrote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,15 +128,18 @@ impl<'h> Facts<'h> {
             } else {
                 versions.writer[*version as usize]
             };
-            facts.reads[*reader as usize].push((recorded.versions[*version as usize].0, writer));
+            facts.reads[*reader as usize].push((recorded.key_of(*version), writer));
         }
-        let mut last = vec![(start, 0); table.processes()];
+
+        // The last transaction of each session so far, and the number of its transactions.
+        let mut last = vec![start; table.processes()];
+        let mut lengths = vec![0; table.processes()];
         for txn in (0..start).filter(|txn| versions.committed[*txn as usize]) {
             let session = table.process(txn);
-            let last = &mut last[session as usize];
-            facts.previous[txn as usize] = last.0;
-            facts.place[txn as usize] = last.1;
-            *last = (txn, last.1 + 1);
+            facts.previous[txn as usize] = last[session as usize];
+            facts.place[txn as usize] = lengths[session as usize];
+            last[session as usize] = txn;
+            lengths[session as usize] += 1;
             for mop in table.mops(txn).iter().filter(|mop| mop.is_write()) {
                 let writers = facts.writers.entry((mop.key(), session)).or_default();
                 if writers.is_empty() {
@@ -210,18 +216,18 @@ impl<'h> Facts<'h> {
         let mut forced = Vec::new();
         for txn in order.into_iter().filter(|txn| *txn < self.start && self.versions.committed[*txn as usize])
         {
-            let own = txn as usize * sessions;
+            let row = txn as usize * sessions;
             let sources = self.reads[txn as usize].iter().map(|(_, writer)| *writer);
             for before in sources.chain([self.previous[txn as usize]]).filter(|before| *before != self.start)
             {
                 for session in 0..sessions {
                     let theirs = clocks[before as usize * sessions + session];
-                    clocks[own + session] = clocks[own + session].max(theirs);
+                    clocks[row + session] = clocks[row + session].max(theirs);
                 }
             }
             for (key, second) in &self.reads[txn as usize] {
                 for session in self.sessions.get(key).into_iter().flatten() {
-                    let known = clocks[own + *session as usize];
+                    let known = clocks[row + *session as usize];
                     let writers = &self.writers[&(*key, *session)];
                     let count = writers.partition_point(|writer| self.place[*writer as usize] < known);
                     if let Some(first) = count.checked_sub(1).map(|last| writers[last])
@@ -231,7 +237,7 @@ impl<'h> Facts<'h> {
                     }
                 }
             }
-            clocks[own + self.recorded.table.process(txn) as usize] = self.place[txn as usize] + 1;
+            clocks[row + self.recorded.table.process(txn) as usize] = self.place[txn as usize] + 1;
         }
         Some(forced)
     }
@@ -262,10 +268,11 @@ impl<'h> Facts<'h> {
         }
         let cyclic = graph.cyclic_part(&all);
         let mut finder = CycleFinder::new(&cyclic);
-        let finding = |component| CycleFinding { component, class, order, hint: None };
-        (0..cyclic.components.min(20) as u32)
-            .flat_map(|component| finder.several(&finding(component), 1))
-            .collect()
+        let mut cycles = Vec::new();
+        for component in 0..cyclic.components.min(MAX_CYCLES) as u32 {
+            cycles.extend(finder.several(&CycleFinding { component, class, order, hint: None }, 1));
+        }
+        cycles
     }
 }
 

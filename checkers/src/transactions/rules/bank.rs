@@ -18,6 +18,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The number of wrong totals for which transfers are searched that explain them.
 const EXPLAINED: usize = 20;
 
+/// The largest number of transfers that the explanation of a wrong total names.
+const MAX_CANDIDATES: usize = 3;
+
 /// Checks that transfers between bank accounts never change the total balance.
 #[derive(Debug, Clone, Default)]
 pub struct Bank {
@@ -71,7 +74,7 @@ fn severity(anomaly: &Anomaly) -> usize {
 }
 
 impl Bank {
-    /// Checks the total of every read, and its accounts if those are `fixed`.
+    /// Checks the total of every read. If the accounts are `fixed`, also checks which accounts it returns.
     fn check_total(&self, history: &History, fixed: bool) -> Report {
         let reads: Vec<Read<'_>> = history
             .ops()
@@ -88,18 +91,26 @@ impl Bank {
         let mut anomalies = Vec::new();
         let mut wrong_totals = 0;
         for (op, all) in &reads {
-            let is_account = |key: &Key| match &self.accounts {
-                Some(accounts) => accounts.contains(key),
-                None => !fixed || named.get(key).is_some_and(|since| Some(*since) < op.completed),
-            };
-            let hint = |difference| {
-                wrong_totals += 1;
-                if wrong_totals > EXPLAINED { String::new() } else { half_visible(history, op, difference) }
-            };
             // If only the total counts, an account without a balance is like one that was left out.
             let counted: Vec<_> =
                 all.iter().copied().filter(|(_, balance)| fixed || *balance != NO_BALANCE).collect();
-            for (name, explanation) in self.anomalies_of(&counted, total, is_account, hint) {
+            let found = self.anomalies_of(
+                &counted,
+                total,
+                |key| match &self.accounts {
+                    Some(accounts) => accounts.contains(key),
+                    None => !fixed || named.get(key).is_some_and(|since| Some(*since) < op.completed),
+                },
+                |difference| {
+                    wrong_totals += 1;
+                    if wrong_totals > EXPLAINED {
+                        String::new()
+                    } else {
+                        half_visible(history, op, difference)
+                    }
+                },
+            );
+            for (name, explanation) in found {
                 anomalies.push(Anomaly::new(
                     name,
                     None,
@@ -109,8 +120,8 @@ impl Bank {
             }
         }
         anomalies.sort_by_key(severity);
-        let ok = |op: &Op<'_>| matches!(op.call, Call::Transfer { .. }) && op.outcome.is_ok();
-        let transfers = history.ops().filter(ok).count();
+
+        let transfers = history.ops().filter(|op| is_transfer(op) && op.outcome.is_ok()).count();
         Report::conclude(
             self.name(),
             anomalies,
@@ -139,27 +150,43 @@ fn named_accounts(history: &History, first: &[(Key, i64)]) -> BTreeMap<Key, usiz
 /// A successful read of all accounts, with the balances.
 type Read<'h> = (Op<'h>, &'h [(Key, i64)]);
 
+fn is_transfer(op: &Op<'_>) -> bool {
+    matches!(op.call, Call::Transfer { .. })
+}
+
+/// The total that one read returned.
+struct SeenTotal {
+    total: i128,
+    /// The number of transfers that had begun when the read ended.
+    transfers: usize,
+}
+
 /// Returns the total with which the accounts began. A read can be wrong for a moment, if it sees half of a
 /// transfer, and all later ones can be wrong for good, if money is lost. So neither the first nor the most
 /// frequent total is always right.
 fn initial_total(history: &History, reads: &[Read<'_>]) -> i128 {
-    let moves = |op: &Op<'_>| matches!(op.call, Call::Transfer { .. }) && !op.outcome.is_fail();
-    let transfers: Vec<usize> = history.ops().filter(moves).map(|op| op.invoked).collect();
-    let transfers_before = |event: usize| transfers.partition_point(|invoked| *invoked < event);
-    let totals =
-        reads.iter().map(|(op, all)| (sum(all), transfers_before(op.completed.unwrap_or(op.invoked))));
-    let totals: Vec<(i128, usize)> = totals.collect();
-    let mut untouched = totals.iter().filter(|(_, transfers)| *transfers == 0).peekable();
-    if untouched.peek().is_some() {
-        return most_frequent(untouched.map(|(total, _)| *total));
+    let transfers: Vec<usize> =
+        history.ops().filter(|op| is_transfer(op) && !op.outcome.is_fail()).map(|op| op.invoked).collect();
+    let mut totals = Vec::new();
+    for (op, balances) in reads {
+        let end = op.completed.unwrap_or(op.invoked);
+        totals.push(SeenTotal {
+            total: sum(balances),
+            transfers: transfers.partition_point(|invoked| *invoked < end),
+        });
     }
-    let mut total = most_frequent(totals.iter().map(|(total, _)| *total));
+
+    let mut untouched = totals.iter().filter(|seen| seen.transfers == 0).peekable();
+    if untouched.peek().is_some() {
+        return most_frequent(untouched.map(|seen| seen.total));
+    }
+    let mut total = most_frequent(totals.iter().map(|seen| seen.total));
     loop {
         // A total that was there before counts if it outlasted the beginning of a transfer.
-        let before = || totals.iter().take_while(|(other, _)| *other != total);
-        let earlier = most_frequent(before().map(|(total, _)| *total));
-        let seen = || before().filter(|(other, _)| *other == earlier).map(|(_, transfers)| transfers);
-        if seen().min() == seen().max() {
+        let before = totals.iter().take_while(|seen| seen.total != total);
+        let earlier = most_frequent(before.clone().map(|seen| seen.total));
+        let transfer_counts = before.filter(|seen| seen.total == earlier).map(|seen| seen.transfers);
+        if transfer_counts.clone().min() == transfer_counts.max() {
             return total;
         }
         total = earlier;
@@ -170,7 +197,8 @@ fn initial_total(history: &History, reads: &[Read<'_>]) -> i128 {
 fn most_frequent(totals: impl Iterator<Item = i128>) -> i128 {
     let mut seen: BTreeMap<i128, (usize, Reverse<usize>)> = BTreeMap::new();
     for (place, total) in totals.enumerate() {
-        seen.entry(total).or_insert((0, Reverse(place))).0 += 1;
+        let (count, _) = seen.entry(total).or_insert((0, Reverse(place)));
+        *count += 1;
     }
     seen.into_iter().max_by_key(|(_, seen)| *seen).map_or(0, |(total, _)| total)
 }
@@ -223,23 +251,23 @@ impl Bank {
 /// Describes the transfers that explain a difference if only one of their halves was visible.
 fn half_visible(history: &History, read: &Op<'_>, difference: i128) -> String {
     let end = read.completed.unwrap_or(read.invoked);
-    let candidate = |op: &Op<'_>| match op.call {
-        Call::Transfer { from, to, amount }
-            if i128::from(*amount).abs() == difference.abs() && !op.outcome.is_fail() =>
-        {
-            // A transfer that ended before the read is no candidate unless its outcome is unknown: then it
-            // can take effect later.
-            let under_way = op.invoked < end
-                && op.completed.is_none_or(|at| at > read.invoked || op.outcome.is_unknown());
-            if under_way {
-                Some(format!("{amount} from {from} to {to} (event {})", EventNumber(op.invoked)))
-            } else {
-                None
+    let mut found = Vec::new();
+    for op in history.ops() {
+        let Call::Transfer { from, to, amount } = op.call else { continue };
+        if i128::from(*amount).abs() != difference.abs() || op.outcome.is_fail() {
+            continue;
+        }
+        // A transfer that ended before the read is no candidate unless its outcome is unknown: then it can
+        // take effect later.
+        let under_way =
+            op.invoked < end && op.completed.is_none_or(|at| at > read.invoked || op.outcome.is_unknown());
+        if under_way {
+            found.push(format!("{amount} from {from} to {to} (event {})", EventNumber(op.invoked)));
+            if found.len() == MAX_CANDIDATES {
+                break;
             }
         }
-        _ => None,
-    };
-    let found: Vec<String> = history.ops().filter_map(|op| candidate(&op)).take(3).collect();
+    }
     match found.as_slice() {
         [] => String::new(),
         all => format!(", as if only half of a transfer was visible: {}", all.join(", or ")),

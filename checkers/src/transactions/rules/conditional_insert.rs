@@ -7,7 +7,7 @@
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Op};
+use history::{Call, History};
 
 /// Checks that at most one conditional insert of each key succeeds. Such an insert is a compare-and-set from
 /// nil, or an addition that requires that nothing exists for the key yet.
@@ -35,11 +35,19 @@ impl Checker for ConditionalInsert {
                 .filter(|op| matches!(op.call, Call::Cas { expected: None, .. } | Call::Add { .. }))
                 .collect();
             let mut succeeded: Vec<_> = inserts.iter().filter(|op| op.outcome.is_ok()).collect();
-            keys += usize::from(!inserts.is_empty());
-            contested += usize::from(inserts.len() > 1 && !succeeded.is_empty());
+            if !inserts.is_empty() {
+                keys += 1;
+            }
+            if inserts.len() > 1 && !succeeded.is_empty() {
+                contested += 1;
+            }
+
             // After a removal, another insert may succeed.
-            let removes = |op: &&Op<'_>| matches!(op.call, Call::Remove { .. }) && !op.outcome.is_fail();
-            if let Some(removal) = ops.iter().find(removes).filter(|_| succeeded.len() > 1) {
+            let removal =
+                ops.iter().find(|op| matches!(op.call, Call::Remove { .. }) && !op.outcome.is_fail());
+            if succeeded.len() > 1
+                && let Some(removal) = removal
+            {
                 succeeded.retain(|op| op.completed < Some(removal.invoked));
                 removed = Some(format!("{key} has removals, after which several inserts may succeed"));
             }
@@ -52,13 +60,13 @@ impl Checker for ConditionalInsert {
                 anomalies.push(Anomaly::new("G2", key, explanation, events));
             }
         }
-        let unknown_reason = removed.or_else(|| {
-            if contested == 0 {
+
+        let unknown_reason = match removed {
+            None if contested == 0 => {
                 Some(hints::too_little("no key had several inserts of which one succeeded"))
-            } else {
-                None
             }
-        });
+            removed => removed,
+        };
         Report::conclude(
             self.name(),
             anomalies,

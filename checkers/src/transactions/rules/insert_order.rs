@@ -49,6 +49,13 @@ struct Addition {
     acked: Option<usize>,
 }
 
+impl Addition {
+    fn new(value: Value, op: &Op<'_>) -> Addition {
+        let acked = if op.outcome.is_ok() { op.completed } else { None };
+        Addition { value, process: op.process, invoked: op.invoked, acked }
+    }
+}
+
 impl Checker for InsertOrder {
     fn name(&self) -> &'static str {
         match self.earlier {
@@ -81,13 +88,16 @@ impl Checker for InsertOrder {
             Ok(inserted) => {
                 for (op, results) in history.ops().filter_map(reading) {
                     reads += 1;
-                    anomalies.extend(inserted.missing_insert(self.earlier, &op, &results));
+                    if let Some(anomaly) = inserted.missing_insert(self.earlier, &op, &results) {
+                        anomalies.push(anomaly);
+                    }
                 }
             }
             Err(why) => unknown_reason = Some(why),
         }
-        let unknown_reason =
-            unknown_reason.or_else(|| (reads == 0).then(|| hints::too_little("no read succeeded")));
+        if reads == 0 && unknown_reason.is_none() {
+            unknown_reason = Some(hints::too_little("no read succeeded"));
+        }
         Report::conclude(
             self.name(),
             anomalies,
@@ -106,11 +116,10 @@ struct Chain<'a> {
 
 fn addition(op: &Op<'_>) -> Option<Addition> {
     let (Call::Add { value, .. } | Call::Write { value, .. }) = op.call else { return None };
-    let acked = op.completed.filter(|_| op.outcome.is_ok());
     if op.outcome.is_fail() {
         return None;
     }
-    Some(Addition { value: *value, process: op.process, invoked: op.invoked, acked })
+    Some(Addition::new(*value, op))
 }
 
 impl InsertOrder {
@@ -122,16 +131,21 @@ impl InsertOrder {
             groups.entry(group).or_default().push(addition);
         }
         let origins = self.origins(additions);
-        let chain = |all: Vec<&'a Addition>| {
-            let mut acked: Vec<&Addition> = all.iter().copied().filter(|one| one.acked.is_some()).collect();
+
+        let mut chains = Vec::new();
+        for group in groups.into_values() {
+            let mut acked: Vec<&Addition> = group.iter().copied().filter(|one| one.acked.is_some()).collect();
             acked.sort_unstable_by_key(|one| one.acked);
-            let requires =
-                |one: &'a Addition| (one, acked.partition_point(|other| other.acked < Some(one.invoked)));
-            let is_origin = |one: &&Addition| origins.get(&one.value) == Some(&Some(one.invoked));
-            let required = all.into_iter().filter(is_origin).map(requires).collect();
-            Chain { acked, required }
-        };
-        groups.into_values().map(chain).collect()
+            let mut required = Vec::new();
+            for addition in group {
+                if origins.get(&addition.value) == Some(&Some(addition.invoked)) {
+                    let count = acked.partition_point(|other| other.acked < Some(addition.invoked));
+                    required.push((addition, count));
+                }
+            }
+            chains.push(Chain { acked, required });
+        }
+        chains
     }
 
     /// Returns the invocation of the first addition of each value. A value that was added again, such as
@@ -144,7 +158,9 @@ impl InsertOrder {
             let first = first.entry(addition.value).or_insert(addition);
             let is_clear = self.earlier == Earlier::RealTime || first.process == addition.process;
             let origin = origins.entry(addition.value).or_insert(Some(first.invoked));
-            *origin = origin.filter(|_| is_clear);
+            if !is_clear {
+                *origin = None;
+            }
         }
         origins
     }
@@ -169,13 +185,15 @@ fn missing_insert(key: Key, chain: &Chain<'_>, present: &BTreeSet<Value>, read: 
 /// nothing else.
 fn reading(op: Op<'_>) -> Option<(Op<'_>, Vec<(Key, bool)>)> {
     let (Call::Txn { mops }, Outcome::Ok(Reply::Txn(results))) = (op.call, op.outcome) else { return None };
-    let read = |(mop, got): (&Mop, &MopResult)| match (mop, got) {
-        (Mop::Read { key }, MopResult::Value(value)) => Some((*key, value.is_some())),
-        (Mop::Read { key }, MopResult::List(values)) => Some((*key, !values.is_empty())),
-        _ => None,
-    };
-    let results: Option<Vec<(Key, bool)>> = mops.iter().zip(results).map(read).collect();
-    results.filter(|results| results.len() > 1).map(|results| (op, results))
+    let mut keys = Vec::new();
+    for (mop, result) in mops.iter().zip(results) {
+        match (mop, result) {
+            (Mop::Read { key }, MopResult::Value(value)) => keys.push((*key, value.is_some())),
+            (Mop::Read { key }, MopResult::List(values)) => keys.push((*key, !values.is_empty())),
+            _ => return None,
+        }
+    }
+    if keys.len() > 1 { Some((op, keys)) } else { None }
 }
 
 /// Keys that were written by transactions, each exactly once.
@@ -189,10 +207,10 @@ impl Inserted {
             let Call::Txn { mops } = op.call else { continue };
             for mop in mops {
                 let (Mop::Write { key, value } | Mop::Append { key, value }) = mop else { continue };
-                let acked = op.completed.filter(|_| op.outcome.is_ok());
-                let addition = Addition { value: *value, process: op.process, invoked: op.invoked, acked };
                 match inserted.entry(*key) {
-                    Entry::Vacant(place) => drop(place.insert(addition)),
+                    Entry::Vacant(entry) => {
+                        entry.insert(Addition::new(*value, &op));
+                    }
                     Entry::Occupied(other) => {
                         let why = written_twice(*key, other.get().invoked, op.invoked);
                         return Err(format!("{why}: a read does not show which of the writes it saw"));
@@ -205,9 +223,9 @@ impl Inserted {
 
     /// Reports a key that a read returned as unwritten although it returned one that was written later.
     fn missing_insert(&self, earlier: Earlier, read: &Op<'_>, results: &[(Key, bool)]) -> Option<Anomaly> {
-        let known = |(key, present): &(Key, bool)| Some((*key, *present, self.0.get(key)?));
         let mut groups: BTreeMap<Option<ProcessId>, [Option<(Key, Addition)>; 2]> = BTreeMap::new();
-        for (key, present, addition) in results.iter().filter_map(known) {
+        for &(key, present) in results {
+            let Some(addition) = self.0.get(&key) else { continue };
             let group = if earlier == Earlier::Session { Some(addition.process) } else { None };
             let [missed, latest] = groups.entry(group).or_default();
             // The missing key that was acknowledged first, and the visible key with the latest write.

@@ -19,8 +19,19 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LongFork;
 
-/// A read of a group: the value of each key, and the index of its invocation.
-type Reading = (BTreeMap<Key, Option<Value>>, usize);
+/// A read of a group of keys.
+struct Reading {
+    values: BTreeMap<Key, Option<Value>>,
+    invoked: usize,
+}
+
+impl Reading {
+    /// Returns the first write that this read saw and another read of the same keys did not.
+    fn only_write(&self, other: &Reading) -> Option<(Key, Value)> {
+        let mut seen = self.values.iter().filter_map(|(key, value)| Some((*key, (*value)?)));
+        seen.find(|(key, value)| other.values[key] != Some(*value))
+    }
+}
 
 impl Checker for LongFork {
     fn name(&self) -> &'static str {
@@ -33,15 +44,19 @@ impl Checker for LongFork {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let mut writes: BTreeMap<Key, (Value, usize)> = BTreeMap::new();
+        // The invocation of the write of each key.
+        let mut writes: BTreeMap<Key, usize> = BTreeMap::new();
         let mut groups: BTreeMap<Vec<Key>, Vec<Reading>> = BTreeMap::new();
         let mut lists: BTreeSet<Key> = BTreeSet::new();
         for op in history.ops() {
             let Call::Txn { mops } = op.call else { continue };
             lists.extend(mops.iter().filter_map(appended));
-            for mop in mops.iter().filter(|_| !op.outcome.is_fail()) {
-                let Mop::Write { key, value } = mop else { continue };
-                if let Some((_, other)) = writes.insert(*key, (*value, op.invoked)) {
+            if op.outcome.is_fail() {
+                continue;
+            }
+            for mop in mops {
+                let Mop::Write { key, .. } = mop else { continue };
+                if let Some(other) = writes.insert(*key, op.invoked) {
                     let why = written_twice(*key, other, op.invoked);
                     return Report::unknown(
                         self.name(),
@@ -50,9 +65,10 @@ impl Checker for LongFork {
                 }
             }
             if let Some(reading) = reading(&op, mops) {
-                groups.entry(reading.keys().copied().collect()).or_default().push((reading, op.invoked));
+                groups.entry(reading.values.keys().copied().collect()).or_default().push(reading);
             }
         }
+
         let mut anomalies = Vec::new();
         let mut reads = 0;
         for (keys, readings) in &mut groups {
@@ -60,7 +76,7 @@ impl Checker for LongFork {
             if keys.iter().filter(|key| !lists.contains(*key)).count() > 1 {
                 reads += readings.len();
             }
-            readings.sort_by_key(|(reading, at)| (reading.values().flatten().count(), *at));
+            readings.sort_by_key(|reading| (reading.values.values().flatten().count(), reading.invoked));
             anomalies.extend(readings.windows(2).filter_map(|pair| fork(&pair[0], &pair[1])));
         }
         let unknown_reason =
@@ -79,39 +95,40 @@ fn appended(mop: &Mop) -> Option<Key> {
 }
 
 /// Returns the values that a transaction read, if it read several registers and did nothing else.
-fn reading(op: &Op<'_>, mops: &[Mop]) -> Option<BTreeMap<Key, Option<Value>>> {
+fn reading(op: &Op<'_>, mops: &[Mop]) -> Option<Reading> {
     let Outcome::Ok(Reply::Txn(results)) = op.outcome else { return None };
-    let all_read = mops.iter().all(|mop| matches!(mop, Mop::Read { .. }));
-    let saw = |(mop, got): (&Mop, &MopResult)| match (mop, got) {
-        (Mop::Read { key }, MopResult::Value(value)) => Some((*key, *value)),
-        _ => None,
-    };
-    let reading: BTreeMap<_, _> = mops.iter().zip(results).filter_map(saw).collect();
-    if all_read && reading.len() > 1 { Some(reading) } else { None }
+    if !mops.iter().all(|mop| matches!(mop, Mop::Read { .. })) {
+        return None;
+    }
+    let mut values = BTreeMap::new();
+    for (mop, result) in mops.iter().zip(results) {
+        if let (Mop::Read { key }, MopResult::Value(value)) = (mop, result) {
+            values.insert(*key, *value);
+        }
+    }
+    if values.len() > 1 { Some(Reading { values, invoked: op.invoked }) } else { None }
 }
 
 /// Compares two reads; the first contains no more writes than the second. Reports a fork if it contains one
 /// that the second lacks.
-fn fork((less, one): &Reading, (more, other): &Reading) -> Option<Anomaly> {
-    let only_less = less.iter().find(|(key, value)| value.is_some() && more[*key] != **value)?;
-    let only_more = more.iter().find(|(key, value)| value.is_some() && less[*key] != **value);
-    let key = only_less.0;
-    let value = only_less.1.unwrap_or(Value(0));
-    Some(match (more[key], only_more) {
+fn fork(less: &Reading, more: &Reading) -> Option<Anomaly> {
+    let (key, value) = less.only_write(more)?;
+    let events = [less.invoked, more.invoked];
+    Some(match (more.values[&key], more.only_write(less)) {
         (Some(changed), _) => {
             let explanation = format!("{key} was read as {value} and as {changed}, but is written once.");
-            Anomaly::new("changed value", *key, explanation, [*one, *other])
+            Anomaly::new("changed value", key, explanation, events)
         }
         (None, Some((second, _))) => {
             let explanation = format!(
                 "One read saw {key} written and {second} not yet; another saw {second} written and {key} not yet: \
                  each write came before the other."
             );
-            Anomaly::new("long fork", None, explanation, [*one, *other])
+            Anomaly::new("long fork", None, explanation, events)
         }
         (None, None) => {
             let explanation = format!("One read saw {key} written, another did not, but saw as many writes.");
-            Anomaly::new("long fork", *key, explanation, [*one, *other])
+            Anomaly::new("long fork", key, explanation, events)
         }
     })
 }

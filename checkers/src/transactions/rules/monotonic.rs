@@ -16,7 +16,7 @@
 use crate::explanation::hints;
 use crate::explanation::phrase::removals;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Op, Outcome, Reply, Value};
+use history::{Call, History, Key, Op, Outcome, Value};
 use std::collections::BTreeMap;
 
 /// Checks that the timestamps that the system gave to the rows of a table agree with the order in which the
@@ -58,18 +58,13 @@ impl Checker for Monotonic {
                 removed = Some(why);
                 continue;
             }
-            let read = ops.iter().rev().find_map(|op| match (op.call, op.outcome) {
-                (Call::Watch { after: 0, .. }, Outcome::Ok(Reply::Changes(rows))) => Some((op, rows)),
+            let read = ops.iter().rev().find_map(|op| match op.call {
+                Call::Watch { after: 0, .. } => Some((op, op.outcome.changes()?)),
                 _ => None,
             });
             let Some((read, rows)) = read else { continue };
             reads += 1;
             row_count += rows.len();
-            let events = [Some(read.invoked), read.completed];
-            let mut report = |name: &str, explanation: String, more: &[usize]| {
-                let events = events.into_iter().flatten().chain(more.iter().copied());
-                anomalies.push(Anomaly::new(name, key, explanation, events));
-            };
             let sorted = sorted_rows(rows, &additions(&ops));
             known += sorted.len();
             for [first, second] in out_of_order(&sorted) {
@@ -79,31 +74,39 @@ impl Checker for Monotonic {
                     first.value, first.stamp, second.stamp, second.value, first.value
                 );
                 let began = [first.addition.began, second.addition.began];
-                report("stamps out of order", explanation, &began);
+                anomalies.push(anomaly("stamps out of order", key, explanation, read, &began));
             }
+
             let mut copies: BTreeMap<Value, usize> = BTreeMap::new();
-            for (_, value) in rows.iter() {
+            for (_, value) in rows {
                 *copies.entry(*value).or_default() += 1;
             }
             for (value, count) in copies.iter().filter(|(_, count)| **count > 1) {
-                report("duplicate row", format!("{value} appears {count} times."), &[]);
+                anomalies.push(anomaly(
+                    "duplicate row",
+                    key,
+                    format!("{value} appears {count} times."),
+                    read,
+                    &[],
+                ));
             }
             for op in ops.iter().filter(|op| op.completed < Some(read.invoked)) {
                 let Call::Add { value, .. } = op.call else { continue };
                 match op.outcome {
                     Outcome::Ok(_) if !copies.contains_key(value) => {
                         let explanation = format!("{value} was acknowledged, but is missing.");
-                        report("lost row", explanation, &[op.invoked]);
+                        anomalies.push(anomaly("lost row", key, explanation, read, &[op.invoked]));
                     }
                     Outcome::Fail(_) if copies.contains_key(value) => {
                         let explanation =
                             format!("{value} is present, though its addition certainly failed.");
-                        report("aborted read", explanation, &[op.invoked]);
+                        anomalies.push(anomaly("aborted read", key, explanation, read, &[op.invoked]));
                     }
                     _ => {}
                 }
             }
         }
+
         let unknown_reason = match (reads, known) {
             _ if removed.is_some() => removed,
             (0, _) => Some(hints::too_little("no read of all rows succeeded")),
@@ -123,26 +126,37 @@ impl Checker for Monotonic {
     }
 }
 
+/// Creates an anomaly with the events of the last `read` and the invocations of some `additions`.
+fn anomaly(name: &str, key: Key, explanation: String, read: &Op<'_>, additions: &[usize]) -> Anomaly {
+    let events = [read.invoked].into_iter().chain(read.completed).chain(additions.iter().copied());
+    Anomaly::new(name, key, explanation, events)
+}
+
 /// Returns when each row was added, unless its addition failed. `ops` must be in the order of their
 /// invocations.
 fn additions(ops: &[Op<'_>]) -> BTreeMap<Value, Addition> {
     let mut additions: BTreeMap<Value, Addition> = BTreeMap::new();
     for op in ops.iter().filter(|op| !op.outcome.is_fail()) {
         let Call::Add { value, .. } = op.call else { continue };
-        let ended = op.completed.filter(|_| op.outcome.is_ok());
+        let ended = if op.outcome.is_ok() { op.completed } else { None };
         let addition = additions.entry(*value).or_insert(Addition { began: op.invoked, ended });
         // If a row was added several times, each of them may have given it its timestamp.
-        addition.ended = addition.ended.zip(ended).map(|(one, other)| one.max(other));
+        addition.ended = match (addition.ended, ended) {
+            (Some(one), Some(other)) => Some(one.max(other)),
+            _ => None,
+        };
     }
     additions
 }
 
 /// Returns the rows with a recorded addition, sorted by timestamp.
 fn sorted_rows(rows: &[(u64, Value)], additions: &BTreeMap<Value, Addition>) -> Vec<Row> {
-    let row = |(stamp, value): &(u64, Value)| {
-        Some(Row { stamp: *stamp, value: *value, addition: *additions.get(value)? })
-    };
-    let mut sorted: Vec<Row> = rows.iter().filter_map(row).collect();
+    let mut sorted = Vec::new();
+    for &(stamp, value) in rows {
+        if let Some(&addition) = additions.get(&value) {
+            sorted.push(Row { stamp, value, addition });
+        }
+    }
     sorted.sort_unstable_by_key(|row| (row.stamp, row.value));
     sorted
 }
@@ -156,10 +170,12 @@ fn out_of_order(sorted: &[Row]) -> Vec<[Row; 2]> {
     let mut latest: Option<Row> = None;
     for equal in sorted.chunk_by(|one, other| one.stamp == other.stamp) {
         if let Some(first) = latest {
-            let is_late = |row: &&Row| row.addition.ended.is_some_and(|ended| ended < first.addition.began);
             let reported = found.last().is_some_and(|pair| pair[0].value == first.value);
-            let second = equal.iter().find(is_late).filter(|_| !reported);
-            found.extend(second.map(|second| [first, *second]));
+            let second =
+                equal.iter().find(|row| row.addition.ended.is_some_and(|ended| ended < first.addition.began));
+            if !reported && let Some(second) = second {
+                found.push([first, *second]);
+            }
         }
         latest = latest.into_iter().chain(equal.iter().copied()).max_by_key(|row| row.addition.began);
     }
@@ -172,7 +188,7 @@ mod tests {
     use crate::Verdict;
     use crate::testing::cases::cases;
     use crate::testing::script::script;
-    use history::{Event, Key, NodeId, ProcessId, Rng, Time, UnknownReason};
+    use history::{Event, NodeId, ProcessId, Reply, Rng, Time, UnknownReason};
 
     #[test]
     fn timestamps_order_the_rows() {

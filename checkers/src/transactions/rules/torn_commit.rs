@@ -13,7 +13,7 @@
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, Event, History, Key, Mop, MopResult, Op, Outcome, Phase, Reply, TimedEvent, Value};
+use history::{Call, Event, History, Key, Mop, MopResult, Op, Outcome, Phase, Reply, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that, in the reads at the end of a run, the writes of each transaction are all present or all
@@ -74,54 +74,48 @@ impl Checker for TornCommit {
             }
             txns.push((op, written));
         }
+
         let mut anomalies = Vec::new();
         let mut complete = 0;
         let mut partly_read = 0;
         for (op, written) in txns.iter().filter(|(op, _)| op.invoked < began) {
-            let present = written.iter().filter(|(key, value)| {
-                final_values.get(key).is_some_and(|final_values| final_values.has_value(*value))
-            });
+            let present = written
+                .iter()
+                .filter(|(key, value)| final_values.get(key).is_some_and(|found| found.has_value(*value)));
             let present: Vec<&(Key, Value)> = present.collect();
             let lacking = written.iter().filter(|(key, value)| {
                 final_values.get(key).is_some_and(|found| found.lacks(*key, *value, op, &writers))
             });
             let mut lacking: Vec<&(Key, Value)> = lacking.collect();
-            let is_visible = !present.is_empty() && lacking.is_empty();
-            complete += usize::from(is_visible);
-            partly_read +=
-                usize::from(is_visible && written.iter().any(|(key, _)| !final_values.contains_key(key)));
-            lacking.retain(|(key, _)| came_after_commit(op, key, &present, &final_values));
-            let mut report = |name: &str, explanation: String| {
-                let reads = present
-                    .iter()
-                    .chain(&lacking)
-                    .filter_map(|(key, _)| final_values.get(key))
-                    .map(|found| found.read().invoked);
-                anomalies.push(Anomaly::new(name, None, explanation, reads.chain([op.invoked])));
-            };
-            match (present.first(), lacking.first()) {
-                (Some((x, _)), _) if op.outcome.is_fail() => {
-                    report(
-                        "aborted read",
-                        format!(
-                            "A transaction certainly failed, but the final read of {x} contains its write."
-                        ),
-                    );
+            if !present.is_empty() && lacking.is_empty() {
+                complete += 1;
+                if written.iter().any(|(key, _)| !final_values.contains_key(key)) {
+                    partly_read += 1;
                 }
-                (Some((x, value)), Some((y, missing))) => {
-                    let explanation = format!(
-                        "The final read of {x} contains {value}, but that of {y} lacks {missing} of the same transaction."
-                    );
-                    report("torn commit", explanation);
-                }
-                (None, Some((y, missing))) if op.outcome.is_ok() => {
-                    let explanation = format!(
-                        "A transaction was acknowledged, but the final read of {y} lacks its {missing}."
-                    );
-                    report("lost commit", explanation);
-                }
-                _ => {}
             }
+
+            lacking.retain(|(key, _)| came_after_commit(op, key, &present, &final_values));
+            let (name, explanation) = match (present.first(), lacking.first()) {
+                (Some((x, _)), _) if op.outcome.is_fail() => (
+                    "aborted read",
+                    format!("A transaction certainly failed, but the final read of {x} contains its write."),
+                ),
+                (Some((x, value)), Some((y, missing))) => (
+                    "torn commit",
+                    format!(
+                        "The final read of {x} contains {value}, but that of {y} lacks {missing} of the same \
+                         transaction."
+                    ),
+                ),
+                (None, Some((y, missing))) if op.outcome.is_ok() => (
+                    "lost commit",
+                    format!("A transaction was acknowledged, but the final read of {y} lacks its {missing}."),
+                ),
+                _ => continue,
+            };
+            let found = present.iter().chain(&lacking).filter_map(|(key, _)| final_values.get(key));
+            let events = found.map(|found| found.read().invoked).chain([op.invoked]);
+            anomalies.push(Anomaly::new(name, None, explanation, events));
         }
         let unknown_reason = if complete == 0 {
             Some(hints::ends_early("no final read contains a write of a transaction"))
@@ -143,22 +137,24 @@ fn came_after_commit(
     present: &[&(Key, Value)],
     final_values: &BTreeMap<Key, FinalValue>,
 ) -> bool {
-    let read = |key: &Key| final_values.get(key).map(FinalValue::read);
-    let Some(last) = read(key) else { return false };
-    let acked = op.completed.filter(|_| op.outcome.is_ok());
-    acked.is_some_and(|acked| acked < last.invoked)
-        || present.iter().any(|(key, _)| read(key).is_some_and(|shows| last.is_after(shows)))
+    let Some(last) = final_values.get(key).map(FinalValue::read) else { return false };
+    if op.outcome.is_ok() && op.completed.is_some_and(|acked| acked < last.invoked) {
+        return true;
+    }
+    present.iter().filter_map(|(key, _)| final_values.get(key)).any(|found| last.is_after(found.read()))
 }
 
 /// Returns where the final reads begin: at the final phase, or without phases after the last write.
 fn final_reads_start(history: &History) -> usize {
-    let phase = |entry: &TimedEvent| entry.event == Event::Phase(Phase::Final);
-    let wrote = |op: &Op<'_>| !written(op).is_empty();
-    let after = |op: Op<'_>| op.completed.unwrap_or(op.invoked) + 1;
-    let last = || history.ops().filter(wrote).map(after).max().unwrap_or(0);
-    history.entries().iter().position(phase).unwrap_or_else(last)
+    if let Some(start) = history.entries().iter().position(|entry| entry.event == Event::Phase(Phase::Final))
+    {
+        return start;
+    }
+    let writers = history.ops().filter(|op| !written(op).is_empty());
+    writers.map(|op| op.completed.unwrap_or(op.invoked) + 1).max().unwrap_or(0)
 }
 
+/// Returns the writes of a transaction that can be visible at the end.
 fn written(op: &Op<'_>) -> Vec<(Key, Value)> {
     let Call::Txn { mops } = op.call else { return Vec::new() };
     let mut last: BTreeMap<Key, Value> = BTreeMap::new();
@@ -166,7 +162,9 @@ fn written(op: &Op<'_>) -> Vec<(Key, Value)> {
     for mop in mops {
         match mop {
             // Of several writes to one register only the last can be visible at the end.
-            Mop::Write { key, value } => drop(last.insert(*key, *value)),
+            Mop::Write { key, value } => {
+                last.insert(*key, *value);
+            }
             Mop::Append { key, value } => all.push((*key, *value)),
             _ => {}
         }
@@ -204,7 +202,7 @@ impl FinalValue {
 
     fn has_value(&self, value: Value) -> bool {
         match self {
-            FinalValue::Value(final_values, _) => *final_values == Some(value),
+            FinalValue::Value(found, _) => *found == Some(value),
             FinalValue::List(list, _) => list.contains(&value),
         }
     }
@@ -214,12 +212,10 @@ impl FinalValue {
         match self {
             FinalValue::List(list, _) => !list.contains(&value),
             FinalValue::Value(None, _) => true,
-            FinalValue::Value(Some(final_values), _) if *final_values == value => false,
-            FinalValue::Value(Some(final_values), _) => {
-                writers.get(&(key, *final_values)).is_some_and(|writer| {
-                    writer.outcome.is_ok() && writer.completed.is_some_and(|completed| completed < op.invoked)
-                })
-            }
+            FinalValue::Value(Some(found), _) if *found == value => false,
+            FinalValue::Value(Some(found), _) => writers.get(&(key, *found)).is_some_and(|writer| {
+                writer.outcome.is_ok() && writer.completed.is_some_and(|completed| completed < op.invoked)
+            }),
         }
     }
 }

@@ -15,12 +15,13 @@ pub(crate) fn places(vertices: usize, edges: &[Edge], rank: &[u64], index: &Vers
         CurrentVersions { index, left: index.reader_counts(), held: index.initial_versions.clone() };
     let graph = Graph::new(vertices, edges);
     let mut waits = vec![0u32; vertices];
-    for edge in edges.iter() {
-        waits[edge.ends().1 as usize] += 1;
+    for edge in edges {
+        let (_, to, _) = edge.ends();
+        waits[to as usize] += 1;
     }
-    let rank = |vertex: u32| rank.get(vertex as usize).copied().unwrap_or(0);
+
     let free = (0..vertices as u32).filter(|vertex| waits[*vertex as usize] == 0);
-    let mut ready: BinaryHeap<_> = free.map(|vertex| Reverse((rank(vertex), vertex))).collect();
+    let mut ready: BinaryHeap<_> = free.map(|vertex| ranked(rank, vertex)).collect();
     // Transactions that wait only for the readers of a version; they are tried again when one of those has
     // run.
     let mut parked: BinaryHeap<Reverse<(u64, u32)>> = BinaryHeap::new();
@@ -40,23 +41,29 @@ pub(crate) fn places(vertices: usize, edges: &[Edge], rank: &[u64], index: &Vers
         }
         if !forced && let Some(version) = objects.blocked(vertex) {
             waiting_for[version as usize].push(vertex);
-            parked.push(Reverse((rank(vertex), vertex)));
+            parked.push(ranked(rank, vertex));
             continue;
         }
+
         places[vertex as usize] = next;
         next += 1;
         for version in objects.run(vertex) {
             for again in std::mem::take(&mut waiting_for[version as usize]) {
-                ready.push(Reverse((rank(again), again)));
+                ready.push(ranked(rank, again));
             }
         }
         for (to, _) in graph.out(vertex) {
             waits[to as usize] -= 1;
             if waits[to as usize] == 0 {
-                ready.push(Reverse((rank(to), to)));
+                ready.push(ranked(rank, to));
             }
         }
     }
+}
+
+/// Returns the entry of a vertex in a heap that yields the least rank first. Auxiliary vertices have rank 0.
+fn ranked(rank: &[u64], vertex: u32) -> Reverse<(u64, u32)> {
+    Reverse((rank.get(vertex as usize).copied().unwrap_or(0), vertex))
 }
 
 /// Returns the latest rank that each vertex can have: the least of its own `rank` and the ranks of all
@@ -70,9 +77,9 @@ pub(crate) fn deadlines(vertices: usize, edges: &[Edge], rank: &[u64]) -> Option
     let mut deadlines = rank.to_vec();
     deadlines.resize(vertices, u64::MAX);
     for vertex in components.topological_order().into_iter().rev() {
-        let after = graph.out(vertex).map(|(to, _)| deadlines[to as usize]).min();
-        let own = &mut deadlines[vertex as usize];
-        *own = after.map_or(*own, |after| after.min(*own));
+        for (to, _) in graph.out(vertex) {
+            deadlines[vertex as usize] = deadlines[vertex as usize].min(deadlines[to as usize]);
+        }
     }
     Some(deadlines)
 }
@@ -82,6 +89,7 @@ struct CurrentVersions<'n> {
     index: &'n VersionIndex,
     /// The number of transactions that have still to read each version.
     left: Vec<u32>,
+    /// The version that each object holds.
     held: Vec<u32>,
 }
 

@@ -13,18 +13,54 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+/// Two versions of a group with a certain order, by their positions in the group.
+#[derive(Clone, Copy)]
+struct CertainPair {
+    earlier: u32,
+    later: u32,
+    /// Whether the order is known without a derivation.
+    is_known: bool,
+}
+
+/// Two versions of a group in their guessed order, by their positions in the group.
+struct ChosenPair {
+    first: u32,
+    second: u32,
+    /// True means the opposite order.
+    variable: Var,
+}
+
+/// Which versions of a group must come before which.
+struct Precedence {
+    /// For each version, the versions that must come after it, each with whether that order is known.
+    after: Vec<Vec<(u32, bool)>>,
+    /// For each version, the number of versions that must still come before it.
+    waits: Vec<u32>,
+}
+
+impl Precedence {
+    fn add(&mut self, earlier: u32, later: u32, is_known: bool) {
+        self.after[earlier as usize].push((later, is_known));
+        self.waits[later as usize] += 1;
+    }
+}
+
+/// Returns the key that sorts the versions of a group into the guessed order.
+fn guess(group: &VersionGroup, place: u32) -> (u64, u32) {
+    (group.versions[place as usize].guessed_time, place)
+}
+
 /// The state of the search for an order of the versions in each group.
 pub(crate) struct OrderChooser<'g> {
     groups: &'g [VersionGroup],
-    /// For each group, the pairs with a known or derived order, and whether it is known without a derivation.
-    certain: Vec<Vec<(u32, u32, bool)>>,
+    /// For each group, the pairs with a known or derived order.
+    certain: Vec<Vec<CertainPair>>,
     /// The choices that were derived.
     derived: FxHashSet<Choice>,
-    /// The variable of each choice on some cycle: the group and two positions in the guessed order. True
-    /// means the opposite order.
+    /// The variable of each choice on some cycle, in its guessed order. True means the opposite order.
     variables: FxHashMap<Choice, Var>,
-    /// The same, by group.
-    chosen: FxHashMap<u32, Vec<(u32, u32, Var)>>,
+    /// The same variables, by group.
+    chosen: FxHashMap<u32, Vec<ChosenPair>>,
     solver: BasicSolver,
     /// Cycles of versions of one object that the search excluded, as cycles of their writers.
     pub version_cycles: Vec<ForbiddenCycle>,
@@ -43,10 +79,16 @@ pub(crate) enum Searched<A> {
 impl<'g> OrderChooser<'g> {
     /// Prepares the search for an order of the versions in each of these groups.
     pub fn new(groups: &'g [VersionGroup]) -> OrderChooser<'g> {
-        let known = |(one, other): &(u32, u32)| (*one, *other, true);
+        let certain = groups.iter().map(|group| {
+            group
+                .certain
+                .iter()
+                .map(|&(earlier, later)| CertainPair { earlier, later, is_known: true })
+                .collect()
+        });
         OrderChooser {
             groups,
-            certain: groups.iter().map(|group| group.certain.iter().map(known).collect()).collect(),
+            certain: certain.collect(),
             derived: FxHashSet::default(),
             variables: FxHashMap::default(),
             chosen: FxHashMap::default(),
@@ -63,13 +105,15 @@ impl<'g> OrderChooser<'g> {
 
     /// Fixes choices that follow from what is known.
     pub fn add_derived(&mut self, choices: impl Iterator<Item = Choice>) {
-        for (group, one, other) in choices {
-            self.certain[group as usize].push((one, other, false));
-            self.derived.insert((group, one, other));
+        for choice in choices {
+            let Choice { group, earlier, later } = choice;
+            self.certain[group as usize].push(CertainPair { earlier, later, is_known: false });
+            self.derived.insert(choice);
         }
         for certain in &mut self.certain {
-            certain.sort_unstable_by_key(|(one, other, known)| (*one, *other, !known));
-            certain.dedup_by_key(|(one, other, _)| (*one, *other));
+            // Of equal pairs, the known one is kept.
+            certain.sort_unstable_by_key(|pair| (pair.earlier, pair.later, !pair.is_known));
+            certain.dedup_by_key(|pair| (pair.earlier, pair.later));
         }
     }
 
@@ -110,7 +154,7 @@ impl<'g> OrderChooser<'g> {
                     Ok(answer) => return Searched::Found(answer),
                     Err(conflicts) if conflicts.is_empty() => break,
                     Err(conflicts) => {
-                        for choices in conflicts.iter() {
+                        for choices in &conflicts {
                             self.forbid(choices);
                         }
                     }
@@ -126,20 +170,20 @@ impl<'g> OrderChooser<'g> {
         Searched::LimitReached
     }
 
-    /// Adds the clause that at least one of these choices is wrong. Each is a group and two positions, the
-    /// first of which comes first. Derived choices are left out, because they cannot be wrong.
+    /// Adds the clause that at least one of these choices is wrong. Derived choices are left out,
+    /// because they cannot be wrong.
     fn forbid(&mut self, choices: &[Choice]) {
         let mut clause: Vec<Lit> = Vec::new();
-        for (group, one, other) in choices.iter().filter(|choice| !self.derived.contains(choice)) {
-            let versions = &self.groups[*group as usize].versions;
-            let guess = |place: u32| (versions[place as usize].guessed_time, place);
-            let as_guessed = guess(*one) < guess(*other);
-            let (first, second) = if as_guessed { (*one, *other) } else { (*other, *one) };
+        for &choice in choices.iter().filter(|choice| !self.derived.contains(choice)) {
+            let group = &self.groups[choice.group as usize];
+            let as_guessed = guess(group, choice.earlier) < guess(group, choice.later);
+            let guessed = if as_guessed { choice } else { choice.opposite() };
             let solver = &mut self.solver;
             let chosen = &mut self.chosen;
-            let variable = *self.variables.entry((*group, first, second)).or_insert_with(|| {
+            let variable = *self.variables.entry(guessed).or_insert_with(|| {
                 let variable = solver.new_var_default();
-                chosen.entry(*group).or_default().push((first, second, variable));
+                let pair = ChosenPair { first: guessed.earlier, second: guessed.later, variable };
+                chosen.entry(guessed.group).or_default().push(pair);
                 variable
             });
             clause.push(Lit::new(variable, as_guessed));
@@ -154,32 +198,29 @@ impl<'g> OrderChooser<'g> {
     fn arrange(&self, number: u32) -> Result<Vec<u32>, ForbiddenCycle> {
         let group = &self.groups[number as usize];
         let count = group.versions.len();
-        let mut after: Vec<Vec<(u32, bool)>> = vec![Vec::new(); count];
-        let mut waits = vec![0u32; count];
-        let mut link = |one: u32, other: u32, certain: bool| {
-            after[one as usize].push((other, certain));
-            waits[other as usize] += 1;
-        };
-        for (one, other, known) in self.certain[number as usize].iter() {
-            link(*one, *other, *known);
+        let mut precedence = Precedence { after: vec![Vec::new(); count], waits: vec![0; count] };
+        for pair in &self.certain[number as usize] {
+            precedence.add(pair.earlier, pair.later, pair.is_known);
         }
-        for (one, other, variable) in self.chosen.get(&number).into_iter().flatten() {
-            match self.solver.value_var(*variable) {
-                value if value == lbool::TRUE => link(*other, *one, false),
-                value if value == lbool::FALSE => link(*one, *other, false),
-                _ => {}
+        for pair in self.chosen.get(&number).into_iter().flatten() {
+            let value = self.solver.value_var(pair.variable);
+            if value == lbool::TRUE {
+                precedence.add(pair.second, pair.first, false);
+            } else if value == lbool::FALSE {
+                precedence.add(pair.first, pair.second, false);
             }
         }
-        let guess = |place: u32| Reverse((group.versions[place as usize].guessed_time, place));
+
+        let Precedence { after, mut waits } = precedence;
         let free = (0..count as u32).filter(|place| waits[*place as usize] == 0);
-        let mut ready: BinaryHeap<_> = free.map(guess).collect();
+        let mut ready: BinaryHeap<_> = free.map(|place| Reverse(guess(group, place))).collect();
         let mut order = Vec::with_capacity(count);
         while let Some(Reverse((_, place))) = ready.pop() {
             order.push(place);
             for (next, _) in &after[place as usize] {
                 waits[*next as usize] -= 1;
                 if waits[*next as usize] == 0 {
-                    ready.push(guess(*next));
+                    ready.push(Reverse(guess(group, *next)));
                 }
             }
         }
@@ -194,27 +235,29 @@ fn waiting_cycle(
     after: &[Vec<(u32, bool)>],
     waits: &[u32],
 ) -> ForbiddenCycle {
-    let waiting = |place: usize| waits[place] > 0;
-    let mut before = vec![None; after.len()];
-    for place in (0..after.len()).filter(|place| waiting(*place)) {
-        for (next, certain) in after[place].iter().filter(|(next, _)| waiting(*next as usize)) {
-            before[*next as usize] = Some((place as u32, *certain));
+    // For each waiting version, one for which it waits. All other versions point to themselves.
+    let mut before: Vec<(u32, bool)> = (0..after.len() as u32).map(|place| (place, true)).collect();
+    for place in (0..after.len()).filter(|place| waits[*place] > 0) {
+        for (next, certain) in after[place].iter().filter(|(next, _)| waits[*next as usize] > 0) {
+            before[*next as usize] = (place as u32, *certain);
         }
     }
-    let mut at = (0..after.len()).find(|place| waiting(*place)).unwrap_or(0) as u32;
-    let back = |at: u32| before[at as usize].unwrap_or((at, true));
+
     // After this many steps back, any waiting version has led to a cycle.
+    let mut at = waits.iter().position(|count| *count > 0).unwrap_or(0) as u32;
     for _ in 0..after.len() {
-        at = back(at).0;
+        let (previous, _) = before[at as usize];
+        at = previous;
     }
+
     let begin = at;
     let mut cycle = Vec::new();
     let mut choices = Vec::new();
     loop {
-        let (previous, certain) = back(at);
+        let (previous, certain) = before[at as usize];
         cycle.push((group.versions[previous as usize].writer, kind::WW));
         if !certain {
-            choices.push((number, previous, at));
+            choices.push(Choice { group: number, earlier: previous, later: at });
         }
         at = previous;
         if at == begin {

@@ -112,9 +112,10 @@ impl<'p> Polygraph<'p> {
             Err(_) => {}
         }
         let limit = budget.at_most(budget.left() / 2, BYTES.min(budget.bytes / 4));
-        let over = || limit.is_over();
         let saturated =
-            Saturated::of(self.vertices, self.edges, self.groups, self.cycle_rule(), limit.bytes, &over);
+            Saturated::of(self.vertices, self.edges, self.groups, self.cycle_rule(), limit.bytes, &|| {
+                limit.is_over()
+            });
         if let Some(saturated) = &saturated {
             if saturated.contradiction.is_some() {
                 return self.refute(chooser, Vec::new(), Some(saturated), budget);
@@ -124,15 +125,18 @@ impl<'p> Polygraph<'p> {
 
         let mut refuted = Vec::new();
         let searched = chooser.search(budget, |orders| {
-            self.evaluate(orders).map_err(|cycles| {
-                let edge_choices = self.edge_choices(orders);
-                let refute = |cycle: Cycle| {
-                    let choices = self.choices(&edge_choices, &cycle);
-                    refuted.push(ForbiddenCycle { cycle, choices: choices.clone() });
-                    choices
-                };
-                cycles.into_iter().map(refute).collect()
-            })
+            let cycles = match self.evaluate(orders) {
+                Ok(answer) => return Ok(answer),
+                Err(cycles) => cycles,
+            };
+            let edge_choices = self.edge_choices(orders);
+            let mut conflicts = Vec::with_capacity(cycles.len());
+            for cycle in cycles {
+                let choices = self.choices(&edge_choices, &cycle);
+                conflicts.push(choices.clone());
+                refuted.push(ForbiddenCycle { cycle, choices });
+            }
+            Err(conflicts)
         });
         match searched {
             Searched::Found(answer) => answer,
@@ -201,10 +205,10 @@ impl<'p> Polygraph<'p> {
         if all.is_acyclic() {
             return Ok(PolygraphResult::Serial(all.topological_order()));
         }
-        let run = || snapshots::find_execution(self.vertices, &edges, self.cycle_rule(), MAX_CYCLES);
         if self.execution == ExecutionKind::Prefixes {
-            return run().map(PolygraphResult::Snapshots);
+            return self.find_snapshots(&edges);
         }
+
         let cyclic = graph.cyclic_part(&all);
         let with_snapshots = self.execution == ExecutionKind::Snapshots;
         let class = if with_snapshots { Class::GNonadjacent } else { Class::G2Item };
@@ -213,22 +217,33 @@ impl<'p> Polygraph<'p> {
             bad = forbidden_components(&cyclic, &cyclic.graph.doubled_components(mask(class, self.order)));
         }
         if !bad.contains(&true) {
-            return Ok(run().map_or(PolygraphResult::CheckerBug, PolygraphResult::Snapshots));
+            return Ok(self.find_snapshots(&edges).unwrap_or(PolygraphResult::CheckerBug));
         }
+
         let mut finder = CycleFinder::new(&cyclic);
-        let finding = |component: u32| CycleFinding { component, class, order: self.order, hint: None };
-        let bad = (0..cyclic.components as u32).filter(|component| bad[*component as usize]);
-        Err(bad.flat_map(|component| finder.several(&finding(component), MAX_CYCLES)).collect())
+        let mut cycles = Vec::new();
+        for component in (0..cyclic.components as u32).filter(|component| bad[*component as usize]) {
+            let finding = CycleFinding { component, class, order: self.order, hint: None };
+            cycles.extend(finder.several(&finding, MAX_CYCLES));
+        }
+        Err(cycles)
+    }
+
+    /// Returns an execution with snapshots that has these dependencies, or else some forbidden cycles.
+    fn find_snapshots(&self, edges: &[Edge]) -> Result<PolygraphResult, Vec<Cycle>> {
+        snapshots::find_execution(self.vertices, edges, self.cycle_rule(), MAX_CYCLES)
+            .map(PolygraphResult::Snapshots)
     }
 
     /// Returns the choices on which the edges of a cycle depend.
     fn choices(&self, edge_choices: &EdgeChoices, cycle: &Cycle) -> Vec<Choice> {
-        let pair = |place: usize| {
-            let (from, kind) = cycle[place];
+        let mut choices = Vec::new();
+        for (place, &(from, kind)) in cycle.iter().enumerate() {
             let (to, _) = cycle[(place + 1) % cycle.len()];
-            edge_choices.get(&(from, to, kind)).copied()
-        };
-        let mut choices: Vec<Choice> = (0..cycle.len()).filter_map(pair).collect();
+            if let Some(choice) = edge_choices.get(&(from, to, kind)) {
+                choices.push(*choice);
+            }
+        }
         choices.sort_unstable();
         choices.dedup();
         choices
@@ -244,7 +259,7 @@ impl<'p> Polygraph<'p> {
                     if group.certain.binary_search(&(pair[0], pair[1])).is_ok() != known {
                         continue;
                     }
-                    let choice = (number as u32, pair[0], pair[1]);
+                    let choice = Choice { group: number as u32, earlier: pair[0], later: pair[1] };
                     let one = &group.versions[pair[0] as usize];
                     let next = &group.versions[pair[1] as usize];
                     let readers = one.readers.iter().map(|reader| (*reader, next.writer, kind::RW));
@@ -265,9 +280,23 @@ impl<'p> Polygraph<'p> {
     }
 }
 
-/// The choice that one version of an object comes before another: the index of the [`VersionGroup`], and the
-/// positions of the earlier and the later version in it.
-pub(crate) type Choice = (u32, u32, u32);
+/// The choice that one version of an object comes before another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Choice {
+    /// The index of the [`VersionGroup`].
+    pub group: u32,
+    /// The position of the earlier version in the group.
+    pub earlier: u32,
+    /// The position of the later version in the group.
+    pub later: u32,
+}
+
+impl Choice {
+    /// Returns the choice that the two versions come in the other order.
+    pub fn opposite(self) -> Choice {
+        Choice { group: self.group, earlier: self.later, later: self.earlier }
+    }
+}
 
 /// For each edge, by its ends and kind, the choice on which it depends.
 type EdgeChoices = FxHashMap<(u32, u32, u32), Choice>;

@@ -78,8 +78,9 @@ pub(crate) fn needed(
         return None;
     }
     let needed: FxHashSet<Lit> = order_solver.solver.unsat_core().iter().copied().collect();
-    let is_needed = |guard: &Lit| needed.contains(guard) || needed.contains(&!*guard);
-    Some((0..all.len()).filter(|at| is_needed(&guards[*at])).collect())
+    Some(
+        (0..all.len()).filter(|at| needed.contains(&guards[*at]) || needed.contains(&!guards[*at])).collect(),
+    )
 }
 
 /// The edges that are certain, whatever the order of the versions.
@@ -91,6 +92,33 @@ struct KnownEdges {
     continuations: DiGraphMap<u32, ()>,
 }
 
+impl KnownEdges {
+    /// Returns whether this edge is known, directly or through auxiliary vertices.
+    fn contains(&self, from: u32, to: u32, kind: u32) -> bool {
+        let mut heads = self.out.get(&from).into_iter().flatten().filter(|(_, other)| *other == kind);
+        heads.any(|(head, _)| *head == to || self.is_continued(*head, to))
+    }
+
+    fn is_continued(&self, from: u32, to: u32) -> bool {
+        let graph = &self.continuations;
+        graph.contains_node(from) && graph.contains_node(to) && has_path_connecting(graph, from, to, None)
+    }
+}
+
+/// Returns whether a choice adds this edge.
+fn adds_edge(groups: &[VersionGroup], choice: Choice, from: u32, to: u32, kind: u32) -> bool {
+    let versions = &groups[choice.group as usize].versions;
+    let old = &versions[choice.earlier as usize];
+    if versions[choice.later as usize].writer != to {
+        return false;
+    }
+    match kind {
+        kind::WW => old.writer == from,
+        kind::RW => old.readers.contains(&from),
+        _ => false,
+    }
+}
+
 /// Whether this is a forbidden cycle if its choices are made.
 fn is_forbidden(
     edges: &KnownEdges,
@@ -98,63 +126,48 @@ fn is_forbidden(
     rule: CycleRule,
     ForbiddenCycle { cycle, choices }: &ForbiddenCycle,
 ) -> bool {
-    let edge = |place: usize| (cycle[place].0, cycle[(place + 1) % cycle.len()].0, cycle[place].1);
-    let is_known = |(from, to, kind): (u32, u32, u32)| {
-        let mut heads = edges.out.get(&from).into_iter().flatten().filter(|edge| edge.1 == kind);
-        heads.any(|(head, _)| {
-            *head == to
-                || edges.continuations.contains_node(*head)
-                    && edges.continuations.contains_node(to)
-                    && has_path_connecting(&edges.continuations, *head, to, None)
-        })
-    };
-    let is_chosen = |(from, to, kind): (u32, u32, u32)| {
-        choices.iter().any(|(group, one, other)| {
-            let versions = &groups[*group as usize].versions;
-            let old = &versions[*one as usize];
-            let new = &versions[*other as usize];
-            new.writer == to
-                && match kind {
-                    kind::WW => old.writer == from,
-                    kind::RW => old.readers.contains(&from),
-                    _ => false,
-                }
-        })
-    };
-    // An edge that reaches a transaction at its commit also reaches it after its beginning.
-    let late = |kind: u32| rule.next_node(0, (0, kind)).is_some_and(|node| node & 1 == 1);
-    let twice = |place: usize| late(cycle[place].1) && edge((place + 1) % cycle.len()).2 == kind::RW;
+    for (place, &(from, kind)) in cycle.iter().enumerate() {
+        let (to, next_kind) = cycle[(place + 1) % cycle.len()];
+        if from == to || rule.mask >> kind & 1 == 0 {
+            return false;
+        }
+        // An `rw` edge leaves from the beginning of a transaction, so it cannot follow an edge that reaches
+        // the commit.
+        let reaches_commit = rule.next_node(0, (0, kind)).is_some_and(|node| node & 1 == 1);
+        if reaches_commit && next_kind == kind::RW {
+            return false;
+        }
+        if !edges.contains(from, to, kind)
+            && !choices.iter().any(|choice| adds_edge(groups, *choice, from, to, kind))
+        {
+            return false;
+        }
+    }
     !cycle.is_empty()
-        && (0..cycle.len()).all(|place| {
-            let (from, to, kind) = edge(place);
-            from != to
-                && rule.mask >> kind & 1 == 1
-                && !twice(place)
-                && (is_known((from, to, kind)) || is_chosen((from, to, kind)))
-        })
 }
 
 /// Orders of versions as propositional variables.
 struct OrderSolver {
     solver: BasicSolver,
-    /// For a group and two positions, the lesser first: the variable that it comes first.
+    /// The variable of each choice in which the version at the lesser position comes first.
     variables: FxHashMap<Choice, Var>,
 }
 
 impl OrderSolver {
-    /// Returns the literal that the first position comes first.
-    fn literal(&mut self, (group, one, other): Choice) -> Lit {
+    /// Returns the literal that is true if this choice is made.
+    fn literal(&mut self, choice: Choice) -> Lit {
         let solver = &mut self.solver;
-        let least = (group, one.min(other), one.max(other));
-        let variable = *self.variables.entry(least).or_insert_with(|| solver.new_var_default());
-        Lit::new(variable, one < other)
+        let is_ascending = choice.earlier < choice.later;
+        let ascending = if is_ascending { choice } else { choice.opposite() };
+        let variable = *self.variables.entry(ascending).or_insert_with(|| solver.new_var_default());
+        Lit::new(variable, is_ascending)
     }
 
     /// Adds clauses that the versions involved have an order which follows the known pairs.
     fn add_orders(&mut self, groups: &[VersionGroup], all: &[ForbiddenCycle], max_transitive: usize) {
         let mut named: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
-        for (group, one, other) in all.iter().flat_map(|one| &one.choices) {
-            named.entry(*group).or_default().extend([*one, *other]);
+        for choice in all.iter().flat_map(|one| &one.choices) {
+            named.entry(choice.group).or_default().extend([choice.earlier, choice.later]);
         }
         for (number, mut places) in named {
             places.sort_unstable();
@@ -163,7 +176,7 @@ impl OrderSolver {
             for one in &places {
                 for later in later(&certain, *one) {
                     if places.binary_search(&later).is_ok() {
-                        let certain = self.literal((number, *one, later));
+                        let certain = self.literal(Choice { group: number, earlier: *one, later });
                         self.solver.add_clause_reuse(&mut vec![certain]);
                     }
                 }
@@ -172,10 +185,10 @@ impl OrderSolver {
                 continue;
             }
             for (at, one) in places.iter().enumerate() {
-                for (and, other) in places.iter().enumerate().skip(at + 1) {
-                    for third in &places[and + 1..] {
+                for (other_at, other) in places.iter().enumerate().skip(at + 1) {
+                    for third in &places[other_at + 1..] {
                         let [ab, bc, ac] = [(*one, *other), (*other, *third), (*one, *third)]
-                            .map(|(one, other)| self.literal((number, one, other)));
+                            .map(|(earlier, later)| self.literal(Choice { group: number, earlier, later }));
                         self.solver.add_clause_reuse(&mut vec![!ab, !bc, ac]);
                         self.solver.add_clause_reuse(&mut vec![ab, bc, !ac]);
                     }

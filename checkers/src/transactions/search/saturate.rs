@@ -75,9 +75,19 @@ impl CycleRule {
         }
     }
 
+    /// Returns the nodes that a path reaches from `node` in one step, each with the kind of the edge.
     fn out(self, graph: &Graph, node: u32) -> impl Iterator<Item = (u32, u32)> + '_ {
-        graph.out(node / 2).filter_map(move |edge| Some((self.next_node(node, edge)?, edge.1)))
+        graph.out(node / 2).filter_map(move |(to, kind)| Some((self.next_node(node, (to, kind))?, kind)))
     }
+}
+
+/// An edge that follows from a derived order of two versions.
+struct DerivedEdge {
+    edge: Edge,
+    /// The order on which the edge depends.
+    choice: Choice,
+    /// The round in which that order was derived.
+    round: u32,
 }
 
 /// The known dependencies, and all orders of versions that were derived from them.
@@ -86,8 +96,7 @@ pub(crate) struct Saturated<'g> {
     known: &'g [Edge],
     groups: &'g [VersionGroup],
     rule: CycleRule,
-    /// Derived edges, each with the choice on which it depends and the round of its derivation.
-    added: Vec<(Edge, Choice, u32)>,
+    added: Vec<DerivedEdge>,
     /// The orders of versions that were derived, each with the round of its derivation. Each depends only on
     /// those of earlier rounds.
     pub derived_orders: FxHashMap<Choice, u32>,
@@ -108,10 +117,15 @@ impl<'g> Saturated<'g> {
         bytes: usize,
         over: &dyn Fn() -> bool,
     ) -> Option<Saturated<'g>> {
-        let added = Vec::new();
-        let follows = FxHashMap::default();
-        let mut saturated =
-            Saturated { vertices, known, groups, rule, added, derived_orders: follows, contradiction: None };
+        let mut saturated = Saturated {
+            vertices,
+            known,
+            groups,
+            rule,
+            added: Vec::new(),
+            derived_orders: FxHashMap::default(),
+            contradiction: None,
+        };
         let graph = Graph::new(vertices, known);
         // If the known dependencies already contain a cycle, the search will find it.
         let Some(nodes) = reverse_topological_order(&graph, rule) else { return Some(saturated) };
@@ -120,18 +134,22 @@ impl<'g> Saturated<'g> {
         for (vertex, at) in order.iter().zip(0..) {
             place[*vertex as usize] = at;
         }
+
         let mut size = vertices;
         while size > 2 && Reachability::bytes(size) > bytes {
             size = WINDOW.min(size / 2);
         }
         let half = if size == vertices { vertices } else { size / 2 }.max(1);
         let mut open = open_choices(groups, &place, half)?;
+
         let mut round = 0;
         let mut earlier = 0;
         for number in 0..open.len() {
             let window = Window { place: &place, begin: number * half, len: 2 * half };
             let mut choices = std::mem::take(&mut open[number]);
-            choices.extend(open.get_mut(number + 1).map(std::mem::take).unwrap_or_default());
+            if let Some(next) = open.get_mut(number + 1) {
+                choices.extend(std::mem::take(next));
+            }
             // The windows before the last one have nothing in common with this one.
             let begin = std::mem::replace(&mut earlier, saturated.added.len());
             if choices.is_empty() {
@@ -161,35 +179,39 @@ impl<'g> Saturated<'g> {
 
     /// Returns the graph of the known edges and those derived before this round.
     fn graph(&self, round: u32) -> Graph {
-        let added = self.added.iter().filter(|(.., found)| *found < round).map(|(edge, ..)| *edge);
+        let added = self.added.iter().filter(|derived| derived.round < round).map(|derived| derived.edge);
         let edges: Vec<Edge> = self.known.iter().copied().chain(added).collect();
         Graph::new(self.vertices, &edges)
     }
 
     /// Whether either version may still come first. If not, the derived order is recorded.
-    fn is_open(&mut self, (group, one, other): Choice, round: u32, reach: &Reachability<'_>) -> bool {
-        let closes = |choice: Choice| self.edges(choice).any(|edge| reach.closes(edge, self.rule));
-        let certain = match (closes((group, one, other)), closes((group, other, one))) {
+    fn is_open(&mut self, choice: Choice, round: u32, reach: &Reachability<'_>) -> bool {
+        let certain = match (self.closes_cycle(choice, reach), self.closes_cycle(choice.opposite(), reach)) {
             (false, false) => return true,
             (true, true) => {
-                self.contradiction = Some(((group, one, other), round));
+                self.contradiction = Some((choice, round));
                 return false;
             }
-            (true, false) => (group, other, one),
-            (false, true) => (group, one, other),
+            (true, false) => choice.opposite(),
+            (false, true) => choice,
         };
         let news = self.edges(certain).filter(|edge| !reach.implies(*edge, self.rule));
-        let news: Vec<_> = news.map(|edge| (edge, certain, round)).collect();
+        let news: Vec<_> = news.map(|edge| DerivedEdge { edge, choice: certain, round }).collect();
         self.added.extend(news);
         self.derived_orders.insert(certain, round);
         false
     }
 
+    /// Returns whether one of the edges that a choice adds would close a cycle.
+    fn closes_cycle(&self, choice: Choice, reach: &Reachability<'_>) -> bool {
+        self.edges(choice).any(|edge| reach.closes(edge, self.rule))
+    }
+
     /// Returns the edges that a choice adds.
-    fn edges(&self, (group, one, other): Choice) -> impl Iterator<Item = Edge> + '_ {
-        let versions = &self.groups[group as usize].versions;
-        let old = &versions[one as usize];
-        let new = versions[other as usize].writer;
+    fn edges(&self, choice: Choice) -> impl Iterator<Item = Edge> + '_ {
+        let versions = &self.groups[choice.group as usize].versions;
+        let old = &versions[choice.earlier as usize];
+        let new = versions[choice.later as usize].writer;
         let readers = old.readers.iter().filter(move |reader| **reader != new);
         let readers = readers.map(move |reader| Edge::new(*reader, new, kind::RW));
         std::iter::once(Edge::new(old.writer, new, kind::WW)).chain(readers)
@@ -208,8 +230,8 @@ impl<'g> Saturated<'g> {
             .filter_map(|choice| Some((choice, *self.derived_orders.get(&choice)?)))
             .collect();
         let mut last = wanted.values().copied().max().unwrap_or(0);
-        if let Some(((group, one, other), round)) = self.contradiction {
-            wanted.extend([((group, one, other), round), ((group, other, one), round)]);
+        if let Some((choice, round)) = self.contradiction {
+            wanted.extend([(choice, round), (choice.opposite(), round)]);
             last = last.max(round);
         }
         let mut reasons = Vec::new();
@@ -221,25 +243,29 @@ impl<'g> Saturated<'g> {
             }
             now.sort_unstable();
             let graph = self.graph(round);
-            let earlier = self.added.iter().filter(|(.., found)| *found < round);
-            let mut rests: FxHashMap<(u32, u32, u32), Choice> =
-                earlier.map(|(edge, choice, _)| (edge.ends(), *choice)).collect();
+            let earlier = self.added.iter().filter(|derived| derived.round < round);
+            let mut choice_of_edge: FxHashMap<(u32, u32, u32), Choice> =
+                earlier.map(|derived| (derived.edge.ends(), derived.choice)).collect();
             for edge in self.known {
-                rests.remove(&edge.ends());
+                choice_of_edge.remove(&edge.ends());
             }
-            for (group, one, other) in now {
+            for choice in now {
                 if over() {
                     return None;
                 }
-                let opposite = (group, other, one);
+                let opposite = choice.opposite();
                 let Some(cycle) = self.edges(opposite).find_map(|edge| self.shortest_cycle(&graph, edge))
                 else {
                     continue;
                 };
-                let ends =
-                    |place: usize| (cycle[place].0, cycle[(place + 1) % cycle.len()].0, cycle[place].1);
-                let mut choices: Vec<Choice> =
-                    (1..cycle.len()).filter_map(|place| rests.get(&ends(place)).copied()).collect();
+                let mut choices: Vec<Choice> = Vec::new();
+                for place in 1..cycle.len() {
+                    let (from, kind) = cycle[place];
+                    let (to, _) = cycle[(place + 1) % cycle.len()];
+                    if let Some(choice) = choice_of_edge.get(&(from, to, kind)) {
+                        choices.push(*choice);
+                    }
+                }
                 wanted.extend(choices.iter().map(|choice| (*choice, self.derived_orders[choice])));
                 choices.push(opposite);
                 choices.sort_unstable();
@@ -294,14 +320,19 @@ fn open_choices(groups: &[VersionGroup], place: &[u32], half: usize) -> Option<V
     let mut open = vec![Vec::new(); place.len().div_ceil(half)];
     let mut count = 0;
     for (number, group) in (0..).zip(groups) {
-        let writer = |at: u32| place[group.versions[at as usize].writer as usize] as usize;
         let mut versions: Vec<u32> = (0..group.versions.len() as u32).collect();
-        versions.sort_by_key(|at| writer(*at));
+        versions.sort_by_key(|at| writer_place(group, place, *at));
         for (at, one) in versions.iter().enumerate() {
-            let first = writer(*one) / half;
-            let near = versions[at + 1..].iter().take_while(|other| writer(**other) / half <= first + 1);
+            let first = writer_place(group, place, *one) / half;
+            let near = versions[at + 1..]
+                .iter()
+                .take_while(|other| writer_place(group, place, **other) / half <= first + 1);
             let before = open[first].len();
-            open[first].extend(near.map(|other| (number, *one.min(other), *one.max(other))));
+            open[first].extend(near.map(|other| Choice {
+                group: number,
+                earlier: *one.min(other),
+                later: *one.max(other),
+            }));
             count += open[first].len() - before;
             if count > PAIRS {
                 return None;
@@ -311,10 +342,15 @@ fn open_choices(groups: &[VersionGroup], place: &[u32], half: usize) -> Option<V
     Some(open)
 }
 
+/// Returns the place of the writer of a version in the topological order.
+fn writer_place(group: &VersionGroup, place: &[u32], version: u32) -> usize {
+    place[group.versions[version as usize].writer as usize] as usize
+}
+
 /// Returns the place of the first writer of the two versions.
-fn first_place(groups: &[VersionGroup], place: &[u32], (group, one, other): Choice) -> usize {
-    let writer = |at: u32| groups[group as usize].versions[at as usize].writer;
-    place[writer(one) as usize].min(place[writer(other) as usize]) as usize
+fn first_place(groups: &[VersionGroup], place: &[u32], choice: Choice) -> usize {
+    let group = &groups[choice.group as usize];
+    writer_place(group, place, choice.earlier).min(writer_place(group, place, choice.later))
 }
 
 /// Some consecutive vertices of a topological order of the known dependencies.
@@ -333,13 +369,20 @@ impl Window<'_> {
         if number < self.len { Some(number as u32) } else { None }
     }
 
+    /// Returns the number of a node of the doubled graph in the window, if its vertex is inside.
+    fn node_number(self, node: u32) -> Option<usize> {
+        Some((self.number(node / 2)? << 1 | node & 1) as usize)
+    }
+
     /// Returns the graph of the edges inside.
-    fn graph(self, order: &[u32], known: &Graph, added: &[(Edge, Choice, u32)]) -> Graph {
+    fn graph(self, order: &[u32], known: &Graph, added: &[DerivedEdge]) -> Graph {
         let inside = &order[self.begin..order.len().min(self.begin + self.len)];
         let known = inside.iter().flat_map(|from| known.out(*from).map(|(to, kind)| (*from, to, kind)));
-        let all = known.chain(added.iter().map(|(edge, ..)| edge.ends()));
-        let edge = |(from, to, kind)| Some(Edge::new(self.number(from)?, self.number(to)?, kind));
-        Graph::new(inside.len(), &all.filter_map(edge).collect::<Vec<Edge>>())
+        let all = known.chain(added.iter().map(|derived| derived.edge.ends()));
+        let edges: Vec<Edge> = all
+            .filter_map(|(from, to, kind)| Some(Edge::new(self.number(from)?, self.number(to)?, kind)))
+            .collect();
+        Graph::new(inside.len(), &edges)
     }
 }
 
@@ -372,9 +415,9 @@ impl<'p> Reachability<'p> {
                     continue;
                 }
                 row[next as usize / 64] |= 1 << (next % 64);
-                let theirs = &reach.bits[next as usize * words..][..words];
-                for (own, their) in row.iter_mut().zip(theirs) {
-                    *own |= their;
+                let next_row = &reach.bits[next as usize * words..][..words];
+                for (word, next_word) in row.iter_mut().zip(next_row) {
+                    *word |= next_word;
                 }
             }
             reach.bits[node as usize * words..][..words].copy_from_slice(&row);
@@ -384,10 +427,13 @@ impl<'p> Reachability<'p> {
 
     /// Whether there is a path inside the window.
     fn has(&self, from: u32, to: u32) -> bool {
-        let inside = |node: u32| Some((self.window.number(node / 2)? << 1 | node & 1) as usize);
-        let reached =
-            |(from, to): (usize, usize)| self.bits[from * self.words + to / 64] >> (to % 64) & 1 == 1;
-        from == to || inside(from).zip(inside(to)).is_some_and(reached)
+        if from == to {
+            return true;
+        }
+        let (Some(from), Some(to)) = (self.window.node_number(from), self.window.node_number(to)) else {
+            return false;
+        };
+        self.bits[from * self.words + to / 64] >> (to % 64) & 1 == 1
     }
 
     /// Whether an edge would close a cycle.
@@ -443,6 +489,7 @@ mod tests {
         (edges, [VersionGroup { versions: vec![version(500), version(501)], certain: Vec::new() }])
     }
 
+    const FIRST_BEFORE_SECOND: Choice = Choice { group: 0, earlier: 0, later: 1 };
     const SERIAL: CycleRule = CycleRule { mask: u32::MAX, execution: ExecutionKind::Serial };
 
     #[test]
@@ -454,7 +501,7 @@ mod tests {
             false
         };
         let saturated = Saturated::of(1_000, &known, &groups, SERIAL, 1 << 10, &count).unwrap();
-        assert_eq!(saturated.derived_orders.keys().collect::<Vec<_>>(), [&(0, 0, 1)]);
+        assert_eq!(saturated.derived_orders.keys().collect::<Vec<_>>(), [&FIRST_BEFORE_SECOND]);
         assert!((1..=2).contains(&examined.get()), "{} matrices", examined.get());
     }
 
@@ -462,7 +509,7 @@ mod tests {
     fn the_search_for_reasons_ends_in_time() {
         let (known, groups) = chain();
         let saturated = Saturated::of(1_000, &known, &groups, SERIAL, 1 << 20, &|| false).unwrap();
-        let reasons = |over| saturated.reasons([(0, 0, 1)], &|| over);
+        let reasons = |over| saturated.reasons([FIRST_BEFORE_SECOND], &|| over);
         assert_eq!(reasons(false).map(|reasons| reasons.len()), Some(1));
         assert!(reasons(true).is_none());
     }

@@ -19,11 +19,12 @@ use rustc_hash::FxHashMap;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// The most transactions that may be undone: this many for each transaction, plus a constant.
-const UNDONE: (usize, usize) = (8, 10_000);
+/// The most transactions that may be undone: this many for each transaction, plus [`EXTRA_UNDONE`].
+const UNDONE_PER_TXN: usize = 8;
+const EXTRA_UNDONE: usize = 10_000;
 
 /// Why one transaction waits for another.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WaitReason {
     /// The other transaction comes first in real time or in the session, or the waiting one reads from it.
     Known,
@@ -37,13 +38,22 @@ enum WaitReason {
     Nogood(usize),
 }
 
-/// A transaction that ran before another which is to replace one of its versions: both, and when this was
-/// chosen.
-type Choice = (u32, u32, Moment);
+/// The choice to run a transaction before another one that is to replace one of its versions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Choice {
+    writer: u32,
+    replacer: u32,
+    moment: Moment,
+}
 
-/// When something was chosen: twice the number of transactions that had run, plus one if it was chosen by
-/// running one; and a serial number.
-type Moment = (u32, u32);
+/// When something was chosen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Moment {
+    /// Twice the number of transactions that had run, plus one if the choice was made by running one.
+    half_steps: u32,
+    /// Orders the choices that were made between the same two transactions.
+    serial: u32,
+}
 
 /// A learned rule: a transaction must wait for `other`, because running before it conflicts with the choices
 /// in `because`.
@@ -57,7 +67,7 @@ impl Nogood {
     /// Returns the time of the latest choice on which it depends, if any. Undoing that choice makes the
     /// nogood void.
     fn since(&self) -> Option<Moment> {
-        self.because.iter().map(|choice| choice.2).max()
+        self.because.iter().map(|choice| choice.moment).max()
     }
 }
 
@@ -91,7 +101,7 @@ pub(crate) fn order(
         if run.due() == NONE {
             return Some(run.order);
         }
-        let given_up = run.undone > UNDONE.0 * table.len() + UNDONE.1 || budget.is_over();
+        let given_up = run.undone > UNDONE_PER_TXN * table.len() + EXTRA_UNDONE || budget.is_over();
         if given_up || !run.resolve_conflict() {
             return None;
         }
@@ -104,38 +114,43 @@ struct Execution<'r> {
     index: &'r VersionIndex,
     respects: Order,
     dues: &'r [(u32, u32)],
-    /// The deadline of each transaction, and its place in `dues`.
+    /// The deadline of each transaction.
     deadline: Vec<u32>,
+    /// The place of each transaction in `dues`.
     due_place: Vec<u32>,
     /// How many of `dues` have run before the first that has not.
     dues_done: usize,
     /// The previous transaction in the session of each, if sessions are respected.
     previous: Vec<u32>,
-    /// For each object, its writers by their deadlines, and how many of them have run before the first that
-    /// has not.
+    /// For each object, its writers by their deadlines.
     writers: Rows,
+    /// For each object, how many of its `writers` have run before the first that has not.
     replaced: Vec<u32>,
     /// For each version, the invocation of its last reader.
     last_read: Vec<u32>,
-    /// The transactions that ran, and the place of each in that order, or [`NONE`].
+    /// The transactions that ran.
     order: Vec<u32>,
+    /// The place of each transaction in `order`, or [`NONE`].
     place: Vec<u32>,
-    /// The version that each object holds, and the one that it held before each version.
+    /// The version that each object holds.
     held: Vec<u32>,
+    /// For each version, the version that its object held before.
     before: Vec<u32>,
     /// The number of transactions that have still to read each version.
     readers_left: Vec<u32>,
     /// Transactions that may be able to run, by deadline.
     ready: BinaryHeap<Reverse<(u32, u32)>>,
-    /// The transaction for which each one waits; the waiting transactions, some of them no longer waiting;
-    /// and linked lists of those that wait for each.
+    /// The transaction for which each one waits.
     parked_on: Vec<u32>,
+    /// The waiting transactions, and some that no longer wait.
     parked: Vec<u32>,
+    /// The head of the linked list of the transactions that wait for each transaction.
     first: Vec<u32>,
+    /// The links of these lists.
     next: Vec<u32>,
-    /// The nogoods of each transaction; the transactions with nogoods that become void when a choice is
-    /// undone; the number of nogoods so far.
+    /// The nogoods of each transaction.
     nogoods: FxHashMap<u32, Vec<Nogood>>,
+    /// The transactions with nogoods that become void when a choice is undone.
     voidable: BinaryHeap<(Moment, u32)>,
     nogood_count: u32,
     /// The number of transactions that were undone.
@@ -153,8 +168,9 @@ impl<'r> Execution<'r> {
         let versions = index.object.len();
         let objects = index.initial_versions.len();
         let deadline = deadlines(txns, index, dues);
-        let called = |readers: &[u32]| readers.iter().map(|reader| table.invoked(*reader)).max();
-        let last_read = (0..versions as u32).map(|version| called(index.readers.row(version)).unwrap_or(0));
+        let last_read = (0..versions as u32).map(|version| {
+            index.readers.row(version).iter().map(|reader| table.invoked(*reader)).max().unwrap_or(0)
+        });
         let mut by_deadline: Vec<u32> = (0..txns as u32).collect();
         by_deadline.sort_unstable_by_key(|txn| deadline[*txn as usize]);
         let writes = by_deadline.iter().flat_map(|txn| index.changes(*txn).map(|(_, object)| (object, *txn)));
@@ -223,27 +239,41 @@ impl<'r> Execution<'r> {
         self.next[txn as usize] = std::mem::replace(&mut self.first[other as usize], txn);
     }
 
+    /// Returns whether `other` is not `txn`, and has still to run.
+    fn can_wait_for(&self, txn: u32, other: u32) -> bool {
+        other != txn && !self.has_run(other)
+    }
+
+    /// Returns whether the two transactions of a choice now run in the opposite order.
+    fn is_reversed(&self, choice: &Choice) -> bool {
+        !self.has_run(choice.writer) && self.has_run(choice.replacer)
+    }
+
     /// Returns the transaction for which this one has to wait, and why.
     fn waits_for(&self, txn: u32) -> Option<(u32, WaitReason)> {
         if self.is_early(txn) {
             return Some((self.due(), WaitReason::Known));
         }
-        let open = |other: &u32| *other != txn && !self.has_run(*other);
-        let previous = Some(self.previous[txn as usize]).filter(|previous| *previous != NONE);
-        if let Some(other) = previous.into_iter().chain(self.index.sources(txn)).find(open) {
+        let previous = self.previous[txn as usize];
+        if previous != NONE && self.can_wait_for(txn, previous) {
+            return Some((previous, WaitReason::Known));
+        }
+        if let Some(other) = self.index.sources(txn).find(|other| self.can_wait_for(txn, *other)) {
             return Some((other, WaitReason::Known));
         }
         for (at, nogood) in self.nogoods.get(&txn).into_iter().flatten().enumerate() {
-            let void = |choice: &Choice| !self.has_run(choice.0) && self.has_run(choice.1);
-            if open(&nogood.other) && !nogood.because.iter().any(void) {
+            if self.can_wait_for(txn, nogood.other)
+                && !nogood.because.iter().any(|choice| self.is_reversed(choice))
+            {
                 return Some((nogood.other, WaitReason::Nogood(at)));
             }
         }
+
         for (version, object) in self.index.changes(txn) {
             let old = self.held[object as usize];
             if old != NONE && self.readers_left[old as usize] > 0 {
                 let readers = self.index.readers.row(old).iter().rev();
-                if let Some(reader) = readers.copied().find(open) {
+                if let Some(reader) = readers.copied().find(|reader| self.can_wait_for(txn, *reader)) {
                     return Some((reader, WaitReason::Reader(old)));
                 }
             }
@@ -252,7 +282,7 @@ impl<'r> Execution<'r> {
                 let writers = self.writers.row(object)[self.replaced[object as usize] as usize..].iter();
                 let mut earlier_writers =
                     writers.copied().take_while(|writer| self.deadline[*writer as usize] < last_read);
-                if let Some(writer) = earlier_writers.find(open) {
+                if let Some(writer) = earlier_writers.find(|writer| self.can_wait_for(txn, *writer)) {
                     return Some((writer, WaitReason::Outlived));
                 }
             }
@@ -293,27 +323,30 @@ impl<'r> Execution<'r> {
             }
             let Some((other, why)) = self.waits_for(at) else {
                 // The nogood for which it waited has become void.
-                self.undo((u32::MAX, 0));
+                self.undo(Moment { half_steps: u32::MAX, serial: 0 });
                 return true;
             };
             visited.insert(at, path.len());
             path.push((at, why));
             at = other;
         };
+
         let mut choices = self.choices(&shortened(path.split_off(begin)));
-        let Some(latest) = choices.iter().copied().max_by_key(|choice| choice.2) else { return false };
+        let Some(latest) = choices.iter().copied().max_by_key(|choice| choice.moment) else { return false };
         choices.retain(|choice| *choice != latest);
         self.nogood_count += 1;
-        let (txn, other, moment) = latest;
+        let Choice { writer: txn, replacer: other, moment } = latest;
         // If a transaction ran too early for two others, it must wait for either of them: for this one,
         // assuming that it need not wait for the other. If that assumption is wrong as well, it waits for the
         // other.
-        for choice in choices.iter_mut().filter(|choice| choice.2 == moment) {
-            choice.2 = (moment.0 & !1, self.nogood_count);
+        for choice in choices.iter_mut().filter(|choice| choice.moment == moment) {
+            choice.moment = Moment { half_steps: moment.half_steps & !1, serial: self.nogood_count };
         }
         self.undo(moment);
         let nogood = Nogood { other, because: choices };
-        self.voidable.extend(nogood.since().map(|since| (since, txn)));
+        if let Some(since) = nogood.since() {
+            self.voidable.push((since, txn));
+        }
         self.nogoods.entry(txn).or_default().push(nogood);
         true
     }
@@ -327,7 +360,8 @@ impl<'r> Execution<'r> {
                     let writer = self.index.writer[*version as usize];
                     // The initial version was not chosen.
                     if writer != NONE {
-                        choices.push((writer, *txn, (self.place[writer as usize] * 2 + 1, 0)));
+                        let moment = Moment { half_steps: self.place[writer as usize] * 2 + 1, serial: 0 };
+                        choices.push(Choice { writer, replacer: *txn, moment });
                     }
                 }
                 WaitReason::Nogood(at) => choices.extend(&self.nogoods[txn][*at].because),
@@ -335,7 +369,7 @@ impl<'r> Execution<'r> {
             }
         }
         choices.sort_unstable_by(|one, other| other.cmp(one));
-        choices.dedup_by_key(|(txn, other, _)| (*txn, *other));
+        choices.dedup_by_key(|choice| (choice.writer, choice.replacer));
         choices
     }
 
@@ -348,7 +382,8 @@ impl<'r> Execution<'r> {
                 self.push(txn);
             }
         }
-        let undone = self.order.split_off(self.order.len().min(moment.0 as usize / 2));
+
+        let undone = self.order.split_off(self.order.len().min(moment.half_steps as usize / 2));
         self.undone += undone.len() + 1;
         for txn in undone.into_iter().rev() {
             self.place[txn as usize] = NONE;
@@ -366,10 +401,12 @@ impl<'r> Execution<'r> {
             self.dues_done = self.dues_done.min(self.due_place[txn as usize] as usize);
             self.push(txn);
         }
-        while let Some((_, txn)) = self.voidable.peek().copied().filter(|(since, _)| *since >= moment) {
+
+        while let Some(&(since, txn)) = self.voidable.peek()
+            && since >= moment
+        {
             self.voidable.pop();
-            let nogoods = self.nogoods.get_mut(&txn).into_iter();
-            for nogoods in nogoods {
+            if let Some(nogoods) = self.nogoods.get_mut(&txn) {
                 nogoods.retain(|nogood| nogood.since().is_none_or(|since| since < moment));
             }
         }
@@ -379,17 +416,23 @@ impl<'r> Execution<'r> {
 /// Removes the detour between two transactions of a waiting cycle that wait for readers of the same version:
 /// both wait for all of them.
 fn shortened(mut cycle: Vec<(u32, WaitReason)>) -> Vec<(u32, WaitReason)> {
-    let version = |(_, why): &(u32, WaitReason)| {
-        if let WaitReason::Reader(version) = why { Some(*version) } else { None }
-    };
     let mut at = 0;
     while at < cycle.len() {
-        let of = version(&cycle[at]);
-        let again = (at + 1..cycle.len()).rev().find(|again| of.is_some() && version(&cycle[*again]) == of);
+        let (_, why) = cycle[at];
+        let again = match why {
+            WaitReason::Reader(_) => {
+                (at + 1..cycle.len()).rfind(|again| matches!(cycle[*again], (_, other) if other == why))
+            }
+            _ => None,
+        };
         match again {
             // No transaction waits for itself.
-            Some(again) if at == 0 && again + 1 == cycle.len() => drop(cycle.remove(0)),
-            Some(again) => drop(cycle.drain(at + 1..=again)),
+            Some(again) if at == 0 && again + 1 == cycle.len() => {
+                cycle.remove(0);
+            }
+            Some(again) => {
+                cycle.drain(at + 1..=again);
+            }
             None => at += 1,
         }
     }

@@ -20,6 +20,11 @@ pub(crate) enum ExecutionStep {
 }
 
 impl ExecutionStep {
+    /// Returns the step that a node of the graph of [`moments`] stands for.
+    fn of_node(node: u32) -> ExecutionStep {
+        if node.is_multiple_of(2) { ExecutionStep::Begin(node / 2) } else { ExecutionStep::Commit(node / 2) }
+    }
+
     /// Returns the number of the transaction that begins or commits.
     pub fn txn(self) -> u32 {
         match self {
@@ -32,17 +37,17 @@ impl ExecutionStep {
 /// that read a replaced version began before the new one was committed; every other edge leads from a commit
 /// to where `rule` says. Auxiliary vertices neither begin nor commit, but are doubled as well.
 fn moments(vertices: usize, edges: &[Edge], rule: CycleRule) -> Graph {
-    let mut helps = vec![false; vertices];
+    let mut is_auxiliary = vec![false; vertices];
     let mut links: Vec<Edge> = Vec::with_capacity(edges.len() + vertices);
     for (from, to, kind) in edges.iter().map(|edge| edge.ends()) {
         if kind == kind::CONTINUATION {
-            helps[from as usize] = true;
+            is_auxiliary[from as usize] = true;
             links.extend((0..2).map(|layer| Edge::new(2 * from + layer, 2 * to + layer, kind)));
         } else if let Some(node) = rule.next_node(2 * from, (to, kind)) {
             links.push(Edge::new(2 * from + u32::from(kind != kind::RW), node, kind));
         }
     }
-    let txns = (0..vertices as u32).filter(|vertex| !helps[*vertex as usize]);
+    let txns = (0..vertices as u32).filter(|vertex| !is_auxiliary[*vertex as usize]);
     links.extend(txns.map(|txn| Edge::new(2 * txn, 2 * txn + 1, kind::CONTINUATION)));
     Graph::new(2 * vertices, &links)
 }
@@ -61,15 +66,9 @@ pub(crate) fn find_execution(
     let graph = moments(vertices, edges, rule);
     let all = graph.components(u32::MAX);
     if all.is_acyclic() {
-        let step = |node: u32| {
-            if node.is_multiple_of(2) {
-                ExecutionStep::Begin(node / 2)
-            } else {
-                ExecutionStep::Commit(node / 2)
-            }
-        };
-        return Ok(all.topological_order().into_iter().map(step).collect());
+        return Ok(all.topological_order().into_iter().map(ExecutionStep::of_node).collect());
     }
+
     let mut cycles = Vec::new();
     let mut taken = vec![false; vertices];
     for from in 0..graph.len() as u32 {
@@ -78,8 +77,8 @@ pub(crate) fn find_execution(
             if cycles.len() == limit || !inside || taken[from as usize / 2] || taken[to as usize / 2] {
                 continue;
             }
-            if let Some(cycle) = shortest_cycle(&graph, (from, to, kind)) {
-                for (vertex, _) in cycle.iter() {
+            if let Some(cycle) = shortest_cycle(&graph, from, to, kind) {
+                for (vertex, _) in &cycle {
                     taken[*vertex as usize] = true;
                 }
                 cycles.push(cycle);
@@ -89,8 +88,8 @@ pub(crate) fn find_execution(
     Err(cycles)
 }
 
-/// Returns the shortest cycle through an edge, as vertices.
-fn shortest_cycle(graph: &Graph, (from, to, first): (u32, u32, u32)) -> Option<Cycle> {
+/// Returns the shortest cycle through an edge of the kind `first`, as vertices.
+fn shortest_cycle(graph: &Graph, from: u32, to: u32, first: u32) -> Option<Cycle> {
     let mut before: FxHashMap<u32, (u32, u32)> = FxHashMap::default();
     let mut queue = VecDeque::from([to]);
     while let Some(at) = queue.pop_front() {
@@ -168,7 +167,9 @@ pub(crate) fn explains(
                 if begun[txn as usize] != NEVER || table.outcome_of(txn) == TxnOutcome::Fail {
                     return Err(SnapshotError::Malformed { txn });
                 }
-                objects.mismatch(txn).map_or(Ok(()), |at| Err(SnapshotError::WrongResult { txn, at }))?;
+                if let Some(at) = objects.mismatch(txn) {
+                    return Err(SnapshotError::WrongResult { txn, at });
+                }
                 begun[txn as usize] = now;
                 latest_call = latest_call.max(table.invoked(txn));
                 let last_call = &mut last_call[table.process(txn) as usize];
@@ -183,9 +184,10 @@ pub(crate) fn explains(
                 };
                 let began = begun[txn as usize];
                 let apart = execution == ExecutionKind::Serial && began != NEVER && began + 1 != now;
-                if began == NEVER || apart || std::mem::replace(&mut committed[txn as usize], true) {
+                if began == NEVER || apart || committed[txn as usize] {
                     return Err(SnapshotError::Malformed { txn });
                 }
+                committed[txn as usize] = true;
                 if late {
                     return Err(SnapshotError::OutOfOrder { txn });
                 }
@@ -196,15 +198,18 @@ pub(crate) fn explains(
                     }
                     *last = now;
                 }
-                objects.apply(txn).map_or(Ok(()), |at| Err(SnapshotError::WrongResult { txn, at }))?;
+                if let Some(at) = objects.apply(txn) {
+                    return Err(SnapshotError::WrongResult { txn, at });
+                }
             }
         }
     }
-    let whole = |txn: u32| match table.outcome_of(txn) {
-        TxnOutcome::Ok => committed[txn as usize],
-        _ => committed[txn as usize] == (begun[txn as usize] != NEVER),
-    };
-    (0..table.len() as u32)
-        .find(|txn| !whole(*txn))
-        .map_or(Ok(()), |txn| Err(SnapshotError::Malformed { txn }))
+
+    for txn in 0..table.len() as u32 {
+        let must_commit = table.outcome_of(txn) == TxnOutcome::Ok || begun[txn as usize] != NEVER;
+        if committed[txn as usize] != must_commit {
+            return Err(SnapshotError::Malformed { txn });
+        }
+    }
+    Ok(())
 }

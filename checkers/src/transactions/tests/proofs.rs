@@ -6,7 +6,7 @@ use crate::Budget;
 use crate::transactions::graph::{Edge, kind};
 use crate::transactions::phenomenon::Order;
 use crate::transactions::register::explains_snapshots;
-use crate::transactions::search::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
+use crate::transactions::search::polygraph::{Choice, Polygraph, PolygraphResult, Version, VersionGroup};
 use crate::transactions::search::refutation::core;
 use crate::transactions::search::saturate::{CycleRule, ExecutionKind, ForbiddenCycle};
 use crate::transactions::search::snapshots::ExecutionStep;
@@ -182,8 +182,10 @@ fn contradiction() -> (Vec<Edge>, Vec<VersionGroup>, Vec<ForbiddenCycle>) {
     let groups = vec![VersionGroup { versions: vec![version(0, 2), version(1, 3)], certain: Vec::new() }];
     let edges = vec![Edge::new(1, 2, kind::PROCESS), Edge::new(0, 3, kind::PROCESS)];
     let cycle = |reader, writer| vec![(reader, kind::RW), (writer, kind::PROCESS)];
-    let refuted =
-        |reader, writer, choice| ForbiddenCycle { cycle: cycle(reader, writer), choices: vec![choice] };
+    let refuted = |reader, writer, (group, earlier, later)| ForbiddenCycle {
+        cycle: cycle(reader, writer),
+        choices: vec![Choice { group, earlier, later }],
+    };
     (edges, groups, vec![refuted(2, 1, (0, 0, 1)), refuted(3, 0, (0, 1, 0))])
 }
 
@@ -198,7 +200,7 @@ fn a_refutation_is_accepted_only_if_every_edge_is_known_or_chosen_and_no_order_i
     let timeless = CycleRule { mask: !(1 << kind::PROCESS), ..steps };
     assert!(accepted(&edges, timeless, &cycles).is_none(), "processes are not respected");
     let mut swapped = cycles.clone();
-    swapped[0].choices = vec![(0, 1, 0)];
+    swapped[0].choices = vec![Choice { group: 0, earlier: 1, later: 0 }];
     assert!(accepted(&edges, steps, &swapped).is_none(), "the choice makes another edge");
     let mut rested = cycles.clone();
     rested[1].cycle = vec![(3, kind::RW), (0, kind::RW)];

@@ -66,9 +66,11 @@ impl Accesses<'_> {
                 continue;
             }
 
-            let version =
-                |txn: &u32| Version { writer: *txn, guessed_time: guess(*txn), readers: Vec::new() };
-            let versions = self.writers[begin as usize..end as usize].iter().map(version).collect();
+            let writers = &self.writers[begin as usize..end as usize];
+            let versions = writers
+                .iter()
+                .map(|&writer| Version { writer, guessed_time: guess(writer), readers: Vec::new() })
+                .collect();
             let pairs = self.certain[self.certain.partition_point(|(old, _)| *old < begin)..].iter();
             let certain =
                 pairs.take_while(|(old, _)| *old < end).map(|(old, new)| (old - begin, new - begin));
@@ -135,6 +137,6 @@ impl VersionOrder {
         if is_known {
             return None;
         }
-        Some((self.group[earlier.key as usize], old - begin, new - begin))
+        Some(Choice { group: self.group[earlier.key as usize], earlier: old - begin, later: new - begin })
     }
 }

@@ -4,11 +4,12 @@
 use super::accesses::{Access, Accesses, INITIAL, VersionOrder};
 use super::view_graph::{COMMIT, ViewGraph};
 use super::violations::Walk;
-use crate::transactions::explainer::Explainer;
+use crate::transactions::explainer::{Explainer, NamedTxn};
 use crate::transactions::graph::cycle_finder::Cycle;
 use crate::transactions::graph::kind;
 use crate::transactions::search::polygraph::Choice;
 use crate::transactions::txn_table::TxnTable;
+use std::ops::Range;
 
 /// A dependency between two transactions.
 #[derive(Debug, Clone, Copy)]
@@ -35,19 +36,24 @@ impl Evidence {
         // An `rw` edge continues in the `ww` edges after it, so the walk should not end between them.
         let first = walk.iter().position(|(_, kind)| *kind == kind::RW).unwrap_or(0);
         walk.rotate_left(first);
-        let mut ends: Vec<usize> = (0..walk.len()).filter(|at| graph.txn_of(walk[*at].0).is_some()).collect();
+        let mut ends = Vec::new();
+        for (at, (vertex, _)) in walk.iter().enumerate() {
+            if graph.txn_of(*vertex).is_some() {
+                ends.push(at);
+            }
+        }
         ends.push(walk.len());
 
         let mut dependencies: Vec<Dependency> = Vec::new();
         for pair in ends.windows(2) {
-            let from = walk[pair[0]].0;
-            let to = walk[pair[1] % walk.len()].0;
+            let (from, _) = walk[pair[0]];
+            let (to, _) = walk[pair[1] % walk.len()];
             if graph.txn_of(from) == graph.txn_of(to) {
                 continue;
             }
             let mut kinds = walk[pair[0]..pair[1]].iter().map(|(_, kind)| *kind);
             let kind = kinds.find(|kind| ![kind::CONTINUATION, COMMIT].contains(kind))?;
-            let mut dependency = look_up(graph, order, (from, to), kind)?;
+            let mut dependency = look_up(graph, order, from, to, kind)?;
             while let Some(longer) =
                 dependencies.last().and_then(|last| join(graph, order, *last, dependency))
             {
@@ -71,12 +77,7 @@ impl Evidence {
 }
 
 /// Returns the dependency of this kind between two vertices, if possible one that depends on no choice.
-fn look_up(
-    graph: &ViewGraph<'_>,
-    order: &VersionOrder,
-    (from, to): (u32, u32),
-    kind: u32,
-) -> Option<Dependency> {
+fn look_up(graph: &ViewGraph<'_>, order: &VersionOrder, from: u32, to: u32, kind: u32) -> Option<Dependency> {
     let accesses = graph.accesses;
     let one = graph.txn_of(from)?;
     let other = graph.txn_of(to)?;
@@ -84,36 +85,63 @@ fn look_up(
         return Some(Dependency { from: one, to: other, kind, accesses: None, choice: None });
     }
 
-    let indexes = |vertex, txn| graph.access_of(vertex).map_or(accesses.span(txn), |index| index..index + 1);
-    let pairs = indexes(from, one).flat_map(|first| indexes(to, other).map(move |second| (first, second)));
-    let shows = |(first, second): &(usize, usize)| {
-        let earlier = accesses.all[*first];
-        let later = accesses.all[*second];
-        let comes_before = || order.after(accesses, earlier) <= order.end_before(accesses, later);
-        match (kind, earlier.is_write, later.is_write) {
-            _ if earlier.key != later.key => false,
-            (kind::WW, true, true) => comes_before(),
-            (kind::RW, false, true) => {
-                (graph.rule.others_see_all || graph.is_ordered(*first)) && comes_before()
+    let mut first_chosen = None;
+    for first in accesses_of(graph, from, one) {
+        for second in accesses_of(graph, to, other) {
+            if !shows_dependency(graph, order, kind, first, second) {
+                continue;
             }
-            (kind::WR, true, false) if accesses.are_lists => {
-                later.version != INITIAL && earlier.version <= later.version
+            let found = dependency(accesses, order, kind, accesses.all[first], accesses.all[second]);
+            if found.choice.is_none() {
+                return Some(found);
             }
-            (kind::WR, true, false) => earlier.version == later.version,
-            _ => false,
+            first_chosen.get_or_insert(found);
         }
-    };
-    let between = |(first, second): (usize, usize)| {
-        dependency(accesses, order, kind, (accesses.all[first], accesses.all[second]))
-    };
-    pairs.filter(shows).map(between).min_by_key(|one| one.choice.is_some())
+    }
+    first_chosen
+}
+
+/// Returns the indexes of the accesses that a vertex stands for: one access, or all of its transaction `txn`.
+fn accesses_of(graph: &ViewGraph<'_>, vertex: u32, txn: u32) -> Range<usize> {
+    match graph.access_of(vertex) {
+        Some(index) => index..index + 1,
+        None => graph.accesses.span(txn),
+    }
+}
+
+/// Returns whether the accesses with the indexes `first` and `second` show a dependency of this kind.
+fn shows_dependency(
+    graph: &ViewGraph<'_>,
+    order: &VersionOrder,
+    kind: u32,
+    first: usize,
+    second: usize,
+) -> bool {
+    let accesses = graph.accesses;
+    let earlier = accesses.all[first];
+    let later = accesses.all[second];
+    if earlier.key != later.key {
+        return false;
+    }
+    match (kind, earlier.is_write, later.is_write) {
+        (kind::RW, false, true) if !graph.rule.others_see_all && !graph.is_ordered(first) => false,
+        (kind::WW, true, true) | (kind::RW, false, true) => {
+            order.after(accesses, earlier) <= order.end_before(accesses, later)
+        }
+        (kind::WR, true, false) if accesses.are_lists => {
+            later.version != INITIAL && earlier.version <= later.version
+        }
+        (kind::WR, true, false) => earlier.version == later.version,
+        _ => false,
+    }
 }
 
 fn dependency(
     accesses: &Accesses<'_>,
     order: &VersionOrder,
     kind: u32,
-    (earlier, later): (Access, Access),
+    earlier: Access,
+    later: Access,
 ) -> Dependency {
     let choice = if kind == kind::WR { None } else { order.choice(accesses, earlier, later) };
     Dependency { from: earlier.txn, to: later.txn, kind, accesses: Some((earlier, later)), choice }
@@ -137,9 +165,9 @@ fn join(
         (kind::WW, kind::WR) if graph.accesses.are_lists => kind::WR,
         _ => return None,
     };
-    let joined = dependency(graph.accesses, order, kind, (earlier, later));
+    let joined = dependency(graph.accesses, order, kind, earlier, later);
     let is_less_certain = joined.choice.is_some() && first.choice.is_none() && second.choice.is_none();
-    if !is_less_certain { Some(joined) } else { None }
+    if is_less_certain { None } else { Some(joined) }
 }
 
 /// Explains the dependencies of some evidence by its accesses, which `explainer` describes.
@@ -158,15 +186,14 @@ impl Explainer for EvidenceExplainer<'_> {
         self.explainer.describe_mop(txn, at)
     }
 
-    fn because(&self, from: (u32, &str), to: (u32, &str), kind: u32) -> Option<(u32, String)> {
+    fn because(&self, from: NamedTxn<'_>, to: NamedTxn<'_>, kind: u32) -> Option<(u32, String)> {
         let mut all = self.evidence.dependencies.iter();
-        let dependency = all.find(|one| (one.from, one.to, one.kind) == (from.0, to.0, kind))?;
+        let dependency = all.find(|one| (one.from, one.to, one.kind) == (from.number, to.number, kind))?;
         let (earlier, later) = dependency.accesses?;
-        let describe = |access: Access| self.describe_mop(access.txn, access.at as usize);
-        let one = from.1;
-        let other = to.1;
-        let first = describe(earlier);
-        let second = describe(later);
+        let one = from.name;
+        let other = to.name;
+        let first = self.describe_mop(earlier.txn, earlier.at as usize);
+        let second = self.describe_mop(later.txn, later.at as usize);
         let is_unread =
             self.accesses.are_lists && later.version >= self.accesses.unordered[later.key as usize];
 

@@ -49,14 +49,18 @@ pub(crate) fn decide(
     budget: &Budget,
 ) -> Result<(), Failure> {
     let Some((rule, weaker)) = rule::ladder(level).split_last() else { return Ok(()) };
-    let check = |rule: &Rule| check(rule, accesses, explainer, guess, budget);
-    let Err(failure) = check(rule) else { return Ok(()) };
+    let Err(failure) = check(rule, accesses, explainer, guess, budget) else { return Ok(()) };
 
     // A violation is reported as that of the weakest level, which says most. The weaker rules apply only to
     // lists.
-    let weaker = weaker.iter().filter(|_| accesses.are_lists);
-    let mut failures = weaker.filter_map(|rule| check(rule).err());
-    Err(failures.find(|failure| matches!(failure, Failure::Violated(..))).unwrap_or(failure))
+    if accesses.are_lists {
+        for rule in weaker {
+            if let Err(violated @ Failure::Violated(..)) = check(rule, accesses, explainer, guess, budget) {
+                return Err(violated);
+            }
+        }
+    }
+    Err(failure)
 }
 
 /// Looks for an order of the versions under which no read violates `rule`.
@@ -83,22 +87,24 @@ fn check(
         Searched::Found(()) => Ok(()),
         Searched::LimitReached => Err(Failure::Undecided(limit_message(accesses, chooser.choices()))),
         Searched::Contradiction => {
-            let explain = |evidence| EvidenceExplainer { explainer, accesses, evidence };
-            let certain = all.iter().filter(|one| one.choices.is_empty()).take(EXPLAINED);
-            let anomalies: Vec<Anomaly> =
-                certain.map(|one| explainer::cycle(&explain(one), rule.finding, &one.cycle())).collect();
+            let mut anomalies: Vec<Anomaly> = Vec::new();
+            for evidence in all.iter().filter(|one| one.choices.is_empty()).take(EXPLAINED) {
+                let explainer = EvidenceExplainer { explainer, accesses, evidence };
+                anomalies.push(explainer::cycle(&explainer, rule.finding, &evidence.cycle()));
+            }
             if !anomalies.is_empty() {
                 return Err(Failure::Violated(rule.finding, anomalies));
             }
 
             let forbidden =
-                |one: &Evidence| ForbiddenCycle { cycle: one.cycle(), choices: one.choices.clone() };
-            let cycles: Vec<ForbiddenCycle> =
-                all.iter().map(forbidden).chain(chooser.version_cycles).collect();
+                all.iter().map(|one| ForbiddenCycle { cycle: one.cycle(), choices: one.choices.clone() });
+            let cycles: Vec<ForbiddenCycle> = forbidden.chain(chooser.version_cycles).collect();
             let Some(needed) = refutation::needed(&groups, &cycles, 0) else {
                 return Err(Failure::Undecided(checker_bug_message()));
             };
-            let explainers: Vec<_> = needed.iter().filter_map(|at| all.get(*at)).map(explain).collect();
+            let needed_evidence = needed.iter().filter_map(|at| all.get(*at));
+            let explainers: Vec<_> =
+                needed_evidence.map(|evidence| EvidenceExplainer { explainer, accesses, evidence }).collect();
             let explainers: Vec<&dyn Explainer> =
                 explainers.iter().map(|one| one as &dyn Explainer).collect();
             let cycles: Vec<_> = needed.iter().map(|at| cycles[*at].cycle.clone()).collect();
@@ -123,7 +129,9 @@ fn evaluate(
     let is_complete = violations::find(&graph, budget, &mut |walk| {
         match Evidence::of(&graph, order, walk) {
             Some(evidence) => {
-                certain += usize::from(evidence.choices.is_empty());
+                if evidence.choices.is_empty() {
+                    certain += 1;
+                }
                 found.push(evidence);
             }
             None => is_unexplained = true,
@@ -131,7 +139,7 @@ fn evaluate(
         certain < EXPLAINED && found.len() < PER_ROUND
     });
     debug_assert!(!is_unexplained, "a walk in the graph has no evidence in the history");
-    if !found.is_empty() || is_complete && !is_unexplained { Some(found) } else { None }
+    if !found.is_empty() || (is_complete && !is_unexplained) { Some(found) } else { None }
 }
 
 fn limit_message(accesses: &Accesses<'_>, choices: usize) -> String {

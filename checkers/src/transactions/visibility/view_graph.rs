@@ -46,15 +46,22 @@ struct Layout {
 impl Layout {
     fn new(rule: &Rule, accesses: &Accesses<'_>) -> Layout {
         let has_chains = !(rule.transitive && rule.writes_see);
-        let count = |is_needed: bool, count: usize| if is_needed { count as u32 } else { 0 };
-        let txns = accesses.table.len();
-        let chain = count(has_chains, accesses.writers.len());
+        let txns = accesses.table.len() as u32;
+        let view_count = if rule.gradual {
+            accesses.all.len() as u32
+        } else if has_chains {
+            txns
+        } else {
+            0
+        };
+        let chain_length = if has_chains { accesses.writers.len() as u32 } else { 0 };
+        let session_count = if rule.sessions && !rule.transitive { txns } else { 0 };
 
-        let views = txns as u32;
-        let up_to = views + if rule.gradual { accesses.all.len() as u32 } else { count(has_chains, txns) };
-        let from = up_to + chain;
-        let sessions = up_to + 2 * chain;
-        let end = sessions + count(rule.sessions && !rule.transitive, txns);
+        let views = txns;
+        let up_to = views + view_count;
+        let from = up_to + chain_length;
+        let sessions = from + chain_length;
+        let end = sessions + session_count;
         Layout { has_chains, views, up_to, from, sessions, end }
     }
 }
@@ -90,13 +97,8 @@ impl<'g> ViewGraph<'g> {
         match self.access_of(vertex) {
             Some(access) => Some(self.accesses.all[access].txn),
             None if vertex < self.layout.views => Some(vertex),
-            None => {
-                if vertex < self.layout.up_to {
-                    Some(vertex - self.layout.views)
-                } else {
-                    None
-                }
-            }
+            None if vertex < self.layout.up_to => Some(vertex - self.layout.views),
+            None => None,
         }
     }
 
@@ -123,10 +125,12 @@ impl<'g> ViewGraph<'g> {
 
     /// Returns the view of the access with this index.
     fn view(&self, txn: u32, index: usize) -> u32 {
-        match self.rule.gradual {
-            true => self.layout.views + index as u32,
-            false if self.layout.has_chains => self.layout.views + txn,
-            false => txn,
+        if self.rule.gradual {
+            self.layout.views + index as u32
+        } else if self.layout.has_chains {
+            self.layout.views + txn
+        } else {
+            txn
         }
     }
 
@@ -201,10 +205,12 @@ impl<'g> ViewGraph<'g> {
         }
 
         let previous = order.writer[end as usize - 1];
-        match self.rule.writes_see {
-            true if self.layout.has_chains => link(edges, self.layout.up_to + end - 1, view, kind::WW),
-            true => link(edges, previous, view, kind::WW),
-            false => link(edges, previous, write.txn, kind::WW),
+        if !self.rule.writes_see {
+            link(edges, previous, write.txn, kind::WW);
+        } else if self.layout.has_chains {
+            link(edges, self.layout.up_to + end - 1, view, kind::WW);
+        } else {
+            link(edges, previous, view, kind::WW);
         }
     }
 
@@ -233,6 +239,7 @@ impl<'g> ViewGraph<'g> {
     }
 }
 
+/// Adds an edge in reverse, as [`ViewGraph::predecessors`] needs it.
 fn link(edges: &mut Vec<Edge>, from: u32, to: u32, kind: u32) {
     edges.push(Edge::new(to, from, kind));
 }

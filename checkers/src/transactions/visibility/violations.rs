@@ -1,7 +1,7 @@
 //! Finds the violations in a [`ViewGraph`]: cycles, and paths from missed writes to the reads that missed
 //! them.
 
-use super::view_graph::{Miss, ViewGraph};
+use super::view_graph::ViewGraph;
 use crate::Budget;
 use crate::transactions::graph::{Components, kind};
 use rustc_hash::FxHashMap;
@@ -31,12 +31,8 @@ pub(super) fn find(graph: &ViewGraph<'_>, budget: &Budget, visit: &mut Visitor<'
 /// Finds short cycles that share no vertex, or else one long cycle.
 fn cycles(graph: &ViewGraph<'_>, components: &Components, budget: &Budget, visit: &mut Visitor<'_>) -> bool {
     let vertices = 0..graph.predecessors.len() as u32;
-    let starts = vertices.filter(|vertex| components.is_on_cycle(*vertex) && graph.txn_of(*vertex).is_some());
-    let cycle = |start: u32, limit: usize| {
-        let is_inside = |vertex: u32| components.of[vertex as usize] == components.of[start as usize];
-        path(graph, (start, start), u32::MAX, &is_inside, limit)
-    };
-
+    let mut starts =
+        vertices.filter(|vertex| components.is_on_cycle(*vertex) && graph.txn_of(*vertex).is_some());
     let mut taken = vec![false; graph.predecessors.len()];
     let mut any = false;
     for start in starts.clone() {
@@ -46,8 +42,8 @@ fn cycles(graph: &ViewGraph<'_>, components: &Components, budget: &Budget, visit
         if budget.is_over() {
             return false;
         }
-        let Some(walk) = cycle(start, NEARBY) else { continue };
-        for (vertex, _) in walk.iter() {
+        let Some(walk) = cycle_through(graph, components, start, NEARBY) else { continue };
+        for (vertex, _) in &walk {
             taken[*vertex as usize] = true;
         }
         any = true;
@@ -55,7 +51,30 @@ fn cycles(graph: &ViewGraph<'_>, components: &Components, budget: &Budget, visit
             return false;
         }
     }
-    any || starts.take(1).find_map(|start| cycle(start, usize::MAX)).is_some_and(visit)
+    if any {
+        return true;
+    }
+    let Some(start) = starts.next() else { return false };
+    cycle_through(graph, components, start, usize::MAX).is_some_and(visit)
+}
+
+/// Returns a shortest cycle through `start`. Gives up after `limit` vertices.
+fn cycle_through(graph: &ViewGraph<'_>, components: &Components, start: u32, limit: usize) -> Option<Walk> {
+    let component = components.of[start as usize];
+    path(graph, start, start, u32::MAX, &|vertex| components.of[vertex as usize] == component, limit)
+}
+
+/// The places of a missed write and of the view that missed it, in a topological order.
+#[derive(Clone, Copy)]
+struct MissPlaces {
+    from: u32,
+    to: u32,
+}
+
+/// Returns whether the missed write with this `bit` reaches a place. The first entry of `reached` is for the
+/// place `begin`.
+fn is_reached(reached: &[u128], begin: u32, place: u32, bit: usize) -> bool {
+    place >= begin && reached.get((place - begin) as usize).is_some_and(|bits| bits >> bit & 1 == 1)
 }
 
 /// Finds the reads that missed a visible write. `rank` is the place of each vertex in a topological order.
@@ -63,27 +82,30 @@ fn cycles(graph: &ViewGraph<'_>, components: &Components, budget: &Budget, visit
 /// A path leads only to later places, so most misses need no search. For the others, one pass over the places
 /// between their ends follows many missed writes at once, each as one bit.
 fn visible_misses(graph: &ViewGraph<'_>, rank: &[u32], budget: &Budget, visit: &mut Visitor<'_>) -> bool {
-    let places = |miss: &Miss| (rank[miss.writes as usize], rank[miss.view as usize]);
-    let mut open: Vec<(u32, u32)> = graph.misses.iter().map(places).filter(|(from, to)| from < to).collect();
-    open.sort_unstable_by_key(|(from, _)| *from);
+    let places = graph
+        .misses
+        .iter()
+        .map(|miss| MissPlaces { from: rank[miss.writes as usize], to: rank[miss.view as usize] });
+    let mut open: Vec<MissPlaces> = places.filter(|miss| miss.from < miss.to).collect();
+    open.sort_unstable_by_key(|miss| miss.from);
     let mut vertex_at = vec![0; rank.len()];
     for (vertex, place) in (0..).zip(rank) {
         vertex_at[*place as usize] = vertex;
     }
 
     let kinds = graph.visible_kinds();
-    let by_source: Vec<&[(u32, u32)]> = open.chunk_by(|one, other| one.0 == other.0).collect();
+    let by_source: Vec<&[MissPlaces]> = open.chunk_by(|one, other| one.from == other.from).collect();
     let mut reached: Vec<u128> = Vec::new();
     for batch in by_source.chunks(u128::BITS as usize) {
         if budget.is_over() {
             return false;
         }
-        let begin = batch[0][0].0;
-        let end = batch.iter().copied().flatten().map(|(_, to)| *to).max().unwrap_or(begin);
+        let begin = batch[0][0].from;
+        let end = batch.iter().copied().flatten().map(|miss| miss.to).max().unwrap_or(begin);
         reached.clear();
         reached.resize((end - begin) as usize + 1, 0);
         for (bit, misses) in batch.iter().enumerate() {
-            reached[(misses[0].0 - begin) as usize] = 1 << bit;
+            reached[(misses[0].from - begin) as usize] = 1 << bit;
         }
 
         for place in begin..=end {
@@ -96,17 +118,18 @@ fn visible_misses(graph: &ViewGraph<'_>, rank: &[u32], budget: &Budget, visit: &
         }
 
         for (bit, misses) in batch.iter().enumerate() {
-            let is_reached = |place: u32| {
-                place >= begin
-                    && reached.get((place - begin) as usize).is_some_and(|bits| bits >> bit & 1 == 1)
-            };
-            for (from, to) in misses.iter().filter(|(_, to)| is_reached(*to)) {
-                let writes = vertex_at[*from as usize];
-                let view = vertex_at[*to as usize];
-                let is_inside = |vertex: u32| is_reached(rank[vertex as usize]);
-                let Some(mut walk) = path(graph, (writes, view), kinds, &is_inside, usize::MAX) else {
-                    return false;
-                };
+            for miss in misses.iter().filter(|miss| is_reached(&reached, begin, miss.to, bit)) {
+                let writes = vertex_at[miss.from as usize];
+                let view = vertex_at[miss.to as usize];
+                let walk = path(
+                    graph,
+                    writes,
+                    view,
+                    kinds,
+                    &|vertex| is_reached(&reached, begin, rank[vertex as usize], bit),
+                    usize::MAX,
+                );
+                let Some(mut walk) = walk else { return false };
                 walk.insert(0, (view, kind::RW));
                 if !visit(walk) || budget.is_over() {
                     return false;
@@ -121,7 +144,8 @@ fn visible_misses(graph: &ViewGraph<'_>, rank: &[u32], budget: &Budget, visit: &
 /// between vertices that are inside, and gives up after `limit` vertices.
 fn path(
     graph: &ViewGraph<'_>,
-    (from, to): (u32, u32),
+    from: u32,
+    to: u32,
     kinds: u32,
     is_inside: &dyn Fn(u32) -> bool,
     limit: usize,
@@ -129,7 +153,10 @@ fn path(
     let mut next: FxHashMap<u32, (u32, u32)> = FxHashMap::default();
     let mut queue = VecDeque::from([to]);
     while !next.contains_key(&from) {
-        let vertex = queue.pop_front().filter(|_| next.len() < limit)?;
+        if next.len() >= limit {
+            return None;
+        }
+        let vertex = queue.pop_front()?;
         for (before, kind) in graph.predecessors.out(vertex) {
             if kinds >> kind & 1 == 1 && is_inside(before) {
                 next.entry(before).or_insert_with(|| {
