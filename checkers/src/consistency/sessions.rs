@@ -30,9 +30,32 @@ pub struct Sessions {
     pub real_time: bool,
 }
 
-/// The four guarantees.
-const GUARANTEES: [&str; 4] =
-    ["read your writes", "monotonic reads", "monotonic writes", "writes follow reads"];
+/// A session guarantee.
+#[derive(Debug, Clone, Copy)]
+enum Guarantee {
+    ReadYourWrites,
+    MonotonicReads,
+    MonotonicWrites,
+    WritesFollowReads,
+}
+
+impl Guarantee {
+    const ALL: [Guarantee; 4] = [
+        Guarantee::ReadYourWrites,
+        Guarantee::MonotonicReads,
+        Guarantee::MonotonicWrites,
+        Guarantee::WritesFollowReads,
+    ];
+
+    fn name(self) -> &'static str {
+        match self {
+            Guarantee::ReadYourWrites => "read your writes",
+            Guarantee::MonotonicReads => "monotonic reads",
+            Guarantee::MonotonicWrites => "monotonic writes",
+            Guarantee::WritesFollowReads => "writes follow reads",
+        }
+    }
+}
 
 /// An operation on an object: the version that it read and the one that it wrote, if any, and its events.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +68,9 @@ struct Access {
 
 /// The initial version.
 const INITIAL: u32 = 0;
+
+/// Stands in place of the operation that requires an edge, if the edge holds anyway.
+const NO_OPERATION: u32 = u32::MAX;
 
 /// The versions of an object, each with a number.
 #[derive(Default)]
@@ -67,7 +93,7 @@ impl Versions {
     /// Returns the versions that an operation read and wrote, if it is one on a register or a list. Remembers
     /// whether the object is a set.
     fn access(&mut self, op: &Op<'_>, written: &mut FxHashMap<u32, usize>) -> Option<Access> {
-        let certain = op.completed.filter(|_| !op.outcome.is_unknown()).map(|at| at as u32);
+        let certain = if op.outcome.is_unknown() { None } else { op.completed.map(|at| at as u32) };
         let (saw, wrote) = match (op.call, op.outcome) {
             (Call::Read { .. }, Outcome::Ok(Reply::Read(value))) => (Some(*value), None),
             (Call::Elements { .. }, Outcome::Ok(Reply::List(all))) => {
@@ -115,10 +141,38 @@ impl Versions {
 }
 
 /// A graph of versions, with edges from older to newer ones. Each edge contains the invocation of the
-/// operation that requires it, or `u32::MAX` if it holds anyway.
+/// operation that requires it, or [`NO_OPERATION`].
 struct VersionGraph {
     /// For each version, and each helper node after those, the newer ones.
     newer: Vec<Vec<(u32, u32)>>,
+}
+
+/// How far the search for a cycle has got with a node.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mark {
+    Unvisited,
+    OnPath,
+    /// The node leads to no cycle.
+    Finished,
+}
+
+/// A node on the current path of the search for a cycle.
+struct PathStep {
+    node: u32,
+    /// The index of the next edge to follow from the node.
+    next_edge: usize,
+    /// The operation that requires the edge to the node.
+    by: u32,
+}
+
+/// The invocation or the return of a write.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct WriteEvent {
+    event: u32,
+    is_invocation: bool,
+    version: u32,
+    /// The invocation of the write.
+    by: u32,
 }
 
 impl VersionGraph {
@@ -133,36 +187,34 @@ impl VersionGraph {
 
     /// Returns the operations of a cycle, if there is one.
     fn cycle(&self) -> Option<Vec<u32>> {
-        // 0: not visited, 1: on the current path, 2: leads to no cycle.
-        let mut color = vec![0u8; self.newer.len()];
-        let mut path: Vec<(u32, usize, u32)> = Vec::new();
+        let mut marks = vec![Mark::Unvisited; self.newer.len()];
+        let mut path: Vec<PathStep> = Vec::new();
         for start in 0..self.newer.len() as u32 {
-            if color[start as usize] != 0 {
+            if marks[start as usize] != Mark::Unvisited {
                 continue;
             }
-            path.push((start, 0, u32::MAX));
-            color[start as usize] = 1;
-            while let Some((at, next, _)) = path.last_mut() {
-                let from = *at;
-                let edge = self.newer[*at as usize].get(*next).copied();
-                *next += 1;
-                match edge {
-                    None => {
-                        color[from as usize] = 2;
-                        path.pop();
+            path.push(PathStep { node: start, next_edge: 0, by: NO_OPERATION });
+            marks[start as usize] = Mark::OnPath;
+            while let Some(step) = path.last_mut() {
+                let Some(&(to, by)) = self.newer[step.node as usize].get(step.next_edge) else {
+                    marks[step.node as usize] = Mark::Finished;
+                    path.pop();
+                    continue;
+                };
+                step.next_edge += 1;
+                match marks[to as usize] {
+                    Mark::Unvisited => {
+                        marks[to as usize] = Mark::OnPath;
+                        path.push(PathStep { node: to, next_edge: 0, by });
                     }
-                    Some((to, by)) if color[to as usize] == 0 => {
-                        color[to as usize] = 1;
-                        path.push((to, 0, by));
-                    }
-                    Some((to, by)) if color[to as usize] == 1 => {
-                        let begin = path.iter().position(|(at, ..)| *at == to)?;
-                        let mut operations: Vec<u32> = path[begin + 1..].iter().map(|(.., by)| *by).collect();
+                    Mark::OnPath => {
+                        let begin = path.iter().position(|step| step.node == to)?;
+                        let mut operations: Vec<u32> = path[begin + 1..].iter().map(|step| step.by).collect();
                         operations.push(by);
-                        operations.retain(|by| *by != u32::MAX);
+                        operations.retain(|by| *by != NO_OPERATION);
                         return Some(operations);
                     }
-                    Some(_) => {}
+                    Mark::Finished => {}
                 }
             }
         }
@@ -182,59 +234,78 @@ impl ObjectSessions {
     fn known(&self, real_time: bool) -> VersionGraph {
         let mut graph = VersionGraph { newer: vec![Vec::new(); self.versions.numbers.len() + 1] };
         for version in 1..=self.versions.numbers.len() as u32 {
-            graph.edge(INITIAL, version, u32::MAX);
-            if let Some(first) = self.versions.first.filter(|first| *first != version) {
-                graph.edge(first, version, u32::MAX);
+            graph.edge(INITIAL, version, NO_OPERATION);
+            if let Some(first) = self.versions.first
+                && first != version
+            {
+                graph.edge(first, version, NO_OPERATION);
             }
         }
-        let number = |value: &Value| self.versions.numbers.get(value).copied();
-        let list: Vec<u32> = self.versions.longest.iter().filter_map(number).collect();
+        let list: Vec<u32> = self
+            .versions
+            .longest
+            .iter()
+            .filter_map(|value| self.versions.numbers.get(value).copied())
+            .collect();
         for pair in list.windows(2) {
-            graph.edge(pair[0], pair[1], u32::MAX);
+            graph.edge(pair[0], pair[1], NO_OPERATION);
         }
-        let accesses = self.sessions.values().flatten();
-        for access in accesses.clone() {
+        for access in self.sessions.values().flatten() {
             if let (Some(saw), Some(wrote)) = (access.saw, access.wrote) {
                 graph.edge(saw, wrote, access.invoked);
             }
         }
         if real_time {
-            let writes = accesses.filter_map(|access| access.wrote.map(|wrote| (wrote, *access)));
-            let mut ends: Vec<(u32, bool, u32, u32)> = Vec::new();
-            for (wrote, access) in writes {
-                ends.push((access.invoked, true, wrote, access.invoked));
-                ends.extend(access.returned.map(|returned| (returned, false, wrote, access.invoked)));
-            }
-            ends.sort_unstable();
-            let mut returned = graph.helper();
-            for (_, begins, wrote, by) in ends {
-                if begins {
-                    graph.edge(returned, wrote, by);
-                } else {
-                    let next = graph.helper();
-                    graph.edge(returned, next, u32::MAX);
-                    graph.edge(wrote, next, by);
-                    returned = next;
-                }
-            }
+            self.add_real_time(&mut graph);
         }
         graph
     }
 
+    /// Requires each write to be newer than the writes that had returned before it was invoked.
+    fn add_real_time(&self, graph: &mut VersionGraph) {
+        let mut events = Vec::new();
+        for access in self.sessions.values().flatten() {
+            let Some(version) = access.wrote else { continue };
+            let by = access.invoked;
+            events.push(WriteEvent { event: by, is_invocation: true, version, by });
+            if let Some(returned) = access.returned {
+                events.push(WriteEvent { event: returned, is_invocation: false, version, by });
+            }
+        }
+        events.sort_unstable();
+
+        // This helper node is newer than all writes that have returned so far.
+        let mut returned = graph.helper();
+        for WriteEvent { is_invocation, version, by, .. } in events {
+            if is_invocation {
+                graph.edge(returned, version, by);
+            } else {
+                let next = graph.helper();
+                graph.edge(returned, next, NO_OPERATION);
+                graph.edge(version, next, by);
+                returned = next;
+            }
+        }
+    }
+
+    fn has_reads(&self) -> bool {
+        self.sessions.values().flatten().any(|access| access.saw.is_some())
+    }
+
     /// Adds the order that a guarantee requires in all sessions.
-    fn add_guarantee(&self, guarantee: usize, graph: &mut VersionGraph) {
+    fn add_guarantee(&self, guarantee: Guarantee, graph: &mut VersionGraph) {
         for accesses in self.sessions.values() {
             match guarantee {
-                0 => read_your_writes(accesses, graph),
-                1 => require_monotonic(
+                Guarantee::ReadYourWrites => read_your_writes(accesses, graph),
+                Guarantee::MonotonicReads => require_monotonic(
                     graph,
                     accesses.iter().filter_map(|access| Some((access.saw?, access.invoked))),
                 ),
-                2 => require_monotonic(
+                Guarantee::MonotonicWrites => require_monotonic(
                     graph,
                     accesses.iter().filter_map(|access| Some((access.wrote?, access.invoked))),
                 ),
-                _ => writes_follow_reads(accesses, graph),
+                Guarantee::WritesFollowReads => writes_follow_reads(accesses, graph),
             }
         }
     }
@@ -272,7 +343,7 @@ impl WrittenVersions {
         for node in 1..2 * count {
             graph.helper();
             if node > 1 {
-                graph.edge(before + node, before + node / 2, u32::MAX);
+                graph.edge(before + node, before + node / 2, NO_OPERATION);
             }
         }
         for ((version, by), leaf) in written.into_iter().zip(before + count..) {
@@ -294,7 +365,8 @@ impl WrittenVersions {
                 end -= 1;
                 graph.edge(self.before + end, newer, by);
             }
-            (begin, end) = (begin / 2, end / 2);
+            begin /= 2;
+            end /= 2;
         }
     }
 }
@@ -307,9 +379,14 @@ fn read_your_writes(accesses: &[Access], graph: &mut VersionGraph) {
     for access in accesses {
         let count = places.len() as u32;
         if let Some(saw) = access.saw {
-            let own = places.get(&saw).copied();
-            written.require(0..own.unwrap_or(count), saw, access.invoked, graph);
-            written.require(own.map_or(count, |own| own + 1)..count, saw, access.invoked, graph);
+            match places.get(&saw) {
+                // The session has read one of its writes, which need not be older than itself.
+                Some(&place) => {
+                    written.require(0..place, saw, access.invoked, graph);
+                    written.require(place + 1..count, saw, access.invoked, graph);
+                }
+                None => written.require(0..count, saw, access.invoked, graph),
+            }
         }
         if let Some(wrote) = access.wrote {
             places.insert(wrote, count);
@@ -329,7 +406,7 @@ fn writes_follow_reads(accesses: &[Access], graph: &mut VersionGraph) {
             let all = graph.helper();
             graph.edge(saw, all, access.invoked);
             if let Some(before) = seen {
-                graph.edge(before, all, u32::MAX);
+                graph.edge(before, all, NO_OPERATION);
             }
             seen = Some(all);
         }
@@ -338,34 +415,31 @@ fn writes_follow_reads(accesses: &[Access], graph: &mut VersionGraph) {
 
 impl Sessions {
     fn objects(history: &History) -> Vec<ObjectSessions> {
-        history
-            .by_key()
-            .into_iter()
-            .map(|(key, ops)| {
-                let mut versions = Versions::default();
-                let mut sessions = BTreeMap::new();
-                let mut written = FxHashMap::default();
-                for op in ops {
-                    match versions.access(&op, &mut written) {
-                        Some(access) if op.process == ProcessId::INITIAL_VALUES => {
-                            versions.first = access.wrote;
-                        }
-                        Some(access) => {
-                            sessions.entry(op.process.0).or_insert_with(Vec::new).push(access);
-                        }
-                        None => {}
-                    }
+        let mut objects = Vec::new();
+        for (key, ops) in history.by_key() {
+            let mut versions = Versions::default();
+            let mut sessions: BTreeMap<u32, Vec<Access>> = BTreeMap::new();
+            let mut written = FxHashMap::default();
+            for op in ops {
+                let Some(access) = versions.access(&op, &mut written) else { continue };
+                if op.process == ProcessId::INITIAL_VALUES {
+                    versions.first = access.wrote;
+                } else {
+                    sessions.entry(op.process.0).or_default().push(access);
                 }
-                versions.check_longest();
-                ObjectSessions { key, versions, sessions }
-            })
-            .filter(|object| !object.sessions.is_empty())
-            .collect()
+            }
+            versions.check_longest();
+            if !sessions.is_empty() {
+                objects.push(ObjectSessions { key, versions, sessions });
+            }
+        }
+        objects
     }
 
     fn check_object(&self, history: &History, object: &ObjectSessions) -> Vec<Anomaly> {
         let mut anomalies = Vec::new();
-        for (guarantee, name) in GUARANTEES.iter().enumerate() {
+        for guarantee in Guarantee::ALL {
+            let name = guarantee.name();
             let mut graph = object.known(self.real_time);
             object.add_guarantee(guarantee, &mut graph);
             let Some(mut operations) = graph.cycle() else { continue };
@@ -409,30 +483,26 @@ impl Checker for Sessions {
         let skipped: usize = unchecked.values().sum();
         let checked = objects.len() - skipped;
         let summary = format!("{checked} objects satisfy each guarantee separately");
-        let saw =
-            |object: &ObjectSessions| object.sessions.values().flatten().any(|access| access.saw.is_some());
-        let mut report = match (anomalies.is_empty(), skipped) {
-            (true, _) if !objects.iter().any(saw) => {
-                Report::unknown(self.name(), hints::too_little("vacuous: no read succeeded"))
-            }
-            (false, _) => {
-                let names = GUARANTEES.iter().filter(|name| anomalies.iter().any(|a| a.name == **name));
-                let names: Vec<&str> = names.copied().collect();
-                Report::invalid(self.name(), names.join(", "), anomalies.clone())
-            }
-            (true, 0) => Report::valid(self.name(), summary),
-            (true, _) => {
-                let reasons = unchecked.iter().map(|(reason, count)| format!("{count} because {reason}"));
-                let reasons = reasons.collect::<Vec<_>>().join(", ");
-                Report::unknown(
-                    self.name(),
-                    format!(
-                        "{skipped} objects were not checked: {reasons}; use registers or lists, and no value twice"
-                    ),
-                )
-            }
+        let names = Guarantee::ALL.map(Guarantee::name);
+        let mut report = if !anomalies.is_empty() {
+            let violated: Vec<&str> = names
+                .into_iter()
+                .filter(|name| anomalies.iter().any(|anomaly| anomaly.name == *name))
+                .collect();
+            Report::invalid(self.name(), violated.join(", "), anomalies.clone())
+        } else if !objects.iter().any(ObjectSessions::has_reads) {
+            Report::unknown(self.name(), hints::too_little("vacuous: no read succeeded"))
+        } else if skipped == 0 {
+            Report::valid(self.name(), summary)
+        } else {
+            let reasons = unchecked.iter().map(|(reason, count)| format!("{count} because {reason}"));
+            let reasons = reasons.collect::<Vec<_>>().join(", ");
+            let why = format!(
+                "{skipped} objects were not checked: {reasons}; use registers or lists, and no value twice"
+            );
+            Report::unknown(self.name(), why)
         };
-        for name in GUARANTEES {
+        for name in names {
             let count = anomalies.iter().filter(|anomaly| anomaly.name == name).count();
             report = report.measure(&format!("objects that violate {name}"), count);
         }
@@ -514,7 +584,7 @@ mod tests {
             };
             let is_violated = |guarantee: &usize| !orders.iter().any(|order| holds(*guarantee, order));
             let expected: Vec<&str> =
-                (0..4).filter(is_violated).map(|guarantee| GUARANTEES[guarantee]).collect();
+                (0..4).filter(is_violated).map(|guarantee| Guarantee::ALL[guarantee].name()).collect();
             let script = script.join("; ");
             assert_eq!(violated(&script), expected, "{script}");
         }

@@ -11,6 +11,7 @@ use crate::explanation::hints;
 use crate::{Budget, Checker, NEVER, Report};
 use history::{Call, History, Key, Outcome, Reply, Time, Value};
 use rustc_hash::FxHashMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Measures how many newer writes the reads of registers missed, and how old the returned values were. The
@@ -28,6 +29,7 @@ pub struct Staleness {
 #[derive(Debug, Clone, Copy)]
 struct StaleRead {
     key: Key,
+    /// The invocation of the read.
     read: u32,
     /// The number of newer writes that it missed.
     missed: u64,
@@ -48,6 +50,7 @@ struct Write {
 struct RegisterOps {
     writes: Vec<Write>,
     by_value: FxHashMap<Value, Write>,
+    /// Whether a value was written twice.
     repeated: bool,
     /// The value and the invocation of each read.
     reads: Vec<(Option<Value>, u32)>,
@@ -55,11 +58,14 @@ struct RegisterOps {
 
 impl RegisterOps {
     /// Returns the registers of a history by key.
-    fn registers_by_key(history: &History) -> std::collections::BTreeMap<Key, RegisterOps> {
-        let mut registers: std::collections::BTreeMap<Key, RegisterOps> = Default::default();
+    fn registers_by_key(history: &History) -> BTreeMap<Key, RegisterOps> {
+        let mut registers: BTreeMap<Key, RegisterOps> = BTreeMap::new();
         for op in history.ops() {
             let Some(key) = op.call.key() else { continue };
-            let returned = op.completed.filter(|_| op.outcome.is_ok()).map_or(NEVER, |at| at as u32);
+            let returned = match op.completed {
+                Some(at) if op.outcome.is_ok() => at as u32,
+                _ => NEVER,
+            };
             let write = Write { invoked: op.invoked as u32, returned };
             match (op.call, op.outcome) {
                 (Call::Read { .. }, Outcome::Ok(Reply::Read(value))) => {
@@ -91,6 +97,7 @@ impl RegisterOps {
             }
         }
         queries.sort_unstable_by_key(|(after, _)| std::cmp::Reverse(*after));
+
         // Writes are added from the last to the first. A Fenwick tree counts them by their return.
         let mut returns: Vec<u32> = self.writes.iter().map(|write| write.returned).collect();
         returns.sort_unstable();
@@ -117,13 +124,24 @@ impl RegisterOps {
                 missed += counts[at];
                 at -= at & at.wrapping_neg();
             }
-            let time = |event: u32| history.entries().get(event as usize).map_or(Time::ZERO, |e| e.time);
-            if let Some(first) = earliest.filter(|_| missed > 0) {
-                let behind = time(read).since(time(first.returned));
+            if missed > 0
+                && let Some(first) = earliest
+            {
+                let behind = time_of(history, read).since(time_of(history, first.returned));
                 stale.push(StaleRead { key, read, missed, first: first.invoked, behind });
             }
         }
         stale
+    }
+}
+
+fn time_of(history: &History, event: u32) -> Time {
+    history.entries().get(event as usize).map_or(Time::ZERO, |entry| entry.time)
+}
+
+impl Staleness {
+    fn is_exceeded_by(&self, read: &StaleRead) -> bool {
+        self.writes.is_some_and(|most| read.missed > most) || self.time.is_some_and(|most| read.behind > most)
     }
 }
 
@@ -137,19 +155,16 @@ impl Checker for Staleness {
         let mut reads = 0;
         let mut repeated = 0;
         for (key, mut register) in RegisterOps::registers_by_key(history) {
-            match register.repeated {
-                true => repeated += 1,
-                false => {
-                    reads += register.reads.len();
-                    stale.extend(register.stale_reads(key, history));
-                }
+            if register.repeated {
+                repeated += 1;
+            } else {
+                reads += register.reads.len();
+                stale.extend(register.stale_reads(key, history));
             }
         }
-        let beyond = |stale: &&StaleRead| {
-            self.writes.is_some_and(|most| stale.missed > most)
-                || self.time.is_some_and(|most| stale.behind > most)
-        };
-        let worst = stale.iter().filter(beyond).max_by_key(|stale| (stale.missed, stale.behind)).copied();
+
+        let too_stale = stale.iter().filter(|read| self.is_exceeded_by(read));
+        let worst = too_stale.max_by_key(|read| (read.missed, read.behind)).copied();
         let summary = format!("{} of {reads} reads were stale", stale.len());
         let report = match worst {
             Some(worst) => {
@@ -185,23 +200,21 @@ impl Checker for Staleness {
     }
 }
 
+/// Returns the median, the 99th percentile and the last of sorted reads.
+fn quantiles(sorted: &[StaleRead]) -> [Option<&StaleRead>; 3] {
+    [0.5, 0.99, 1.0].map(|share| sorted.get((sorted.len() as f64 * share) as usize).or(sorted.last()))
+}
+
 fn measured(report: Report, stale: &mut [StaleRead]) -> Report {
-    stale.sort_unstable_by_key(|stale| stale.missed);
-    let quantile = |stale: &[StaleRead], share: f64| {
-        stale.get((stale.len() as f64 * share) as usize).or(stale.last()).copied()
-    };
-    let missed = |share| quantile(stale, share).map_or(0, |stale| stale.missed);
+    stale.sort_unstable_by_key(|read| read.missed);
+    let [median, p99, max] = quantiles(stale).map(|read| read.map_or(0, |read| read.missed));
     let report = report
         .measure("stale reads", stale.len())
-        .measure("newer writes missed by them: median, p99, max", {
-            format!("{}, {}, {}", missed(0.5), missed(0.99), missed(1.0))
-        });
-    stale.sort_unstable_by_key(|stale| stale.behind);
-    let behind = |share| quantile(stale, share).map_or(0.0, |stale| stale.behind.as_secs_f64());
-    report.measure(
-        "staleness in time: median, p99, max",
-        format!("{:.3} s, {:.3} s, {:.3} s", behind(0.5), behind(0.99), behind(1.0)),
-    )
+        .measure("newer writes missed by them: median, p99, max", format!("{median}, {p99}, {max}"));
+
+    stale.sort_unstable_by_key(|read| read.behind);
+    let [median, p99, max] = quantiles(stale).map(|read| read.map_or(0.0, |read| read.behind.as_secs_f64()));
+    report.measure("staleness in time: median, p99, max", format!("{median:.3} s, {p99:.3} s, {max:.3} s"))
 }
 
 #[cfg(test)]

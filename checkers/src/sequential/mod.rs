@@ -48,6 +48,15 @@ const LONG: usize = 200;
 /// The memory of the search that comes before transactions are tried.
 const BRIEF_BYTES: usize = 4 << 20;
 
+/// The largest number of operations from which an explanation removes the needless ones.
+const MAX_SHRUNK: usize = 200;
+
+/// The memory of the searches for an explanation.
+const EXPLANATION_BYTES: usize = 16 << 20;
+
+/// The number of rounds after which a search checks its budget.
+const ROUNDS_PER_CHECK: u32 = 1 << 10;
+
 /// The operations of each process, in order. One of unknown outcome is the last of its process.
 type Threads<A> = Vec<Vec<Item<A>>>;
 
@@ -78,7 +87,10 @@ impl<O: Object + Clone> Sequential<O> {
         for op in clients.filter(|op| only.is_none() || self.model.key(op.call) == only) {
             let meaning = many.meaning_with_ids(&op, history.id_info());
             let Interpretation::Action(action) = meaning else { continue };
-            let returned = op.completed.filter(|_| !op.outcome.is_unknown()).map_or(NEVER, |at| at as u32);
+            let returned = match op.completed {
+                Some(at) if !op.outcome.is_unknown() => at as u32,
+                _ => NEVER,
+            };
             let place = *known.entry(op.process).or_insert(threads.len());
             if place == threads.len() {
                 threads.push(Vec::new());
@@ -107,23 +119,37 @@ impl<O: Object + Clone> Sequential<O> {
         mut threads: Threads<(Key, O::Action)>,
         shared: &SharedBudget,
     ) -> Threads<(Key, O::Action)> {
-        let refuted =
-            |threads: &Threads<_>| matches!(search(objects, threads, shared), SearchResult::NoOrder);
         for thread in 0..threads.len() {
             let mut at = threads[thread].len();
             while at > 0 && shared.check_time().is_ok() {
                 at -= 1;
-                let item = &threads[thread][at];
-                if self.model.observes(&item.action.1) {
+                let (_, action) = &threads[thread][at].action;
+                if self.model.observes(action) {
                     let mut fewer = threads.clone();
                     fewer[thread].remove(at);
-                    if refuted(&fewer) {
+                    if matches!(search(objects, &fewer, shared), SearchResult::NoOrder) {
                         threads = fewer;
                     }
                 }
             }
         }
         threads
+    }
+
+    /// Checks the operations as transactions, with half of the time that is left. Returns `None` if that does
+    /// not decide.
+    fn check_as_transactions(
+        &self,
+        history: &History,
+        prepared: &Prepared<O::Action>,
+        budget: &Budget,
+    ) -> Option<Report> {
+        let half = budget.at_most(budget.left() / 2, budget.bytes);
+        let report = transactions::check(history, &self.model.beginning(), &half)?;
+        if report.verdict == Verdict::Unknown {
+            return None;
+        }
+        Some(self.report_on_operations(report, prepared))
     }
 
     /// Converts a report on the history as transactions to one on its operations.
@@ -133,16 +159,15 @@ impl<O: Object + Clone> Sequential<O> {
             let ops = prepared.ops;
             return Report::valid(self.name(), phrase::checked(keys, ops) + ", as transactions");
         }
-        let converted = |mut anomaly: Anomaly| {
+        let mut anomalies = report.anomalies;
+        for anomaly in &mut anomalies {
             anomaly.story = format!(
                 "No order of all operations that keeps the order of each process explains what they returned, even if real \
                  time does not matter. As transactions of one operation each, they show {}: {}",
                 anomaly.name, anomaly.story
             );
             anomaly.name = NAME.to_owned();
-            anomaly
-        };
-        let anomalies = report.anomalies.into_iter().map(converted).collect();
+        }
         Report::invalid(self.name(), "no order agrees with the order of each process", anomalies)
     }
 
@@ -153,9 +178,9 @@ impl<O: Object + Clone> Sequential<O> {
         threads: Threads<(Key, O::Action)>,
         budget: &Budget,
     ) -> Anomaly {
-        let small = threads.iter().map(Vec::len).sum::<usize>() <= 200;
+        let small = threads.iter().map(Vec::len).sum::<usize>() <= MAX_SHRUNK;
         let core = budget.for_explanation(|limit| {
-            let shared = SharedBudget::new(&limit.at_most(limit.left(), 16 << 20));
+            let shared = SharedBudget::new(&limit.at_most(limit.left(), EXPLANATION_BYTES));
             if small { self.shrink(&self.objects(history), threads, &shared) } else { threads }
         });
         let mut events: Vec<u32> = core.iter().flatten().map(|item| item.invoked).collect();
@@ -201,14 +226,8 @@ impl<O: Object + Clone> Checker for Sequential<O> {
                 hints::too_little("vacuous: no operation is known to have had an effect or a result"),
             );
         }
-        let as_transactions = || {
-            let half = budget.at_most(budget.left() / 2, budget.bytes);
-            let report = transactions::check(history, &self.model.beginning(), &half);
-            let decided = report.filter(|report| report.verdict != Verdict::Unknown);
-            decided.map(|report| self.report_on_operations(report, &prepared))
-        };
         let is_long = prepared.ops > LONG;
-        if let Some(report) = is_long.then(as_transactions).flatten() {
+        if is_long && let Some(report) = self.check_as_transactions(history, &prepared, budget) {
             return report;
         }
         let half = budget.at_most(budget.left() / 2, budget.bytes);
@@ -222,7 +241,7 @@ impl<O: Object + Clone> Checker for Sequential<O> {
             if report.verdict != Verdict::Unknown || budget.is_over() {
                 return report;
             }
-            if let Some(report) = as_transactions() {
+            if let Some(report) = self.check_as_transactions(history, &prepared, budget) {
                 return report;
             }
         }
@@ -240,8 +259,9 @@ impl<O: Object + Clone> Sequential<O> {
         let objects = self.objects(history);
         let mut unknown_reason = None;
         let mut anomalies = Vec::new();
-        let alone = keys.iter().map(|key| Some(*key)).filter(|_| keys.len() > 1);
-        for only in alone.chain([None]) {
+        // A single object is searched only once, as the whole history.
+        let alone: &[Key] = if keys.len() > 1 { &keys } else { &[] };
+        for only in alone.iter().copied().map(Some).chain([None]) {
             if only.is_none() && (!anomalies.is_empty() || unknown_reason.is_some()) {
                 break;
             }
@@ -249,7 +269,7 @@ impl<O: Object + Clone> Sequential<O> {
             match search(&objects, &threads, &shared) {
                 SearchResult::Order => {}
                 SearchResult::NoOrder => {
-                    let only = only.or_else(|| keys.first().copied().filter(|_| keys.len() == 1));
+                    let only = if keys.len() == 1 { Some(keys[0]) } else { only };
                     anomalies.push(self.explain(history, only, threads, budget));
                 }
                 SearchResult::OutOfBudget { configurations, stop } => {
@@ -262,12 +282,12 @@ impl<O: Object + Clone> Sequential<O> {
                 }
             }
         }
-        match (anomalies.is_empty(), unknown_reason) {
-            (false, _) => {
-                Report::invalid(self.name(), "no order agrees with the order of each process", anomalies)
-            }
-            (true, Some(unknown_reason)) => Report::unknown(self.name(), unknown_reason),
-            (true, None) => Report::valid(self.name(), phrase::checked(keys.len(), prepared.ops)),
+        if !anomalies.is_empty() {
+            return Report::invalid(self.name(), "no order agrees with the order of each process", anomalies);
+        }
+        match unknown_reason {
+            Some(unknown_reason) => Report::unknown(self.name(), unknown_reason),
+            None => Report::valid(self.name(), phrase::checked(keys.len(), prepared.ops)),
         }
     }
 }
@@ -284,8 +304,11 @@ impl<O: Object> Model for InitializedObjects<O> {
     type Action = (Key, O::Action);
 
     fn initial(&self) -> Self::State {
-        let write = |state: Self::State, action| self.objects.step(&state, action).unwrap_or(state);
-        self.written.iter().fold(self.objects.initial(), write)
+        let mut state = self.objects.initial();
+        for action in &self.written {
+            state = self.objects.step(&state, action).unwrap_or(state);
+        }
+        state
     }
 
     fn step(&self, state: &Self::State, action: &Self::Action) -> Option<Self::State> {
@@ -308,10 +331,12 @@ struct Step {
     choice: Option<Vec<u32>>,
 }
 
+/// A depth-first search for an order of the operations.
 struct Search<'a> {
     states: StateCache<'a>,
     /// The operations of each process, with the numbers of their actions.
     threads: &'a Threads<u32>,
+    /// The number of operations of each process that have taken effect.
     at: Vec<u32>,
     state: u32,
     /// The number of remaining operations that certainly took effect.
@@ -322,15 +347,19 @@ struct Search<'a> {
 fn search<M: Model>(objects: &M, threads: &Threads<M::Action>, shared: &SharedBudget) -> SearchResult {
     let mut actions = Vec::new();
     let mut known = FxHashMap::default();
-    let mut numbered = |item: &Item<M::Action>| {
-        let action = *known.entry(item.action.clone()).or_insert_with(|| {
-            actions.push(item.action.clone());
-            actions.len() as u32 - 1
-        });
-        Item { action, invoked: item.invoked, returned: item.returned }
-    };
-    let items: Threads<u32> =
-        threads.iter().map(|thread| thread.iter().map(&mut numbered).collect()).collect();
+    let mut items: Threads<u32> = Vec::with_capacity(threads.len());
+    for thread in threads {
+        let mut numbered = Vec::with_capacity(thread.len());
+        for item in thread {
+            let action = *known.entry(item.action.clone()).or_insert_with(|| {
+                actions.push(item.action.clone());
+                actions.len() as u32 - 1
+            });
+            numbered.push(Item { action, invoked: item.invoked, returned: item.returned });
+        }
+        items.push(numbered);
+    }
+
     let (result, order) = search_numbered(&NumberedModel::new(objects, actions), &items, shared);
     if matches!(result, SearchResult::Order) {
         assert!(explains(objects, threads, &order), "the order that was found does not explain the history");
@@ -362,7 +391,7 @@ impl Search<'_> {
     fn run(&mut self, visited: &mut ConfigurationSet<'_>, shared: &SharedBudget) -> Result<bool, StopReason> {
         let mut rounds: u32 = 0;
         loop {
-            if rounds.is_multiple_of(1 << 10) {
+            if rounds.is_multiple_of(ROUNDS_PER_CHECK) {
                 shared.check_time()?;
                 self.states.reserve()?;
             }
@@ -418,7 +447,9 @@ impl Search<'_> {
     fn go(&mut self, thread: u32, after: u32, choice: Option<Vec<u32>>) {
         self.steps.push(Step { thread, state: self.state, choice });
         let at = &mut self.at[thread as usize];
-        self.left -= usize::from(self.threads[thread as usize][*at as usize].returned != NEVER);
+        if self.threads[thread as usize][*at as usize].returned != NEVER {
+            self.left -= 1;
+        }
         *at += 1;
         self.state = after;
     }
@@ -427,14 +458,18 @@ impl Search<'_> {
         let step = self.steps.pop()?;
         let at = &mut self.at[step.thread as usize];
         *at -= 1;
-        self.left += usize::from(self.threads[step.thread as usize][*at as usize].returned != NEVER);
+        if self.threads[step.thread as usize][*at as usize].returned != NEVER {
+            self.left += 1;
+        }
         self.state = step.state;
         Some(step)
     }
 
+    /// Returns the current configuration: the state, and the positions of two processes in each further word.
     fn key(&self) -> Vec<u64> {
-        let pair = |two: &[u32]| u64::from(two[0]) | (u64::from(*two.get(1).unwrap_or(&0)) << 32);
-        std::iter::once(u64::from(self.state)).chain(self.at.chunks(2).map(pair)).collect()
+        let pairs =
+            self.at.chunks(2).map(|two| u64::from(two[0]) | (u64::from(*two.get(1).unwrap_or(&0)) << 32));
+        std::iter::once(u64::from(self.state)).chain(pairs).collect()
     }
 }
 
@@ -447,10 +482,11 @@ fn explains<M: Model>(objects: &M, threads: &Threads<M::Action>, order: &[u32]) 
         let thread = *thread as usize;
         let Some(item) = threads[thread].get(at[thread]) else { return false };
         let Some(after) = objects.step(&state, &item.action) else { return false };
-        (state, at[thread]) = (after, at[thread] + 1);
+        state = after;
+        at[thread] += 1;
     }
-    let rest = threads.iter().zip(at).flat_map(|(thread, at)| &thread[at..]);
-    rest.into_iter().all(|item| item.returned == NEVER)
+    let mut rest = threads.iter().zip(at).flat_map(|(thread, at)| &thread[at..]);
+    rest.all(|item| item.returned == NEVER)
 }
 
 #[cfg(test)]

@@ -62,16 +62,17 @@ fn put(call: &Call) -> Option<(Key, Value)> {
 fn seen(history: &History) -> FxHashSet<(Key, Value)> {
     let mut seen = FxHashSet::default();
     for op in history.ops() {
-        let value = match (op.call, op.outcome) {
-            (Call::Read { key }, Outcome::Ok(Reply::Read(value))) => value.map(|value| (*key, value)),
-            (Call::Cas { key, expected, .. }, Outcome::Ok(_)) => expected.map(|value| (*key, value)),
-            (Call::Cas { key, .. }, Outcome::Fail(FailReason::Mismatch { found })) => {
-                found.map(|value| (*key, value))
+        let (key, value) = match (op.call, op.outcome) {
+            (Call::Read { key }, Outcome::Ok(Reply::Read(Some(value))))
+            | (Call::Cas { key, expected: Some(value), .. }, Outcome::Ok(_))
+            | (Call::Cas { key, .. }, Outcome::Fail(FailReason::Mismatch { found: Some(value) })) => {
+                (key, value)
             }
-            _ => None,
+            _ => continue,
         };
-        seen.extend(value);
+        seen.insert((*key, *value));
     }
+
     loop {
         let before = seen.len();
         for op in history.ops().filter(|op| op.outcome.is_unknown()) {
@@ -96,6 +97,7 @@ fn translate(history: &History) -> Option<History> {
     if !puts.all(|put| written.insert(put)) {
         return None;
     }
+
     let seen = seen(history);
     let mut begins = FxHashMap::default();
     let mut ends = FxHashMap::default();
@@ -104,11 +106,14 @@ fn translate(history: &History) -> Option<History> {
         let (call, outcome) = transaction(&op, &seen);
         begins.insert(op.invoked, call);
         match op.completed {
-            Some(at) => drop(ends.insert(at, outcome)),
+            Some(at) => {
+                ends.insert(at, outcome);
+            }
             None if !outcome.is_unknown() => open.push((op.process, outcome)),
             None => {}
         }
     }
+
     let mut translated = History::new();
     for (at, entry) in history.entries().iter().enumerate() {
         let event = match &entry.event {
@@ -143,9 +148,13 @@ fn transaction(op: &Op<'_>, seen: &FxHashSet<(Key, Value)>) -> (Call, Outcome) {
         ),
         (Call::Cas { key, expected, new }, _) => {
             let mops = vec![Mop::Read { key: *key }, Mop::Write { key: *key, value: *new }];
-            let took_place = outcome.is_ok() || outcome.is_unknown() && seen.contains(&(*key, *new));
-            let done = || Outcome::Ok(Reply::Txn(vec![MopResult::Value(*expected), MopResult::Done]));
-            (Call::Txn { mops }, if took_place { done() } else { outcome })
+            let took_place = outcome.is_ok() || (outcome.is_unknown() && seen.contains(&(*key, *new)));
+            let outcome = if took_place {
+                Outcome::Ok(Reply::Txn(vec![MopResult::Value(*expected), MopResult::Done]))
+            } else {
+                outcome
+            };
+            (Call::Txn { mops }, outcome)
         }
         (Call::Append { key, value }, _) => {
             let mops = vec![Mop::Append { key: *key, value: *value }];

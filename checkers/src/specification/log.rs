@@ -11,7 +11,8 @@ use std::time::Instant;
 /// # use tribunal_checkers as checkers;
 /// use checkers::OperationLog;
 ///
-/// let (words, log) = (std::sync::Mutex::new(vec!["b", "a"]), OperationLog::new());
+/// let words = std::sync::Mutex::new(vec!["b", "a"]);
+/// let log = OperationLog::new();
 /// // Rust evaluates this from left to right, so the call is made between start and end.
 /// log.start("pop").end(words.lock().unwrap().pop());
 ///

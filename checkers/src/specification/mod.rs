@@ -84,12 +84,13 @@ impl<S: Clone, I, O: PartialEq> Specification<S, I, O> {
         initial: S,
         apply: impl Fn(&mut S, &I) -> O + Send + Sync + 'static,
     ) -> Specification<S, I, O> {
-        let step = move |state: &S, input: &I, output: Option<&O>| {
-            let mut after = state.clone();
-            let returned = apply(&mut after, input);
-            if output.is_none_or(|output| *output == returned) { Some(after) } else { None }
-        };
-        Specification { is_deterministic: true, ..Specification::nondeterministic(initial, step) }
+        let specification =
+            Specification::nondeterministic(initial, move |state: &S, input: &I, output: Option<&O>| {
+                let mut after = state.clone();
+                let returned = apply(&mut after, input);
+                if output.is_none_or(|output| *output == returned) { Some(after) } else { None }
+            });
+        Specification { is_deterministic: true, ..specification }
     }
 }
 
@@ -104,8 +105,9 @@ impl<S, I, O> Specification<S, I, O> {
     ///
     /// // A clock returns any time that is later than the last one.
     /// let clock = Specification::nondeterministic(0, |last: &u64, _: &&str, now: Option<&u64>| match now {
-    ///     Some(now) => (now > last).then_some(*now),
-    ///     // It may have returned any later time, but the earliest time allows every later call that those allow.
+    ///     Some(now) if now > last => Some(*now),
+    ///     Some(_) => None,
+    ///     // It may have returned any later time, but the earliest time allows the most later calls.
     ///     None => Some(*last),
     /// });
     /// let log = OperationLog::new();
@@ -117,13 +119,16 @@ impl<S, I, O> Specification<S, I, O> {
         initial: S,
         step: impl Fn(&S, &I, Option<&O>) -> R + Send + Sync + 'static,
     ) -> Specification<S, I, O> {
-        let step =
-            move |state: &S, input: &I, output: Option<&O>| step(state, input, output).into_iter().collect();
-        Specification { initial, step: Box::new(step), is_deterministic: false, is_read: Box::new(|_| false) }
+        Specification {
+            initial,
+            step: Box::new(move |state, input, output| step(state, input, output).into_iter().collect()),
+            is_deterministic: false,
+            is_read: Box::new(|_| false),
+        }
     }
 
-    /// Declares which inputs never change the state. Of those, the check tries no different orders, which
-    /// makes it much faster if many calls overlap. Only has an effect on a specification made by
+    /// Declares which inputs never change the state. For such inputs, the check tries no different orders,
+    /// which makes it much faster if many calls overlap. Only has an effect on a specification made by
     /// [`new`](Specification::new).
     ///
     /// ```
@@ -163,11 +168,12 @@ where
     fn check_operations(&self, operations: &[LoggedOperation<I, O>], budget: &Budget) -> Report {
         let mut operations: Vec<&LoggedOperation<I, O>> = operations.iter().collect();
         operations.sort_by_key(|operation| operation.start);
-        let ends_early = |operation: &&&LoggedOperation<I, O>| {
-            operation.result.as_ref().is_some_and(|(_, end)| *end < operation.start)
-        };
-        if let Some(operation) = operations.iter().find(ends_early) {
-            return Report::unknown(NAME, format!("a call ends before it starts: {operation}"));
+        for operation in &operations {
+            if let Some((_, end)) = &operation.result
+                && *end < operation.start
+            {
+                return Report::unknown(NAME, format!("a call ends before it starts: {operation}"));
+            }
         }
         if operations.iter().all(|operation| operation.result.is_none()) {
             return Report::unknown(NAME, "vacuous: no call is known to have returned");
@@ -176,6 +182,7 @@ where
         if count >= NEVER as usize / 2 {
             return Report::unknown(NAME, format!("the log has {count} calls, more than can be checked"));
         }
+
         let (object, items) = SpecifiedObject::new(self, &operations);
         let linearized = linearize(&object, &items, budget);
         if let Some(input) = object.wrong_read() {
@@ -200,8 +207,8 @@ where
         items: &[Item<u32>],
         no_order: &NoOrder,
     ) -> Anomaly {
-        let place = |event: u32| items.partition_point(|item| item.invoked < event);
-        let core: Vec<usize> = no_order.core.iter().map(|event| place(*event)).collect();
+        let core: Vec<usize> =
+            no_order.core.iter().map(|event| items.partition_point(|item| item.invoked < *event)).collect();
         let mut list: Vec<String> =
             core.iter().take(MAX_LISTED).map(|at| operations[*at].to_string()).collect();
         if core.len() > MAX_LISTED {

@@ -12,6 +12,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// An input with its output, if that is known.
 type Action<'l, I, O> = (&'l I, Option<&'l O>);
 
+/// The start or the end of an operation. At the same time, operations start before others end.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LogEvent {
+    time: u64,
+    is_end: bool,
+    /// The index of the operation.
+    at: usize,
+}
+
 /// A specification with the distinct actions of a log. The search gets their numbers, so inputs and outputs
 /// are never copied.
 pub(super) struct SpecifiedObject<'l, S, I, O> {
@@ -39,16 +48,20 @@ impl<'l, S, I: Eq + Hash, O: Eq + Hash> SpecifiedObject<'l, S, I, O> {
             reads: Vec::new(),
             wrong_read: AtomicU32::new(NEVER),
         };
-        let mut numbers = FxHashMap::default();
-        // At the same time, operations start before others end.
-        let starts = operations.iter().enumerate().map(|(at, operation)| (operation.start, false, at));
-        let ends = operations.iter().enumerate();
-        let ends = ends.filter_map(|(at, operation)| Some((operation.result.as_ref()?.1, true, at)));
-        let mut events: Vec<(u64, bool, usize)> = starts.chain(ends).collect();
+
+        let mut events = Vec::with_capacity(2 * operations.len());
+        for (at, operation) in operations.iter().enumerate() {
+            events.push(LogEvent { time: operation.start, is_end: false, at });
+            if let Some((_, end)) = operation.result {
+                events.push(LogEvent { time: end, is_end: true, at });
+            }
+        }
         events.sort_unstable();
+
+        let mut numbers = FxHashMap::default();
         let mut items: Vec<Item<u32>> = Vec::with_capacity(operations.len());
-        for (event, (_, returns, at)) in (0..).zip(events) {
-            if returns {
+        for (event, LogEvent { is_end, at, .. }) in (0..).zip(events) {
+            if is_end {
                 items[at].returned = event;
                 continue;
             }
@@ -64,11 +77,12 @@ impl<'l, S, I: Eq + Hash, O: Eq + Hash> SpecifiedObject<'l, S, I, O> {
         if let Some(number) = numbers.get(&action) {
             return *number;
         }
-        let without_output = action.1.map(|_| self.number(numbers, (action.0, None)));
+        let (input, output) = action;
+        let without_output = if output.is_some() { Some(self.number(numbers, (input, None))) } else { None };
         let number = self.actions.len() as u32;
         self.actions.push(action);
         self.without_output.push(without_output.unwrap_or(number));
-        self.reads.push(self.specification.is_deterministic && (self.specification.is_read)(action.0));
+        self.reads.push(self.specification.is_deterministic && (self.specification.is_read)(input));
         numbers.insert(action, number);
         number
     }
@@ -77,7 +91,11 @@ impl<'l, S, I: Eq + Hash, O: Eq + Hash> SpecifiedObject<'l, S, I, O> {
     /// there was none.
     pub fn wrong_read(&self) -> Option<&'l I> {
         let action = self.wrong_read.load(Ordering::Relaxed);
-        if action != NEVER { Some(self.actions[action as usize].0) } else { None }
+        if action == NEVER {
+            return None;
+        }
+        let (input, _) = self.actions[action as usize];
+        Some(input)
     }
 }
 
@@ -107,7 +125,7 @@ where
         if self.reads[*action as usize] && !after.is_empty() && after != *states {
             self.wrong_read.store(*action, Ordering::Relaxed);
         }
-        if !after.is_empty() { Some(after) } else { None }
+        if after.is_empty() { None } else { Some(after) }
     }
 
     fn observes(&self, action: &u32) -> bool {

@@ -47,7 +47,27 @@ fn written_value(op: &Op<'_>) -> Option<Value> {
 
 /// Returns the value that an operation wrote, or may have written.
 fn wrote(op: &Op<'_>) -> Option<Value> {
-    written_value(op).filter(|_| !op.outcome.is_fail())
+    if op.outcome.is_fail() { None } else { written_value(op) }
+}
+
+/// Returns whether an event is an invocation or a completion by this process.
+fn is_of_process(event: &Event, process: ProcessId) -> bool {
+    match event {
+        Event::Invoke { process: other, .. } | Event::Complete { process: other, .. } => *other == process,
+        _ => false,
+    }
+}
+
+/// Returns whether an operation that had begun before `read` completed may have written this value. A failed
+/// write counts, because it is already part of the explanation. A failed compare-and-set is normal.
+fn may_explain(write: &Op<'_>, read: &Op<'_>, value: Value) -> bool {
+    let is_refused = write.outcome.is_fail() && matches!(write.call, Call::Cas { .. });
+    written_value(write) == Some(value) && Some(write.invoked) < read.completed && !is_refused
+}
+
+/// Says which value an operation read from an object.
+fn describe_read(op: &Op<'_>, key: Key) -> String {
+    format!("{} read {} from {key}", op.process, phrase::value(saw(op).flatten()))
 }
 
 impl<'h> OpExplainer<'h> {
@@ -55,21 +75,17 @@ impl<'h> OpExplainer<'h> {
     fn op(&self, event: u32) -> Op<'h> {
         let entries = self.history.entries();
         let at = event as usize;
-        let same = |event: &Event, process| match event {
-            Event::Invoke { process: other, .. } | Event::Complete { process: other, .. } => {
-                *other == process
-            }
-            _ => false,
-        };
         let invoked = match &entries[at].event {
-            Event::Complete { process, .. } => (0..at).rev().find(|i| same(&entries[*i].event, *process)),
+            Event::Complete { process, .. } => {
+                entries[..at].iter().rposition(|entry| is_of_process(&entry.event, *process))
+            }
             _ => Some(at),
         };
         let invoked = invoked.expect("every completion has an invocation");
         let Event::Invoke { process, node, call } = &entries[invoked].event else {
             unreachable!("violations refer to events of operations");
         };
-        let after = entries[invoked + 1..].iter().position(|entry| same(&entry.event, *process));
+        let after = entries[invoked + 1..].iter().position(|entry| is_of_process(&entry.event, *process));
         let completed = after.map(|after| invoked + 1 + after);
         let outcome = match completed.map(|at| &entries[at].event) {
             Some(Event::Complete { outcome, .. }) => outcome,
@@ -87,27 +103,30 @@ impl<'h> OpExplainer<'h> {
 
     /// Describes an operation with its node, its events and its times.
     fn full(&self, op: &Op<'_>) -> String {
-        let time = |at: usize| self.history.entries()[at].time;
         let from = EventNumber(op.invoked);
-        let began = self.times(&[time(op.invoked)]);
+        let began = self.times(&[self.time(op.invoked)]);
         let when = match op.completed {
             Some(at) if op.outcome.is_unknown() => {
                 format!(
                     "event {from}{began}, unknown since event {}{}",
                     EventNumber(at),
-                    self.times(&[time(at)])
+                    self.times(&[self.time(at)])
                 )
             }
             Some(at) => {
                 format!(
                     "{}{}",
                     phrase::events(from, EventNumber(at)),
-                    self.times(&[time(op.invoked), time(at)])
+                    self.times(&[self.time(op.invoked), self.time(at)])
                 )
             }
             None => format!("event {from}{began}, never completed"),
         };
         format!("{} ({when})", self.on(op))
+    }
+
+    fn time(&self, event: usize) -> history::Time {
+        self.history.entries()[event].time
     }
 
     fn times(&self, times: &[history::Time]) -> String {
@@ -149,32 +168,42 @@ impl<'h> OpExplainer<'h> {
     /// Appends the hint to use `--initial` to the explanation of an anomaly, if the object is initially nil
     /// and the anomaly contains a read that no write explains and that began before any write had completed.
     pub fn hinted(&self, mut anomaly: Anomaly) -> Anomaly {
-        let own = |op: &Op<'_>| op.call.key() == Some(self.key) && written_value(op).is_some();
-        let changes = || self.history.ops().filter(own);
-        let first = changes().filter(|op| op.outcome.is_ok()).filter_map(|op| op.completed).min();
-        let unexplained = |event: &usize| {
-            let Event::Invoke { call: Call::Read { .. } | Call::Cas { .. }, .. } =
-                self.history.entries()[*event].event
-            else {
-                return None;
-            };
-            let op = self.op(*event as u32);
-            let value = saw(&op).flatten().filter(|_| !op.outcome.is_unknown())?;
-            // A failed write of the value is already part of the explanation, but a failed compare-and-set is
-            // normal.
-            let explains = |write: &Op<'_>| {
-                let is_refused = write.outcome.is_fail() && matches!(write.call, Call::Cas { .. });
-                written_value(write) == Some(value) && Some(write.invoked) < op.completed && !is_refused
-            };
-            let is_first = first.is_none_or(|first| op.invoked < first);
-            if is_first && !changes().any(|write| explains(&write)) { Some(value) } else { None }
-        };
-        if self.beginning == "nil"
-            && let Some(value) = anomaly.events.iter().find_map(unexplained)
+        if self.beginning != "nil" {
+            return anomaly;
+        }
+        let first_write = self.writes().filter(|op| op.outcome.is_ok()).filter_map(|op| op.completed).min();
+        if let Some(value) =
+            anomaly.events.iter().find_map(|event| self.unexplained_value(*event, first_write))
         {
             anomaly.story += &hints::initial(value);
         }
         anomaly
+    }
+
+    /// Returns the operations that were to write to the object, whatever their outcomes.
+    fn writes(&self) -> impl Iterator<Item = Op<'h>> {
+        self.history.ops().filter(|op| op.call.key() == Some(self.key) && written_value(op).is_some())
+    }
+
+    /// Returns the value of the read that `event` invokes, if no write explains the value and the read began
+    /// before the event `first_write`.
+    fn unexplained_value(&self, event: usize, first_write: Option<usize>) -> Option<Value> {
+        let Event::Invoke { call: Call::Read { .. } | Call::Cas { .. }, .. } =
+            self.history.entries()[event].event
+        else {
+            return None;
+        };
+        let read = self.op(event as u32);
+        if read.outcome.is_unknown() {
+            return None;
+        }
+        let value = saw(&read).flatten()?;
+        let is_first = first_write.is_none_or(|completed| read.invoked < completed);
+        if is_first && !self.writes().any(|write| may_explain(&write, &read, value)) {
+            Some(value)
+        } else {
+            None
+        }
     }
 
     /// Creates an anomaly with this name about the operations to which `events` belong, given as event
@@ -244,11 +273,9 @@ impl<'h> OpExplainer<'h> {
 
     /// An operation returned a value that was never written, or only by operations that certainly failed.
     fn phantom(&self, reader: &Op<'h>, value: Option<Value>) -> Anomaly {
-        let begun = |op: &Op<'_>| Some(op.invoked) < reader.completed;
-        let aborted = |op: &Op<'_>| {
-            op.call.key() == Some(self.key) && op.outcome.is_fail() && written_value(op) == value && begun(op)
-        };
-        let writer = value.and_then(|_| self.history.ops().find(aborted));
+        let writer = self.writes().find(|op| {
+            op.outcome.is_fail() && written_value(op) == value && Some(op.invoked) < reader.completed
+        });
         let process = reader.process;
         let key = self.key;
         let value = phrase::value(value);
@@ -271,18 +298,23 @@ impl<'h> OpExplainer<'h> {
         }
     }
 
+    /// Describes a write that took effect. If its outcome is unknown, says how that is known.
+    fn proven(&self, op: &Op<'_>) -> String {
+        if op.outcome.is_unknown() {
+            format!("{}, whose value was read,", self.full(op))
+        } else {
+            self.full(op)
+        }
+    }
+
     fn replaced_twice(&self, one: &Op<'_>, other: &Op<'_>) -> Anomaly {
         let value = phrase::value(saw(one).flatten());
-        let proven = |op: &Op<'_>| match op.outcome.is_unknown() {
-            true => format!("{}, whose value was read,", self.full(op)),
-            false => self.full(op),
-        };
         let explanation = format!(
             "{} held {value} for one stretch of time only. Yet both {} and {} replaced it. The second of them \
              should have found the value of the first: one of the two updates is lost.",
             self.key,
-            proven(one),
-            proven(other)
+            self.proven(one),
+            self.proven(other)
         );
         self.anomaly("lost update", explanation, &[*one, *other])
     }
@@ -291,10 +323,10 @@ impl<'h> OpExplainer<'h> {
         let mut chain = vec![start];
         while chain.len() < MAX_LISTED {
             let wanted = saw(&chain[chain.len() - 1]).flatten();
-            let wrote = |op: &Op<'_>| {
+            let writer = self.history.ops().find(|op| {
                 op.call.key() == Some(self.key) && !op.outcome.is_fail() && written_value(op) == wanted
-            };
-            match self.history.ops().find(wrote) {
+            });
+            match writer {
                 Some(op) if chain.iter().all(|known| known.invoked != op.invoked) => chain.push(op),
                 _ => break,
             }
@@ -311,22 +343,23 @@ impl<'h> OpExplainer<'h> {
     /// Explains that `later` had returned when `earlier` was invoked, but must come after it.
     fn disordered(&self, later: &Op<'_>, earlier: &Op<'_>) -> Anomaly {
         let key = self.key;
-        let read =
-            |op: &Op<'_>| format!("{} read {} from {key}", op.process, phrase::value(saw(op).flatten()));
         let (name, lead) = match wrote(earlier) {
             Some(value) if saw(later).flatten() == Some(value) => {
-                ("future read", format!("{} before {value} was written.", read(later)))
+                ("future read", format!("{} before {value} was written.", describe_read(later, key)))
             }
             Some(value) => (
                 "future read",
                 format!(
                     "{}, which was made from {value} by compare-and-set, before {value} was written.",
-                    read(later)
+                    describe_read(later, key)
                 ),
             ),
             None => {
                 let newer = phrase::value(wrote(later).or(saw(later).flatten()));
-                ("stale read", format!("{}, although {newer} had already replaced it.", read(earlier)))
+                (
+                    "stale read",
+                    format!("{}, although {newer} had already replaced it.", describe_read(earlier, key)),
+                )
             }
         };
         let explanation = format!(
@@ -343,7 +376,8 @@ impl<'h> OpExplainer<'h> {
     fn stale_initial(&self, initial: Zone, newer: Zone) -> Option<Anomaly> {
         let read = self.op(initial.last);
         // Compare-and-sets may have made other values from the initial one.
-        let is_initial = self.last_seen(initial).0 == self.beginning;
+        let (seen, _) = self.last_seen(initial);
+        let is_initial = seen == self.beginning;
         let is_read = initial.first == 0 && is_initial && matches!(read.call, Call::Read { .. });
         if !is_read {
             return None;
@@ -409,13 +443,13 @@ impl<'h> OpExplainer<'h> {
         )
     }
 
-    /// Returns the value with which a block begins. Compare-and-sets make its others from it. If the block is
-    /// a single read of a value that was written several times, returns that value.
+    /// Returns the value with which a block begins. Compare-and-sets make the later values of the block from
+    /// this one. If the block is a single read of a value that was written several times, returns that value.
     fn first_value(&self, zone: Zone) -> String {
         match zone.root {
             Some(root) => phrase::value(written_value(&self.op(root))),
             None if zone.first == 0 => self.beginning.clone(),
-            None => self.last_seen(zone).0,
+            None => phrase::value(saw(&self.op(zone.last)).flatten()),
         }
     }
 
@@ -444,10 +478,7 @@ impl<'h> OpExplainer<'h> {
             0 => begin.clone(),
             last => saw(&self.op(last)).map_or_else(|| begin.clone(), phrase::value),
         };
-        match begin == end {
-            true => begin,
-            false => format!("{begin}, and then {end} by compare-and-set,"),
-        }
+        if begin == end { begin } else { format!("{begin}, and then {end} by compare-and-set,") }
     }
 
     /// Describes the time in which a forward zone must hold the register, as a sentence.

@@ -27,8 +27,12 @@ pub(super) enum Refutation {
     OutOfBudget(u32, StopReason),
 }
 
-/// The open operations that have taken effect, as a set of slots, and the state.
-type Configuration = (u64, u32);
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Configuration {
+    /// The open operations that have taken effect, as a set of slots.
+    mask: u64,
+    state: u32,
+}
 
 /// Looks for a return that no order explains, until one of `ended` is set. At most 64 operations may be open
 /// at once.
@@ -42,7 +46,7 @@ pub(super) fn refute(input: &SearchInput<'_>, shared: &SharedBudget, ended: &[&A
         seen: Set::new(shared),
         done: Set::new(shared),
     };
-    let mut now: Vec<Configuration> = vec![(0, 0)];
+    let mut now = vec![Configuration { mask: 0, state: 0 }];
     for (cursor, event) in input.events.iter().enumerate() {
         let number = *event as usize / 2;
         let lane = input.lanes[number];
@@ -77,6 +81,7 @@ struct Open {
 /// The open operations that are possible in a state.
 #[derive(Debug, Clone, Copy, Default)]
 struct PossibleOps {
+    /// The return for which this was computed, as in [`Walk::layer`].
     layer: u32,
     /// The slots of operations that only observe.
     absorbed: u64,
@@ -97,7 +102,9 @@ struct Walk<'a> {
     possible: Vec<PossibleOps>,
     /// The number of the current return.
     layer: u32,
+    /// The configurations in which the returning operation has not taken effect yet.
     seen: Set<'a>,
+    /// The configurations after the current return.
     done: Set<'a>,
 }
 
@@ -126,13 +133,15 @@ impl Walk<'_> {
         self.done.clear();
         let all = self.open.clone();
         for open in &mut self.open {
-            let earlier = all.iter().filter(|o| o.kind == open.kind && o.returned < open.returned);
+            let earlier =
+                all.iter().filter(|other| other.kind == open.kind && other.returned < open.returned);
             open.before = earlier.fold(0, |slots, other| slots | 1 << other.lane);
         }
         let bit = 1 << lane;
-        for (mask, state) in now {
-            self.reach(*mask, *state, bit)?;
+        for configuration in now {
+            self.reach(configuration.mask, configuration.state, bit)?;
         }
+
         let mut at = 0;
         while at < self.seen.all.len() {
             if at.is_multiple_of(CLOCK_INTERVAL) {
@@ -142,14 +151,15 @@ impl Walk<'_> {
                 }
             }
             self.states.settle()?;
-            let (mask, state) = self.seen.all[at];
+            let Configuration { mask, state } = self.seen.all[at];
             at += 1;
             self.expand(mask, state, bit, kind)?;
         }
         Ok(())
     }
 
-    /// Tries every operation that could take effect next.
+    /// Tries every operation that could take effect next. `bit` is the slot of the returning operation, and
+    /// `kind` its action.
     fn expand(&mut self, mask: u64, state: u32, bit: u64, kind: u32) -> Result<(), StopReason> {
         let after = self.states.step(state, kind);
         if after != IMPOSSIBLE_STEP {
@@ -157,13 +167,14 @@ impl Walk<'_> {
         }
         for place in 0..self.open.len() {
             let Open { lane, kind, before, .. } = self.open[place];
-            let own = 1 << lane;
-            if own == bit || mask & own != 0 || before & !mask != 0 || self.states.observes(kind) {
+            let other_bit = 1 << lane;
+            if other_bit == bit || mask & other_bit != 0 || before & !mask != 0 || self.states.observes(kind)
+            {
                 continue;
             }
             let after = self.states.step(state, kind);
             if after != IMPOSSIBLE_STEP {
-                self.reach(mask | own, after, bit)?;
+                self.reach(mask | other_bit, after, bit)?;
             }
         }
         for place in 0..self.unknown.len() {
@@ -195,7 +206,9 @@ impl Walk<'_> {
                 let Open { lane, kind, .. } = self.open[place];
                 if self.states.depends_on_state(state, kind) {
                     possible_ops.seen |= 1 << lane;
-                    possible_ops.absorbed |= u64::from(self.states.observes(kind)) << lane;
+                    if self.states.observes(kind) {
+                        possible_ops.absorbed |= 1 << lane;
+                    }
                 }
             }
             possible_ops.unknown =
@@ -206,11 +219,20 @@ impl Walk<'_> {
     }
 }
 
+/// A place in the hash table of a [`Set`].
+#[derive(Clone, Copy, Default)]
+struct Bucket {
+    /// The round in which the bucket was filled. In later rounds it counts as empty.
+    round: u32,
+    /// The index of the configuration in [`Set::all`].
+    index: u32,
+}
+
 /// A set of configurations that can be cleared at no cost, because that happens often.
 struct Set<'m> {
     all: Vec<Configuration>,
-    /// An open-addressing hash table. Each entry has the round in which it was added, and the index in `all`.
-    table: Vec<(u32, u32)>,
+    /// An open-addressing hash table.
+    table: Vec<Bucket>,
     round: u32,
     shared: &'m SharedBudget,
     bytes: usize,
@@ -218,7 +240,7 @@ struct Set<'m> {
 
 impl<'m> Set<'m> {
     fn new(shared: &'m SharedBudget) -> Set<'m> {
-        Set { all: Vec::new(), table: vec![(0, 0); 256], round: 1, shared, bytes: 0 }
+        Set { all: Vec::new(), table: vec![Bucket::default(); 256], round: 1, shared, bytes: 0 }
     }
 
     fn clear(&mut self) {
@@ -230,15 +252,16 @@ impl<'m> Set<'m> {
         if 2 * self.all.len() >= self.table.len() {
             self.grow()?;
         }
+        let configuration = Configuration { mask, state };
         let mut at = self.start(mask, state);
-        while self.table[at].0 == self.round {
-            if self.all[self.table[at].1 as usize] == (mask, state) {
+        while self.table[at].round == self.round {
+            if self.all[self.table[at].index as usize] == configuration {
                 return Ok(());
             }
             at = (at + 1) & (self.table.len() - 1);
         }
-        self.table[at] = (self.round, self.all.len() as u32);
-        self.all.push((mask, state));
+        self.table[at] = Bucket { round: self.round, index: self.all.len() as u32 };
+        self.all.push(configuration);
         Ok(())
     }
 
@@ -249,17 +272,17 @@ impl<'m> Set<'m> {
 
     fn grow(&mut self) -> Result<(), StopReason> {
         let places = 2 * self.table.len();
-        let bytes = places * (size_of::<(u32, u32)>() + size_of::<Configuration>());
+        let bytes = places * (size_of::<Bucket>() + size_of::<Configuration>());
         self.shared.reserve(bytes - self.bytes)?;
         self.bytes = bytes;
-        self.table = vec![(0, 0); places];
+        self.table = vec![Bucket::default(); places];
         for place in 0..self.all.len() {
-            let (mask, state) = self.all[place];
+            let Configuration { mask, state } = self.all[place];
             let mut at = self.start(mask, state);
-            while self.table[at].0 == self.round {
+            while self.table[at].round == self.round {
                 at = (at + 1) & (places - 1);
             }
-            self.table[at] = (self.round, place as u32);
+            self.table[at] = Bucket { round: self.round, index: place as u32 };
         }
         Ok(())
     }

@@ -17,12 +17,16 @@ pub(super) fn order<M: Model>(
     items: &[Item<M::Action>],
     shared: &SharedBudget,
 ) -> Option<Vec<u32>> {
-    let order = Vec::with_capacity(items.len());
-    let left = STEPS * items.len();
-    let state = model.initial();
-    let open = Vec::new();
-    let earliest = NEVER;
-    let mut greedy = Greedy { model, items, shared, state, open, earliest, order, left };
+    let mut greedy = Greedy {
+        model,
+        items,
+        shared,
+        state: model.initial(),
+        open: Vec::new(),
+        earliest: NEVER,
+        order: Vec::with_capacity(items.len()),
+        left: STEPS * items.len(),
+    };
     for (number, item) in (0u32..).zip(items) {
         greedy.settle(item.invoked)?;
         if item.returned != NEVER {
@@ -57,11 +61,10 @@ struct Greedy<'a, M: Model> {
 impl<M: Model> Greedy<'_, M> {
     /// Applies all operations that return up to this event.
     fn settle(&mut self, at: u32) -> Option<()> {
-        let returned = |greedy: &Self, place: usize| greedy.item(greedy.open[place]).returned;
         while self.earliest <= at {
-            let first = (0..self.open.len()).min_by_key(|place| returned(self, *place));
+            let first = (0..self.open.len()).min_by_key(|place| self.item(self.open[*place]).returned);
             let Some(first) = first else { break };
-            self.earliest = returned(self, first);
+            self.earliest = self.item(self.open[first]).returned;
             if self.earliest > at {
                 break;
             }
@@ -81,7 +84,9 @@ impl<M: Model> Greedy<'_, M> {
         if self.left.is_multiple_of(INTERVAL) {
             self.shared.check_time().ok()?;
             // A state that was just computed may have allocated up to twice what it needs.
-            (4 * self.model.weight(&self.state) <= self.shared.bytes()).then_some(())?;
+            if 4 * self.model.weight(&self.state) > self.shared.bytes() {
+                return None;
+            }
         }
         self.model.step(&self.state, &self.item(number).action)
     }
@@ -91,6 +96,8 @@ impl<M: Model> Greedy<'_, M> {
         self.state = after;
     }
 
+    /// Applies an operation, if necessary after one other open operation. Returns `None` if that is
+    /// impossible.
     fn apply_after_another(&mut self, number: u32) -> Option<()> {
         let alone = self.step(number);
         if self.model.observes(&self.item(number).action) && alone.is_some() {
@@ -98,22 +105,21 @@ impl<M: Model> Greedy<'_, M> {
             return Some(());
         }
         self.apply_observers();
-        let after = match alone {
-            Some(after) => after,
-            None => {
-                let (helper, between, after) = (0..self.open.len()).find_map(|helper| {
-                    let between = self.step(self.open[helper])?;
-                    let after = self.model.step(&between, &self.item(number).action)?;
-                    Some((helper, between, after))
-                })?;
-                let helper = self.open.swap_remove(helper);
-                self.take(helper, between);
-                self.apply_observers();
-                after
-            }
-        };
-        self.take(number, after);
-        Some(())
+        if let Some(after) = alone {
+            self.take(number, after);
+            return Some(());
+        }
+
+        for place in 0..self.open.len() {
+            let Some(between) = self.step(self.open[place]) else { continue };
+            let Some(after) = self.model.step(&between, &self.item(number).action) else { continue };
+            let helper = self.open.swap_remove(place);
+            self.take(helper, between);
+            self.apply_observers();
+            self.take(number, after);
+            return Some(());
+        }
+        None
     }
 
     /// Applies all open operations that only observe and are possible now, because the state is about to

@@ -91,12 +91,11 @@ fn order_before<O: Object>(
     stuck: u32,
     budget: &Budget,
 ) -> Option<Vec<u32>> {
-    let begun = items.iter().take_while(|item| item.invoked < stuck).cloned();
-    let open = |item: Item<O::Action>| match item.returned < stuck {
-        true => item,
-        false => Item { returned: NEVER, ..item },
-    };
-    let begun: Vec<Item<O::Action>> = begun.map(open).collect();
+    let mut begun: Vec<Item<O::Action>> =
+        items.iter().take_while(|item| item.invoked < stuck).cloned().collect();
+    for item in begun.iter_mut().filter(|item| item.returned >= stuck) {
+        item.returned = NEVER;
+    }
     match search(object, &begun, &SharedBudget::new(&budget.at_most(budget.left(), PREFIX_BYTES))) {
         SearchResult::Order(order) => Some(order),
         _ => None,

@@ -92,15 +92,16 @@ struct Checked<A> {
     finding: Finding<A>,
 }
 
-/// Whether one object is linearizable. If that is unknown: the event up to which a search explained it, the
-/// number of configurations that it entered, and why it stopped.
+/// Whether one object is linearizable.
 enum Finding<A> {
     Valid,
     Invalid(Evidence<A>),
     /// There is no violation if some processes belong to one client.
     OneClient,
     Unknown {
+        /// The event up to which a search explained the object.
         reached: u32,
+        /// The number of configurations that the search entered.
         configurations: usize,
         stop: StopReason,
     },
@@ -122,6 +123,14 @@ impl<A> Checked<A> {
 
     fn is_invalid(&self) -> bool {
         matches!(self.finding, Finding::Invalid(_))
+    }
+
+    /// Tells the searches on other objects to stop soon, if this object has a violation.
+    fn announced(self, shared: &SharedBudget) -> Checked<A> {
+        if self.is_invalid() {
+            shared.violated();
+        }
+        self
     }
 }
 
@@ -213,19 +222,14 @@ impl<O: Object> Linearizable<O> {
         let keys = prepared.objects.iter().map(|(key, _)| *key);
         let mut objects: Vec<(Key, Items<O::Action>)> = keys.zip(prepared.items.drain(..)).collect();
         objects.sort_by_key(|(_, items)| std::cmp::Reverse(items.len()));
-        let noted = |checked: Checked<O::Action>| {
-            if checked.is_invalid() {
-                shared.violated();
-            }
-            checked
-        };
         let threads = if prepared.ops < FEW_OPS { 1 } else { threads::available_threads() };
         // No long search begins before it is known whether the verdict depends on it.
-        let briefly =
-            |(key, items): (Key, Items<O::Action>)| self.check_briefly(key, items.whole(), shared).map(noted);
+        let brief_results = threads::parallel_map(threads.min(objects.len()), objects, |(key, items)| {
+            self.check_briefly(key, items.whole(), shared).map(|checked| checked.announced(shared))
+        });
         let mut checked = Vec::new();
         let mut undecided = Vec::new();
-        for result in threads::parallel_map(threads.min(objects.len()), objects, briefly) {
+        for result in brief_results {
             match result {
                 Ok(one) => checked.push(one),
                 Err(object) => undecided.push(object),
@@ -234,14 +238,14 @@ impl<O: Object> Linearizable<O> {
         if !prepared.impossible.is_empty() {
             shared.violated();
         }
-        let fully = |object| noted(self.check_fully(object, shared));
-        checked.extend(threads::parallel_map(threads.min(undecided.len()), undecided, fully));
-        let impossible = |(key, violation): &(Key, Violation)| Checked {
-            key: *key,
-            by: "answers",
-            finding: Finding::Invalid(Evidence::Violation(violation.clone())),
-        };
-        checked.extend(prepared.impossible.iter().map(impossible));
+
+        checked.extend(threads::parallel_map(threads.min(undecided.len()), undecided, |object| {
+            self.check_fully(object, shared).announced(shared)
+        }));
+        for (key, violation) in &prepared.impossible {
+            let finding = Finding::Invalid(Evidence::Violation(violation.clone()));
+            checked.push(Checked { key: *key, by: "answers", finding });
+        }
         checked.sort_by_key(|checked| checked.key);
         checked
     }
@@ -329,16 +333,19 @@ impl<O: Object> Checker for Linearizable<O> {
             Ok(prepared) => prepared,
             Err(unsupported) => return Report::unknown(self.name(), unsupported.0),
         };
+
         let largest = prepared.largest();
         let mut checked = self.check_all_objects(&mut prepared, &shared);
         self.excuse_one_client(history, &mut checked, budget);
         let invalid: Vec<&Checked<_>> = checked.iter().filter(|one| one.is_invalid()).collect();
-        let explain = |one: &&Checked<_>| self.explain(history, one, budget);
-        let anomalies =
-            match worth_explaining(&invalid).iter().map(explain).collect::<Result<Vec<Anomaly>, String>>() {
-                Ok(anomalies) => anomalies,
+        let mut anomalies = Vec::new();
+        for one in worth_explaining(&invalid) {
+            match self.explain(history, one, budget) {
+                Ok(anomaly) => anomalies.push(anomaly),
                 Err(contradiction) => return Report::unknown(self.name(), contradiction),
-            };
+            }
+        }
+
         let ops = prepared.ops;
         let keys = prepared.keys;
         let unknown = summary_of_unknown(&checked);
@@ -378,17 +385,25 @@ pub(crate) fn search_finds_order<O: Object>(object: &O, items: Vec<Item<O::Actio
     }
 }
 
-/// Returns the first violation, and those of the others that are cheap to explain.
+/// Returns the first violation, and the further violations that are cheap to explain.
 fn worth_explaining<'c, A>(invalid: &[&'c Checked<A>]) -> Vec<&'c Checked<A>> {
+    let Some((first, others)) = invalid.split_first() else { return Vec::new() };
+    let mut chosen = vec![*first];
     let mut left = MAX_REDUCED;
-    let is_cheap = |one: &&&Checked<A>| match &one.finding {
-        Finding::Invalid(Evidence::NoOrder { items, .. }) => {
-            left.checked_sub(items.len()).map(|rest| left = rest).is_some()
+    for one in others {
+        if chosen.len() == MAX_EXPLAINED {
+            break;
         }
-        _ => true,
-    };
-    let others = invalid.iter().skip(1).filter(is_cheap);
-    invalid.first().into_iter().chain(others).take(MAX_EXPLAINED).copied().collect()
+        let cost = match &one.finding {
+            Finding::Invalid(Evidence::NoOrder { items, .. }) => items.len(),
+            _ => 0,
+        };
+        if cost <= left {
+            left -= cost;
+            chosen.push(*one);
+        }
+    }
+    chosen
 }
 
 fn summary_of_unknown<A>(checked: &[Checked<A>]) -> Option<String> {
@@ -435,7 +450,7 @@ fn measure<A>(
         report = report.measure("parts checked separately", prepared.objects.len());
     }
     let mut by: BTreeMap<&str, usize> = BTreeMap::new();
-    for one in checked.iter() {
+    for one in checked {
         *by.entry(one.by).or_default() += 1;
     }
     for (by, count) in by {

@@ -56,7 +56,8 @@ impl Events {
 pub(super) fn order(
     input: &SearchInput<'_>,
     shared: &SharedBudget,
-    (most, ended): (usize, &AtomicBool),
+    most: usize,
+    ended: &AtomicBool,
 ) -> Option<Vec<u32>> {
     let mut states = StateCache::new(&input.model, shared);
     let mut events = Events::new(input.events.len());
@@ -64,6 +65,7 @@ pub(super) fn order(
     for (at, event) in (1..).zip(&input.events).filter(|(_, event)| *event % 2 == 1) {
         returns[*event as usize / 2] = at;
     }
+
     let mut missing = input.items.iter().filter(|item| item.returned != NEVER).count();
     let mut state = 0;
     let mut hash = 0u128;
@@ -82,10 +84,11 @@ pub(super) fn order(
                 return None;
             }
         }
+
         let event = input.events[at as usize - 1];
         let number = event as usize / 2;
         if event % 2 == 1 {
-            // It cannot return before it has taken effect.
+            // An operation cannot return before it has taken effect, so the last step is undone.
             let (undone, before) = steps.pop()?;
             let number = input.events[undone as usize - 1] as usize / 2;
             if returns[number] != 0 {
@@ -94,9 +97,11 @@ pub(super) fn order(
             }
             events.restore(undone);
             hash ^= mixed(number as u64);
-            (state, at) = (before, events.next[undone as usize]);
+            state = before;
+            at = events.next[undone as usize];
             continue;
         }
+
         let after = states.step(state, input.items[number].action);
         let with = hash ^ mixed(number as u64);
         if after != IMPOSSIBLE_STEP && visited.hashes.insert(with ^ mixed(u64::from(after) | 1 << 32)) {
@@ -106,7 +111,9 @@ pub(super) fn order(
                 events.remove(returns[number]);
                 missing -= 1;
             }
-            (state, hash, at) = (after, with, events.next[0]);
+            state = after;
+            hash = with;
+            at = events.next[0];
         } else {
             at = events.next[at as usize];
         }
@@ -142,11 +149,13 @@ impl Drop for Configurations<'_> {
 
 /// Returns 128 bits that look random and are different for every number.
 fn mixed(number: u64) -> u128 {
-    let half = |mut bits: u64| {
-        bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        u128::from(bits ^ bits >> 31)
-    };
     let seed = (number + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    half(seed) << 64 | half(seed ^ 0xd1b5_4a32_d192_ed03)
+    u128::from(split_mix(seed)) << 64 | u128::from(split_mix(seed ^ 0xd1b5_4a32_d192_ed03))
+}
+
+/// Scrambles bits with the finalizer of SplitMix64.
+fn split_mix(mut bits: u64) -> u64 {
+    bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ bits >> 31
 }

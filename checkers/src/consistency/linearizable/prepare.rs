@@ -58,7 +58,6 @@ impl<A> Prepared<A> {
         let threads = if count < LONG { 1 } else { threads::available_threads().min(THREADS) };
         let whole = find_whole(object, history);
         let size = count.div_ceil(threads);
-        let piece = |number| Piece::of(object, history, &whole, number * size, size);
         let mut prepared = Prepared {
             objects: Vec::new(),
             items: Vec::new(),
@@ -69,7 +68,8 @@ impl<A> Prepared<A> {
             certain: 0,
         };
         let mut places = Places::up_to(count);
-        for piece in threads::each(threads, piece) {
+        for piece in threads::each(threads, |number| Piece::of(object, history, &whole, number * size, size))
+        {
             prepared.add(piece?, &mut places);
         }
         let mut in_parts = FxHashSet::default();
@@ -125,12 +125,14 @@ pub(crate) struct Items<A> {
     before: usize,
 }
 
-/// The smallest and the largest capacity of a chunk. The smallest is low because many objects are tiny.
-const CHUNK: (usize, usize) = (4, 32);
+/// The smallest capacity of a chunk. It is low because many objects are tiny.
+const MIN_CHUNK: usize = 4;
+/// The largest capacity of a chunk.
+const MAX_CHUNK: usize = 32;
 
 impl<A> Items<A> {
     fn new() -> Items<A> {
-        Items { full: Vec::new(), last: Vec::with_capacity(CHUNK.0), before: 0 }
+        Items { full: Vec::new(), last: Vec::with_capacity(MIN_CHUNK), before: 0 }
     }
 
     /// Returns the number of items.
@@ -144,7 +146,7 @@ impl<A> Items<A> {
             return self.last;
         }
         let mut whole = Vec::with_capacity(self.len());
-        for chunk in self.full.iter_mut() {
+        for chunk in &mut self.full {
             whole.append(chunk);
         }
         whole.append(&mut self.last);
@@ -153,7 +155,7 @@ impl<A> Items<A> {
 
     fn push(&mut self, item: Item<A>) {
         if self.last.len() == self.last.capacity() {
-            self.start_chunk(Vec::with_capacity(self.len().clamp(CHUNK.0, CHUNK.1)));
+            self.start_chunk(Vec::with_capacity(self.len().clamp(MIN_CHUNK, MAX_CHUNK)));
         }
         self.last.push(item);
     }
@@ -188,10 +190,10 @@ impl Places {
     /// Returns the place of an object. If it is new, records `new` as its place and returns `None`.
     fn of(&mut self, object: (Key, Option<Value>), new: usize) -> Option<usize> {
         let (Key(key), part) = object;
-        let number = usize::try_from(key).ok().filter(|_| part.is_none());
-        let place = match number.and_then(|number| self.keys.get_mut(number)) {
-            Some(place) => place,
-            None => self.others.entry(object).or_insert(0),
+        let place = if part.is_none() && key < self.keys.len() as u64 {
+            &mut self.keys[key as usize]
+        } else {
+            self.others.entry(object).or_insert(0)
         };
         if *place == 0 {
             *place = new as u32 + 1;
@@ -224,21 +226,31 @@ impl<A> Piece<A> {
             Piece { objects: Vec::new(), items: Vec::new(), impossible: Vec::new(), unknown: 0, certain: 0 };
         for op in (begin..begin + size).map_while(|number| history.nth_op(number)) {
             let key = object.key(op.call).ok_or_else(|| unsupported(&op))?;
-            let part = object.part(op.call).filter(|_| !whole.contains(&key));
+            let mut part = object.part(op.call);
+            if part.is_some() && whole.contains(&key) {
+                part = None;
+            }
             let place = places.of((key, part), piece.objects.len()).unwrap_or_else(|| {
                 piece.objects.push((key, part));
                 piece.items.push(Items::new());
                 piece.items.len() - 1
             });
             let unknown = op.outcome.is_unknown();
-            piece.unknown += usize::from(unknown);
+            if unknown {
+                piece.unknown += 1;
+            }
             match object.meaning_with_ids(&op, history.id_info()) {
                 Interpretation::Nothing => {}
                 Interpretation::Unsupported => return Err(unsupported(&op)),
                 Interpretation::Impossible(violation) => piece.impossible.push((key, violation)),
                 Interpretation::Action(action) => {
-                    let returned = op.completed.filter(|_| !unknown).map_or(NEVER, |at| at as u32);
-                    piece.certain += usize::from(returned != NEVER);
+                    let returned = match op.completed {
+                        Some(at) if !unknown => at as u32,
+                        _ => NEVER,
+                    };
+                    if returned != NEVER {
+                        piece.certain += 1;
+                    }
                     piece.items[place].push(Item { action, invoked: op.invoked as u32, returned });
                 }
             }

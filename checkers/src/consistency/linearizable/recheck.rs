@@ -34,6 +34,7 @@ pub(crate) fn rules_out<M: Model>(
     let certain = (0..items.len()).filter(|at| items[*at].returned != NEVER);
     let all = certain.fold(0u64, |all, at| all | 1 << at);
     let mut tried = FxHashSet::default();
+    // The configurations to visit: a bit for each item that has taken effect, and the state.
     let mut open = vec![(0u64, model.initial())];
     while let Some((done, state)) = open.pop() {
         if done & all == all {
@@ -45,9 +46,9 @@ pub(crate) fn rules_out<M: Model>(
         if !tried.insert((done, state.clone())) {
             continue;
         }
-        let left = |at: &usize| done & (1 << at) == 0;
-        let first_return = (0..items.len()).filter(left).map(|at| items[at].returned).min();
-        for at in (0..items.len()).filter(left) {
+        let left = (0..items.len()).filter(|at| done & (1 << at) == 0);
+        let first_return = left.clone().map(|at| items[at].returned).min();
+        for at in left {
             if first_return.is_none_or(|first| items[at].invoked < first)
                 && let Some(after) = model.step(&state, &items[at].action)
             {

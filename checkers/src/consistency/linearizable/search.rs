@@ -86,8 +86,10 @@ impl<'a> PreparedSearch<'a> {
     /// found, although there may be one.
     pub fn short_search(&self) -> Option<Vec<u32>> {
         let count = self.input.items.len();
-        let few = count <= SHORT && self.relaxable();
-        match few.then(|| self.attempt(false, 2 * count, &AtomicBool::new(false)))?? {
+        if count > SHORT || !self.relaxable() {
+            return None;
+        }
+        match self.attempt(false, 2 * count, &AtomicBool::new(false))? {
             SearchResult::Order(order) => Some(order),
             _ => None,
         }
@@ -106,7 +108,7 @@ impl<'a> PreparedSearch<'a> {
         }
         // For the others, no strategy is always the best. The first result ends all.
         let PreparedSearch { input, shared } = self;
-        if let Some(order) = plain::order(input, shared, (PLAIN, &ended)) {
+        if let Some(order) = plain::order(input, shared, PLAIN, &ended) {
             return SearchResult::Order(order);
         }
         if crate::budget::counts_steps() {
@@ -114,7 +116,7 @@ impl<'a> PreparedSearch<'a> {
         }
         std::thread::scope(|scope| {
             let plain = scope.spawn(|| {
-                let order = plain::order(input, shared, (usize::MAX, &ended));
+                let order = plain::order(input, shared, usize::MAX, &ended);
                 ended.fetch_or(order.is_some(), Ordering::Relaxed);
                 order
             });
@@ -129,9 +131,10 @@ impl<'a> PreparedSearch<'a> {
 
     /// Returns whether a search that enters at most this many configurations shows that there is no order.
     pub fn refutes_within(&self, most: usize) -> bool {
-        let attempt = |limited| self.attempt(limited, most, &AtomicBool::new(false));
+        let ended = AtomicBool::new(false);
         // If an order breaks the limits, there may still be none that keeps them.
-        let result = attempt(!self.relaxable()).or_else(|| attempt(true));
+        let result =
+            self.attempt(!self.relaxable(), most, &ended).or_else(|| self.attempt(true, most, &ended));
         matches!(result, Some(SearchResult::NoOrder { .. }))
     }
 
@@ -139,12 +142,17 @@ impl<'a> PreparedSearch<'a> {
         self.attempt(true, usize::MAX, ended).expect("an order within the limits is an order")
     }
 
+    /// Searches without the limits first, and with them if the order that was found breaks them.
+    fn thorough_search(&self, ended: &AtomicBool) -> SearchResult {
+        self.attempt(false, usize::MAX, ended).unwrap_or_else(|| self.exact_search(ended))
+    }
+
     /// One search looks for an order while another looks for a return that no order explains.
     fn two_searches(&self, ended: &AtomicBool) -> SearchResult {
-        let thorough = || self.attempt(false, usize::MAX, ended).unwrap_or_else(|| self.exact_search(ended));
         let PreparedSearch { input, shared } = self;
+        // The refuting search keeps the open calls in the bits of one word.
         if input.slots > 64 {
-            return thorough();
+            return self.thorough_search(ended);
         }
         let decided = AtomicBool::new(false);
         let (found, refuted) = std::thread::scope(|scope| {
@@ -153,7 +161,7 @@ impl<'a> PreparedSearch<'a> {
                 ended.fetch_or(matches!(refuted, Refutation::Stuck(_)), Ordering::Relaxed);
                 refuted
             });
-            let found = thorough();
+            let found = self.thorough_search(ended);
             decided.store(true, Ordering::Relaxed);
             (found, refuter.join().expect("the refuting search does not panic"))
         });
@@ -170,18 +178,12 @@ impl<'a> PreparedSearch<'a> {
     fn attempt(&self, limited: bool, most: usize, ended: &AtomicBool) -> Option<SearchResult> {
         let limits = Limits { limited, most, ended };
         let mut search = Search::new(&self.input, self.shared, limits);
-        let reached = |search: &Search<'_>| self.input.position(search.furthest);
         match search.run() {
-            Ok(true) => {
-                if search.over == 0 {
-                    Some(SearchResult::Order(search.order()))
-                } else {
-                    None
-                }
-            }
-            Ok(false) => Some(SearchResult::NoOrder { stuck: reached(&search) }),
+            Ok(true) if search.over == 0 => Some(SearchResult::Order(search.order())),
+            Ok(true) => None,
+            Ok(false) => Some(SearchResult::NoOrder { stuck: self.input.position(search.furthest) }),
             Err(stop) => Some(SearchResult::OutOfBudget {
-                reached: reached(&search),
+                reached: self.input.position(search.furthest),
                 configurations: search.entered,
                 stop,
             }),
@@ -196,7 +198,7 @@ pub(crate) fn plain_order<M: Model>(
     items: &[Item<M::Action>],
     shared: &SharedBudget,
 ) -> Option<Vec<u32>> {
-    plain::order(&SearchInput::of(model, items), shared, (usize::MAX, &AtomicBool::new(false)))
+    plain::order(&SearchInput::of(model, items), shared, usize::MAX, &AtomicBool::new(false))
 }
 
 /// Returns whether the refuting search alone finds a return that no order explains.
@@ -271,26 +273,33 @@ struct Search<'a> {
     over: usize,
     /// The classes of unknown operations that depend on the state.
     observing: Vec<usize>,
-    /// The configuration: the position of the next event, the call in each slot, the slots that are in use
-    /// and those of calls that have taken effect, the number of unknown operations of each class that were
-    /// invoked and that have taken effect, and the state.
+    // The fields from here to `state` are the current configuration.
+    /// The position of the next event.
     cursor: usize,
+    /// The call in each slot.
     open: Vec<u32>,
+    /// A bit for each slot that is in use.
     busy: Vec<u64>,
+    /// A bit for each slot whose call has taken effect.
     taken: Vec<u64>,
+    /// For each class of unknown operations, how many were invoked.
     invoked: Vec<u32>,
+    /// For each class of unknown operations, how many have taken effect.
     used: Vec<u32>,
     state: u32,
     steps: Vec<Step>,
     choices: Vec<Choice>,
-    /// The configurations that need not be entered again, and the position after which there are none.
+    /// The configurations that need not be entered again.
     visited: ConfigurationSet<'a>,
+    /// The position after which `visited` has no configurations.
     beyond: usize,
     /// The number of configurations entered that had alternatives.
     entered: usize,
+    /// Buffers that are reused, so that a step allocates nothing.
     key: Vec<u64>,
-    scratch: Vec<(u32, u32)>,
+    scratch: Vec<Choice>,
     waiting: Vec<u32>,
+    /// The largest position that was reached.
     furthest: usize,
 }
 
@@ -302,10 +311,10 @@ impl<'a> Search<'a> {
         let words = input.slots.div_ceil(64);
         let classes = input.classes.len();
         let count = input.items.len();
-        let overwrites = |class: &usize| {
+        let observing = (0..classes).filter(|class| {
             let first = input.classes[*class][0];
-            input.model.overwrites(input.items[first as usize].action)
-        };
+            !input.model.overwrites(input.items[first as usize].action)
+        });
         let stride = 1 + words + if limits.limited { classes.div_ceil(2) } else { 0 };
         Search {
             states: StateCache::new(&input.model, shared),
@@ -313,7 +322,7 @@ impl<'a> Search<'a> {
             shared,
             limits,
             over: 0,
-            observing: (0..classes).filter(|class| !overwrites(class)).collect(),
+            observing: observing.collect(),
             cursor: 0,
             open: vec![0; input.slots],
             busy: vec![0; words],
@@ -344,7 +353,11 @@ impl<'a> Search<'a> {
             self.states.settle()?;
             if rounds.is_multiple_of(CLOCK_INTERVAL) {
                 let is_long = rounds as usize > 4 * self.input.items.len();
-                if is_long { self.shared.check_long_search() } else { self.shared.check_time() }?;
+                if is_long {
+                    self.shared.check_long_search()?;
+                } else {
+                    self.shared.check_time()?;
+                }
                 self.states.reserve()?;
                 if self.limits.ended.load(Ordering::Relaxed) {
                     return Err(StopReason::Time);
@@ -416,18 +429,21 @@ impl<'a> Search<'a> {
         self.state = step.state;
     }
 
+    /// Records that an item has taken effect, or undoes that if `on` is false.
     fn flip(&mut self, item: u32, on: bool) {
         let lane = self.input.lanes[item as usize] as usize;
-        match (self.input.items[item as usize].returned == NEVER, on) {
-            (true, true) => {
-                self.over += usize::from(self.used[lane] >= self.invoked[lane]);
-                self.used[lane] += 1;
+        if self.input.items[item as usize].returned != NEVER {
+            self.taken[lane / 64] ^= 1 << (lane % 64);
+        } else if on {
+            if self.used[lane] >= self.invoked[lane] {
+                self.over += 1;
             }
-            (true, false) => {
-                self.used[lane] -= 1;
-                self.over -= usize::from(self.used[lane] >= self.invoked[lane]);
+            self.used[lane] += 1;
+        } else {
+            self.used[lane] -= 1;
+            if self.used[lane] >= self.invoked[lane] {
+                self.over -= 1;
             }
-            (false, _) => self.taken[lane / 64] ^= 1 << (lane % 64),
         }
     }
 
@@ -455,18 +471,18 @@ impl<'a> Search<'a> {
 
     /// Returns whether to enter this configuration, which is new.
     fn enter(&mut self) -> Result<bool, StopReason> {
-        let enter = match self.may_revisit() {
-            true => {
-                self.describe();
-                self.visited.insert(&self.key)?
-            }
-            false if self.cursor > self.beyond => true,
-            false => {
-                self.describe();
-                !self.visited.contains(&self.key)
-            }
+        let enter = if self.may_revisit() {
+            self.describe();
+            self.visited.insert(&self.key)?
+        } else if self.cursor > self.beyond {
+            true
+        } else {
+            self.describe();
+            !self.visited.contains(&self.key)
         };
-        self.entered += usize::from(enter);
+        if enter {
+            self.entered += 1;
+        }
         Ok(enter)
     }
 
@@ -493,8 +509,12 @@ impl<'a> Search<'a> {
         self.key.push(((self.cursor as u64) << 32) | u64::from(self.state));
         self.key.extend_from_slice(&self.taken);
         if self.limits.limited {
-            let pair = |two: &[u32]| u64::from(two[0]) | (u64::from(*two.get(1).unwrap_or(&0)) << 32);
-            self.key.extend(self.used.chunks(2).map(pair));
+            // Two counts share a word.
+            let pairs = self
+                .used
+                .chunks(2)
+                .map(|two| u64::from(two[0]) | (u64::from(*two.get(1).unwrap_or(&0)) << 32));
+            self.key.extend(pairs);
         }
     }
 
@@ -531,7 +551,7 @@ impl<'a> Search<'a> {
         let mut next = std::mem::take(&mut self.scratch);
         while self.absorb(&mut next) {}
         self.order_choices(&mut next);
-        self.choices.extend(next.iter().map(|(item, after)| Choice { item: *item, after: *after }));
+        self.choices.extend_from_slice(&next);
         self.scratch = next;
     }
 
@@ -541,7 +561,7 @@ impl<'a> Search<'a> {
 
     /// Applies the open calls that only observe and are possible, and returns whether there were any. If not,
     /// fills `next` with the calls that could take effect and the states afterwards.
-    fn absorb(&mut self, next: &mut Vec<(u32, u32)>) -> bool {
+    fn absorb(&mut self, next: &mut Vec<Choice>) -> bool {
         next.clear();
         let state = self.state;
         let steps = self.steps.len();
@@ -553,9 +573,10 @@ impl<'a> Search<'a> {
             if after == IMPOSSIBLE_STEP {
                 continue;
             }
-            match self.states.observes(kind) {
-                true => self.make(Choice { item: *item, after: state }, true),
-                false => next.push((*item, after)),
+            if self.states.observes(kind) {
+                self.make(Choice { item: *item, after: state }, true);
+            } else {
+                next.push(Choice { item: *item, after });
             }
         }
         self.waiting = waiting;
@@ -564,12 +585,12 @@ impl<'a> Search<'a> {
 
     /// Sorts the candidates by their return, keeps only the first of equal ones, and adds the unknown
     /// operations at the end.
-    fn order_choices(&mut self, next: &mut Vec<(u32, u32)>) {
-        next.sort_unstable_by_key(|(item, _)| self.input.items[*item as usize].returned);
+    fn order_choices(&mut self, next: &mut Vec<Choice>) {
+        next.sort_unstable_by_key(|choice| self.input.items[choice.item as usize].returned);
         let mut at = 0;
         while at < next.len() {
-            let kind = self.kind(next[at].0);
-            if next[..at].iter().any(|(other, _)| self.kind(*other) == kind) {
+            let kind = self.kind(next[at].item);
+            if next[..at].iter().any(|other| self.kind(other.item) == kind) {
                 next.remove(at);
             } else {
                 at += 1;
@@ -580,7 +601,7 @@ impl<'a> Search<'a> {
             let Some(item) = self.next(class) else { continue };
             let after = self.states.step(self.state, self.kind(item));
             if after != IMPOSSIBLE_STEP && after != self.state && self.is_seen(after, item, &waiting) {
-                next.push((item, after));
+                next.push(Choice { item, after });
             }
         }
         self.waiting = waiting;

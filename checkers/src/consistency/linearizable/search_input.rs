@@ -26,13 +26,12 @@ impl<'a> SearchInput<'a> {
     /// Prepares the operations of one object, which must be sorted by invocation.
     pub fn of<M: Model>(model: &'a M, items: &[Item<M::Action>]) -> SearchInput<'a> {
         let mut actions = Interned::new();
-        let numbered = |item: &Item<M::Action>| Item {
-            action: actions.number(item.action.clone()).0,
-            invoked: item.invoked,
-            returned: item.returned,
-        };
-        let items = items.iter().map(numbered).collect();
-        SearchInput::of_numbered(NumberedModel::new(model, actions.values), items)
+        let mut numbered = Vec::with_capacity(items.len());
+        for item in items {
+            let (action, _) = actions.number(item.action.clone());
+            numbered.push(Item { action, invoked: item.invoked, returned: item.returned });
+        }
+        SearchInput::of_numbered(NumberedModel::new(model, actions.values), numbered)
     }
 
     fn of_numbered(model: NumberedModel<'a>, items: Vec<Item<u32>>) -> SearchInput<'a> {

@@ -54,21 +54,26 @@ impl SharedBudget {
     /// However many such algorithms run at once, some memory remains for searches. It may also take a quarter
     /// of the time that is left.
     pub fn reserve_quarter(&self) -> Reservation<'_> {
-        let quarter = |reserved: usize| (self.budget.bytes - reserved) / 4;
-        let add = |reserved: usize| Some(reserved + quarter(reserved));
         let (Ok(before) | Err(before)) =
-            self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+            self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |reserved| {
+                Some(reserved + self.quarter_of_rest(reserved))
+            });
         let time =
             self.violated.get().map_or(self.budget.left() / 4, |at| GRACE.saturating_sub(at.elapsed()));
-        Reservation { shared: self, budget: self.budget.at_most(time, quarter(before)) }
+        Reservation { shared: self, budget: self.budget.at_most(time, self.quarter_of_rest(before)) }
+    }
+
+    fn quarter_of_rest(&self, reserved: usize) -> usize {
+        (self.budget.bytes - reserved) / 4
     }
 
     /// Reserves this many bytes, or fails if not enough memory is left.
     pub fn reserve(&self, bytes: usize) -> Result<(), StopReason> {
         // Other threads must never see more reserved than there is.
-        let add = |reserved: usize| reserved.checked_add(bytes).filter(|sum| *sum <= self.budget.bytes);
-        let reserved = self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
-        reserved.map(drop).map_err(|_| StopReason::Memory)
+        let update = self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |reserved| {
+            reserved.checked_add(bytes).filter(|sum| *sum <= self.budget.bytes)
+        });
+        if update.is_ok() { Ok(()) } else { Err(StopReason::Memory) }
     }
 
     /// Gives this many reserved bytes back, so that other searches can reserve them.

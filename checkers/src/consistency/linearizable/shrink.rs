@@ -15,6 +15,18 @@ use crate::{Budget, FastPath, Item, NEVER, Object};
 const ATTEMPT_BYTES: usize = 16 << 20;
 const CONFIGURATIONS: usize = 1 << 12;
 
+/// Returns whether a fast algorithm or a short search shows that the items have no order.
+fn is_refuted<O: Object>(object: &O, items: &[Item<O::Action>], shared: &SharedBudget) -> bool {
+    match object.quick(items) {
+        FastPath::Valid(_) => false,
+        FastPath::Invalid(..) => true,
+        FastPath::Undecided => {
+            let most = CONFIGURATIONS + 2 * items.len();
+            object.refute(items).is_some() || PreparedSearch::new(object, items, shared).refutes_within(most)
+        }
+    }
+}
+
 /// Reduces `items` to operations that have no linearizable order either, by dropping operations and ignoring
 /// results. `stuck` is the event index of the first return in `items` that no order explains.
 pub(crate) fn shrink<O: Object>(
@@ -24,39 +36,36 @@ pub(crate) fn shrink<O: Object>(
     budget: &Budget,
 ) -> Vec<Item<O::Action>> {
     let shared = SharedBudget::new(&Budget { bytes: ATTEMPT_BYTES.min(budget.bytes), ..*budget });
-    let refuted = |items: &[Item<O::Action>]| match object.quick(items) {
-        FastPath::Valid(_) => false,
-        FastPath::Invalid(..) => true,
-        FastPath::Undecided => {
-            let most = CONFIGURATIONS + 2 * items.len();
-            object.refute(items).is_some() || PreparedSearch::new(object, items, &shared).refutes_within(most)
-        }
-    };
     let mut core = items.to_vec();
     core.retain_mut(|item| {
         // Operations that were still open may or may not have taken effect later.
         let open = item.returned > stuck;
-        item.returned = if open { NEVER } else { item.returned };
+        if open {
+            item.returned = NEVER;
+        }
         item.invoked < stuck && !(open && object.observes(&item.action))
     });
     core = object.prune(core);
+
     // Usually the last few operations are enough.
     let mut last = 8;
     while last < core.len() && shared.check_time().is_ok() {
         let smaller = relaxed(object, &core, 0..core.len() - last);
-        if refuted(&smaller) {
+        if is_refuted(object, &smaller, &shared) {
             core = smaller;
             break;
         }
         last *= 2;
     }
+
+    // Relax ever smaller chunks, as in delta debugging.
     let mut chunk = core.len().div_ceil(2);
     while chunk > 0 {
         let mut end = core.len();
         while end > 0 && shared.check_time().is_ok() {
             let begin = end.saturating_sub(chunk);
             let smaller = relaxed(object, &core, begin..end);
-            if smaller != core && refuted(&smaller) {
+            if smaller != core && is_refuted(object, &smaller, &shared) {
                 core = smaller;
             }
             end = begin.min(core.len());
@@ -71,10 +80,10 @@ pub(crate) fn shrink<O: Object>(
 pub(crate) fn decisive<O: Object>(object: &O, core: &[Item<O::Action>]) -> Vec<u32> {
     // An operation that was open or has an unknown outcome may still matter by its result, such as the value
     // that a compare-and-set must have found.
-    let matters = |item: &&Item<O::Action>| {
-        item.returned != NEVER || object.relax(&item.action).as_ref() != Some(&item.action)
-    };
-    core.iter().filter(matters).map(|item| item.invoked).collect()
+    let decisive = core
+        .iter()
+        .filter(|item| item.returned != NEVER || object.relax(&item.action).as_ref() != Some(&item.action));
+    decisive.map(|item| item.invoked).collect()
 }
 
 /// Returns the items without the outcomes of those in `range`.
@@ -96,9 +105,7 @@ fn relaxed<O: Object>(
 /// Ignores the outcome of an operation and what it expected. Returns whether anything is left of it.
 fn relax<O: Object>(object: &O, item: &mut Item<O::Action>) -> bool {
     item.returned = NEVER;
-    match object.relax(&item.action) {
-        Some(action) => item.action = action,
-        None => return false,
-    }
+    let Some(action) = object.relax(&item.action) else { return false };
+    item.action = action;
     true
 }

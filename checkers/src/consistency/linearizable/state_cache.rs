@@ -16,6 +16,9 @@ const UNTRIED: u32 = u32::MAX - 1;
 /// The largest number of distinct actions for which steps are cached.
 const TABLE: usize = 256;
 
+/// About how many bytes it takes to number a state, beside the state itself.
+const BYTES_PER_STATE: usize = 64;
+
 /// A model with the distinct actions of the operations on an object. An action is given by its index in their
 /// list.
 pub(crate) struct NumberedModel<'a> {
@@ -55,7 +58,8 @@ struct ModelActions<'a, M: Model> {
 }
 
 trait StartStates: Sync {
-    /// Returns the states that one search has reached: at first only the initial state, with the number 0.
+    /// Returns the states that one search has reached, at first only the initial state with the number 0, and
+    /// the memory that they take.
     fn start(&self) -> (Box<dyn States + '_>, usize);
 }
 
@@ -84,9 +88,11 @@ struct ModelStates<'a, M: Model> {
 impl<M: Model> ModelStates<'_, M> {
     fn number(&mut self, state: M::State) -> (u32, usize) {
         let (number, is_new) = self.states.number(state);
+        if !is_new {
+            return (number, 0);
+        }
         // A state that was just computed may have allocated up to twice what it needs.
-        let bytes = || 2 * self.model.weight(&self.states.values[number as usize]) + 64;
-        (number, if is_new { bytes() } else { 0 })
+        (number, 2 * self.model.weight(&self.states.values[number as usize]) + BYTES_PER_STATE)
     }
 }
 

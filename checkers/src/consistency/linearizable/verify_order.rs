@@ -11,10 +11,10 @@ pub(crate) fn explains<M: Model>(model: &M, items: &[Item<M::Action>], order: &[
     let mut done = vec![false; items.len()];
     for number in order {
         let item = &items[*number as usize];
-        let twice = std::mem::replace(&mut done[*number as usize], true);
-        if twice || item.returned < latest {
+        if done[*number as usize] || item.returned < latest {
             return false;
         }
+        done[*number as usize] = true;
         latest = latest.max(item.invoked);
         match model.step(&state, &item.action) {
             Some(after) => state = after,
