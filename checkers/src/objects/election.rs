@@ -13,6 +13,13 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Election;
 
+/// A call in which a node reported a term.
+struct Response {
+    invoked: usize,
+    completed: usize,
+    term: u64,
+}
+
 impl Checker for Election {
     fn name(&self) -> &'static str {
         "election"
@@ -25,15 +32,15 @@ impl Checker for Election {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let mut anomalies = Vec::new();
+        // For each term, the first leader that was reported, and the invocation of that call.
         let mut leaders: BTreeMap<u64, (NodeId, usize)> = BTreeMap::new();
-        // For each node, the highest term that it reported, by the end of each call.
-        let mut answers: BTreeMap<NodeId, Vec<(usize, usize, u64)>> = BTreeMap::new();
+        let mut responses: BTreeMap<NodeId, Vec<Response>> = BTreeMap::new();
         for op in history.ops() {
-            let (Call::Leader, Outcome::Ok(Reply::Leader(Some((leader, term)))), Some(end)) =
-                (op.call, op.outcome, op.completed)
+            let (Call::Leader, Outcome::Ok(Reply::Leader(Some((leader, term))))) = (op.call, op.outcome)
             else {
                 continue;
             };
+            let Some(completed) = op.completed else { continue };
             let (first, at) = *leaders.entry(*term).or_insert((*leader, op.invoked));
             if first != *leader {
                 let explanation = format!(
@@ -43,17 +50,21 @@ impl Checker for Election {
                     "two leaders in one term",
                     None,
                     explanation,
-                    [at, op.invoked, end],
+                    [at, op.invoked, completed],
                 ));
             }
             // Histories of other tools do not name the node that answered, and another node may report an old
             // term.
             if op.node != NodeId(0) {
-                answers.entry(op.node).or_default().push((op.invoked, end, *term));
+                responses.entry(op.node).or_default().push(Response {
+                    invoked: op.invoked,
+                    completed,
+                    term: *term,
+                });
             }
         }
-        for (node, answers) in &answers {
-            anomalies.extend(regressions(*node, answers));
+        for (node, responses) in &responses {
+            anomalies.extend(regressions(*node, responses));
         }
         let unknown_reason =
             if leaders.is_empty() { Some(hints::too_little("no node reported a leader")) } else { None };
@@ -67,19 +78,26 @@ impl Checker for Election {
     }
 }
 
-fn regressions(node: NodeId, answers: &[(usize, usize, u64)]) -> Vec<Anomaly> {
-    let mut ended: Vec<&(usize, usize, u64)> = answers.iter().collect();
-    ended.sort_unstable_by_key(|(_, end, _)| *end);
+/// Finds the responses of a node with an older term than one that it had reported before the call.
+fn regressions(node: NodeId, responses: &[Response]) -> Vec<Anomaly> {
+    let mut ended: Vec<&Response> = responses.iter().collect();
+    ended.sort_unstable_by_key(|response| response.completed);
     let mut ended = ended.into_iter().peekable();
-    let mut highest = None::<(u64, usize)>;
+    let mut highest: Option<&Response> = None;
     let mut found = Vec::new();
-    for (invoked, end, term) in answers {
-        while let Some((_, at, other)) = ended.next_if(|(_, at, _)| at < invoked) {
-            highest = highest.max(Some((*other, *at)));
+    for &Response { invoked, completed, term } in responses {
+        while let Some(earlier) = ended.next_if(|earlier| earlier.completed < invoked) {
+            if highest.is_none_or(|highest| highest.term <= earlier.term) {
+                highest = Some(earlier);
+            }
         }
-        if let Some((high, at)) = highest.filter(|(high, _)| high > term) {
-            let explanation = format!("{node} reported term {high}, and later the older term {term}.");
-            found.push(Anomaly::new("term went backwards", None, explanation, [at, *invoked, *end]));
+        if let Some(highest) = highest
+            && highest.term > term
+        {
+            let explanation =
+                format!("{node} reported term {}, and later the older term {term}.", highest.term);
+            let events = [highest.completed, invoked, completed];
+            found.push(Anomaly::new("term went backwards", None, explanation, events));
         }
     }
     found

@@ -18,7 +18,7 @@ use crate::objects::counter::sums::Sums;
 use crate::objects::set::additions::{additions, impossible, set_reads};
 use crate::objects::set::set_full::{SetFull, Tally};
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, Event, History, Key, Op, Outcome, Phase, ProcessId, Reply, TimedEvent};
+use history::{Call, Event, History, Key, Op, Outcome, Phase, ProcessId, Reply};
 use std::collections::BTreeMap;
 
 /// Checks that the final reads of a counter agree with each other and with the acknowledged increments.
@@ -30,31 +30,38 @@ pub(crate) struct EventualCounter;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct EventualSet;
 
-/// The phases of a history: the event at which each begins, and whether it is a final phase.
-struct Phases(Vec<(usize, bool)>);
+/// The phases of a history.
+struct Phases {
+    /// Each phase, after the event at which it begins.
+    starts: Vec<(usize, Phase)>,
+}
 
 impl Phases {
     fn of(history: &History) -> Phases {
-        let phase = |(at, entry): (usize, &TimedEvent)| match entry.event {
-            Event::Phase(phase) => Some((at, phase == Phase::Final)),
-            _ => None,
-        };
-        Phases(history.entries().iter().enumerate().filter_map(phase).collect())
+        let mut starts = Vec::new();
+        for (at, entry) in history.entries().iter().enumerate() {
+            if let Event::Phase(phase) = entry.event {
+                starts.push((at, phase));
+            }
+        }
+        Phases { starts }
     }
 
     fn is_final(&self, at: usize) -> bool {
-        let before = self.0.partition_point(|(begin, _)| *begin < at);
-        before.checked_sub(1).is_some_and(|last| self.0[last].1)
+        let begun = self.starts.partition_point(|(begin, _)| *begin < at);
+        matches!(self.starts[..begun].last(), Some((_, Phase::Final)))
     }
 
     /// Returns the final reads of one object.
     fn reads<'h>(&self, ops: &[Op<'h>]) -> Vec<Op<'h>> {
         let acked = ops.iter().filter(|op| !op.call.is_read() && op.outcome.is_ok());
         let settled = acked.filter_map(|op| op.completed).max();
-        let counts = |op: &Op<'_>| op.call.is_read() && op.outcome.is_ok() && Some(op.invoked) > settled;
-        let reads = ops.iter().copied().filter(counts);
+        let reads = ops
+            .iter()
+            .copied()
+            .filter(|op| op.call.is_read() && op.outcome.is_ok() && Some(op.invoked) > settled);
         // A run that has phases, but no final one, has ended before the replicas had to converge.
-        if !self.0.is_empty() {
+        if !self.starts.is_empty() {
             return reads.filter(|op| self.is_final(op.invoked)).collect();
         }
         let mut last: BTreeMap<ProcessId, Op<'h>> = BTreeMap::new();
@@ -75,17 +82,18 @@ struct Shown<'h> {
 impl EventualCounter {
     /// Returns the number of final reads, and whether all sums of the unknown increments were known.
     fn check_key(key: Key, phases: &Phases, ops: &[Op<'_>], anomalies: &mut Vec<Anomaly>) -> (usize, bool) {
-        let increments = |is_chosen: fn(&Outcome) -> bool| {
-            ops.iter().filter_map(move |op| match op.call {
-                Call::Increment { by, .. } if is_chosen(op.outcome) => Some(*by),
-                _ => None,
-            })
-        };
-        let certain: i128 = increments(Outcome::is_ok).map(i128::from).sum();
-        let mut amounts: Vec<i64> = increments(Outcome::is_unknown).filter(|by| *by != 0).collect();
+        let mut certain = 0;
+        let mut amounts: Vec<i64> = Vec::new();
+        for op in ops {
+            match (op.call, op.outcome) {
+                (Call::Increment { by, .. }, Outcome::Ok(_)) => certain += i128::from(*by),
+                (Call::Increment { by, .. }, Outcome::Unknown(_)) if *by != 0 => amounts.push(*by),
+                _ => {}
+            }
+        }
         amounts.sort_unstable_by_key(|by| by.unsigned_abs());
         let mut unknown = Sums::new(amounts.iter().copied());
-        for by in amounts.iter() {
+        for by in &amounts {
             unknown.add(*by);
         }
 
@@ -95,9 +103,14 @@ impl EventualCounter {
             let Outcome::Ok(Reply::Count(count)) = *op.outcome else { continue };
             let count = i128::from(count);
             let of = shown.entry(count).or_insert(Shown { count, first: *op, last: *op });
-            of.first = if op.completed < of.first.completed { *op } else { of.first };
-            of.last = if op.invoked > of.last.invoked { *op } else { of.last };
+            if op.completed < of.first.completed {
+                of.first = *op;
+            }
+            if op.invoked > of.last.invoked {
+                of.last = *op;
+            }
         }
+
         for of in shown.values().filter(|of| !unknown.has(of.count - certain)) {
             let explanation = format!(
                 "The final value of {key} was read as {}, but the acknowledged increments add up to {certain}{}.",
@@ -107,8 +120,10 @@ impl EventualCounter {
             let events = [Some(of.first.invoked), of.first.completed].into_iter().flatten();
             anomalies.push(Anomaly::new("wrong count", key, explanation, events));
         }
-        if anomalies.iter().all(|anomaly| anomaly.key != Some(key)) {
-            anomalies.extend(differing(key, &shown, &unknown));
+        if anomalies.iter().all(|anomaly| anomaly.key != Some(key))
+            && let Some(anomaly) = differing(key, &shown, &unknown)
+        {
+            anomalies.push(anomaly);
         }
         (reads.len(), unknown.is_exact)
     }
@@ -152,9 +167,12 @@ impl Checker for EventualCounter {
         for (key, ops) in history.by_key() {
             let (count, is_exact) = EventualCounter::check_key(key, &phases, &ops, &mut anomalies);
             reads += count;
-            unread +=
-                usize::from(count == 0 && ops.iter().any(|op| matches!(op.call, Call::Increment { .. })));
-            inexact += usize::from(count > 0 && !is_exact);
+            if count == 0 && ops.iter().any(|op| matches!(op.call, Call::Increment { .. })) {
+                unread += 1;
+            }
+            if count > 0 && !is_exact {
+                inexact += 1;
+            }
         }
 
         let unknown_reason = if reads == 0 {
@@ -192,7 +210,9 @@ impl Checker for EventualSet {
             anomalies.extend(impossible(key, &additions(&ops), &set_reads(&ops)));
             let end = phases.reads(&ops);
             reads += end.len();
-            unread += usize::from(end.is_empty() && ops.iter().any(|op| matches!(op.call, Call::Add { .. })));
+            if end.is_empty() && ops.iter().any(|op| matches!(op.call, Call::Add { .. })) {
+                unread += 1;
+            }
             let changes = ops.iter().copied().filter(|op| !op.call.is_read());
             let mut ops: Vec<Op<'_>> = changes.chain(end).collect();
             ops.sort_unstable_by_key(|op| op.invoked);

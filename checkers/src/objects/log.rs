@@ -74,10 +74,12 @@ impl Checker for Log {
 
         let polled = messages(&logs).filter(|(.., message)| message.is_received()).count();
         let unseen: Vec<_> = messages(&logs).filter(|(.., message)| message.is_unseen(&ops)).collect();
-        let unknown_reason = match (polled, unseen.is_empty()) {
-            (_, false) => Some(describe_unseen(&unseen, &ops)),
-            (0, true) => Some(hints::too_little("no poll returned a message")),
-            (_, true) => None,
+        let unknown_reason = if !unseen.is_empty() {
+            Some(describe_unseen(&unseen, &ops))
+        } else if polled == 0 {
+            Some(hints::too_little("no poll returned a message"))
+        } else {
+            None
         };
         let summary = summary(polled, &ops, &logs, followed.has_subscribers);
         Report::conclude(self.name(), anomalies, unknown_reason, summary)
@@ -100,14 +102,15 @@ fn summary(polled: usize, ops: &[Operation<'_>], logs: &Logs, has_subscribers: b
         summary += "; the order of a subscriber's polls was checked only within transactions";
     }
 
-    let unreceived = || messages(logs).map(|(.., message)| message).filter(|message| !message.is_received());
-    let missing = unreceived().filter(|message| message.committed_by(ops).is_some()).count();
+    let unreceived: Vec<&Message> =
+        messages(logs).map(|(.., message)| message).filter(|message| !message.is_received()).collect();
+    let missing = unreceived.iter().filter(|message| message.committed_by(ops).is_some()).count();
     if missing > 0 {
         summary +=
             &format!("; {missing} messages of committed transactions of unknown outcome were not polled");
     }
     let aborted =
-        unreceived().filter(|message| message.senders.is_empty() && message.polled_by.is_some()).count();
+        unreceived.iter().filter(|message| message.senders.is_empty() && message.polled_by.is_some()).count();
     if aborted > 0 {
         summary += &format!("; {aborted} aborted messages were polled, but by no committed transaction");
     }
@@ -116,21 +119,23 @@ fn summary(polled: usize, ops: &[Operation<'_>], logs: &Logs, has_subscribers: b
 
 /// Names acknowledged messages that no successful poll returned, and says whether consumers have tried.
 fn describe_unseen(unseen: &[(Key, Value, &Message)], ops: &[Operation<'_>]) -> String {
-    let name = |(key, value, message): &(Key, Value, &Message)| match message.lowest_offset() {
-        Some(offset) => format!("{value} at offset {offset} of {key}"),
-        None => format!("{value} of {key}"),
-    };
-    let names: Vec<String> = unseen.iter().take(NAMED).map(name).collect();
+    let mut names = Vec::new();
+    for (key, value, message) in unseen.iter().take(NAMED) {
+        names.push(match message.lowest_offset() {
+            Some(offset) => format!("{value} at offset {offset} of {key}"),
+            None => format!("{value} of {key}"),
+        });
+    }
     let more = if unseen.len() > NAMED { ", …" } else { "" };
     let what =
         format!("{} acknowledged messages were never polled ({}{more})", unseen.len(), names.join(", "));
 
     let senders = unseen.iter().flat_map(|(.., message)| &message.senders).map(|sender| &ops[*sender].op);
     let first = senders.filter(|op| op.outcome.is_ok()).filter_map(|op| op.completed).min();
-    let is_later_poll = |it: &&Operation<'_>| {
-        it.op.outcome.is_ok() && Some(it.op.invoked) > first && it.mops.contains(&Mop::Poll)
-    };
-    match ops.iter().filter(is_later_poll).count() {
+    let later_polls = ops.iter().filter(|Operation { op, mops, .. }| {
+        op.outcome.is_ok() && Some(op.invoked) > first && mops.contains(&Mop::Poll)
+    });
+    match later_polls.count() {
         0 => hints::ends_early(format!("{what}, and no poll succeeded after them")),
         polls => format!(
             "{what}, although {polls} later polls succeeded; they are lost (Jepsen's :unseen) unless the consumers stopped \

@@ -21,9 +21,10 @@ impl<O: Model> Model for Many<O> {
     fn step(&self, state: &Self::State, (key, action): &Self::Action) -> Option<Self::State> {
         match state.binary_search_by_key(key, |(key, _)| *key) {
             Ok(at) => {
-                let after = self.0.step(&state[at].1, action)?;
+                let (_, before) = &state[at];
+                let after = self.0.step(before, action)?;
                 let mut all = state.clone();
-                all[at].1 = after;
+                all[at] = (*key, after);
                 Some(all)
             }
             Err(at) => {

@@ -71,7 +71,8 @@ pub enum FastPath {
 ///     fn step(&self, state: &i64, action: &Action) -> Option<i64> {
 ///         match action {
 ///             Action::Write(value) => Some(*state.max(value)),
-///             Action::Read(seen) => (seen == state).then_some(*state),
+///             Action::Read(seen) if seen == state => Some(*state),
+///             Action::Read(_) => None,
 ///         }
 ///     }
 ///
@@ -168,7 +169,7 @@ pub trait Object: Model + Send {
     /// read. This is used to reduce a violation to the results that cause it. Every order that explains the
     /// original action must explain the returned one.
     fn relax(&self, action: &Self::Action) -> Option<Self::Action> {
-        if !self.observes(action) { Some(action.clone()) } else { None }
+        if self.observes(action) { None } else { Some(action.clone()) }
     }
 
     /// Returns the initial state as text, for explanations.

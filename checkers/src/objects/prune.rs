@@ -18,6 +18,8 @@ pub(crate) fn prune_register(items: Vec<Item<Action>>) -> Vec<Item<Action>> {
     for (item, _) in items.iter().zip(&kept).filter(|(_, kept)| **kept) {
         note(item, &mut observers);
     }
+
+    // A change that is kept may itself have observed another one.
     let mut grown = true;
     while grown {
         grown = false;
@@ -26,19 +28,26 @@ pub(crate) fn prune_register(items: Vec<Item<Action>>) -> Vec<Item<Action>> {
                 .get(&item.action.written_value())
                 .is_some_and(|observers| item.invoked < observers.last)
             {
-                (*kept, grown) = (true, true);
+                *kept = true;
+                grown = true;
                 note(item, &mut observers);
             }
         }
     }
+
     let mut equal: FxHashMap<Action, usize> = FxHashMap::default();
-    let mut needed = |item: &Item<Action>| {
-        let before = equal.entry(item.action).or_default();
-        *before += 1;
-        observers.get(&item.action.written_value()).is_some_and(|observers| *before <= observers.count)
-    };
-    let kept = items.iter().zip(kept).filter(|(_, kept)| *kept).map(|(item, _)| *item);
-    kept.filter(|item| item.returned != NEVER || needed(item)).collect()
+    let mut pruned = Vec::new();
+    for (item, _) in items.iter().zip(kept).filter(|(_, kept)| *kept) {
+        if item.returned == NEVER {
+            let copies = equal.entry(item.action).or_default();
+            *copies += 1;
+            if observers.get(&item.action.written_value()).is_none_or(|observers| *copies > observers.count) {
+                continue;
+            }
+        }
+        pruned.push(*item);
+    }
+    pruned
 }
 
 /// Removes every change of a list or text with an unknown outcome that no operation can have observed. Lists
@@ -50,20 +59,22 @@ pub(crate) fn prune_sequence<A>(
     left: impl Fn(&A) -> Option<Value>,
     saw: impl for<'a> Fn(&'a A) -> &'a [Value],
 ) -> Vec<Item<A>> {
-    let unknown = |item: &Item<A>| left(&item.action).filter(|_| item.returned == NEVER);
-    // The last return of a read that found the piece.
-    let mut read: FxHashMap<Value, u32> = items.iter().filter_map(unknown).map(|piece| (piece, 0)).collect();
+    // For each piece of a change of unknown outcome, the last return of a read that found the piece.
+    let unknown = items.iter().filter(|item| item.returned == NEVER);
+    let mut read: FxHashMap<Value, u32> =
+        unknown.filter_map(|item| left(&item.action)).map(|piece| (piece, 0)).collect();
     if !read.is_empty() {
         for item in &items {
             for piece in saw(&item.action) {
-                let last = read.get_mut(piece);
-                for last in last {
+                if let Some(last) = read.get_mut(piece) {
                     *last = item.returned.max(*last);
                 }
             }
         }
     }
-    items.retain(|item| unknown(item).is_none_or(|piece| item.invoked < read[&piece]));
+    items.retain(|item| {
+        item.returned != NEVER || left(&item.action).is_none_or(|piece| item.invoked < read[&piece])
+    });
     items
 }
 
@@ -74,6 +85,7 @@ struct Observers {
     last: u32,
 }
 
+/// Counts an operation among the observers of the value that it saw.
 fn note(item: &Item<Action>, observers: &mut FxHashMap<Option<Value>, Observers>) {
     if let Some(saw) = item.action.saw() {
         let observers = observers.entry(saw).or_default();

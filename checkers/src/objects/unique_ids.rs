@@ -5,7 +5,7 @@
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Op, Outcome, ProcessId, Reply, Value};
+use history::{Call, History, Key, Op, Outcome, ProcessId, Reply, Value};
 use std::collections::BTreeMap;
 
 /// The order that an id generator guarantees.
@@ -27,6 +27,24 @@ pub struct UniqueIds {
     pub ascent: Ascent,
 }
 
+/// A call that returned an id.
+#[derive(Clone, Copy)]
+struct Issued {
+    process: ProcessId,
+    id: Value,
+    invoked: usize,
+    completed: usize,
+}
+
+impl Issued {
+    fn of(op: &Op<'_>) -> Option<Issued> {
+        let (Call::NextId { .. }, Outcome::Ok(Reply::Read(Some(id)))) = (op.call, op.outcome) else {
+            return None;
+        };
+        Some(Issued { process: op.process, id: *id, invoked: op.invoked, completed: op.completed? })
+    }
+}
+
 impl Checker for UniqueIds {
     fn name(&self) -> &'static str {
         "unique-ids"
@@ -43,54 +61,48 @@ impl Checker for UniqueIds {
         let mut range = None::<(Value, Value)>;
         let mut unordered = None;
         for (key, ops) in history.by_key() {
-            let id = |op: &Op<'_>| match (op.call, op.outcome, op.completed) {
-                (Call::NextId { .. }, Outcome::Ok(Reply::Read(Some(value))), Some(end)) => {
-                    Some((op.process, *value, op.invoked, end))
-                }
-                _ => None,
-            };
-            let ids: Vec<(ProcessId, Value, usize, usize)> = ops.iter().filter_map(id).collect();
-            count += ids.len();
-            let named =
-                ids.iter().map(|(_, value, ..)| *value).find(|value| history.id_info().has_name(*value));
-            unordered = unordered.or(named.filter(|_| self.ascent != Ascent::Any));
+            let calls: Vec<Issued> = ops.iter().filter_map(Issued::of).collect();
+            count += calls.len();
+            // An id with a name was no integer in the input file, so its order is unknown.
+            let named = calls.iter().map(|call| call.id).find(|id| history.id_info().has_name(*id));
+            if self.ascent != Ascent::Any {
+                unordered = unordered.or(named);
+            }
             let ascent = if named.is_some() { Ascent::Any } else { self.ascent };
-            let mut first: BTreeMap<Value, usize> = BTreeMap::new();
-            let mut last: BTreeMap<ProcessId, (Value, usize)> = BTreeMap::new();
-            for (process, value, _, end) in &ids {
-                range =
-                    Some(range.map_or((*value, *value), |(low, high)| (low.min(*value), high.max(*value))));
-                if let Some(other) = first.insert(*value, *end) {
-                    let explanation = format!("{key} returned {value} to two calls.");
-                    anomalies.push(Anomaly::new("duplicate id", key, explanation, [other, *end]));
+
+            let mut completion_of_id: BTreeMap<Value, usize> = BTreeMap::new();
+            let mut last_of_process: BTreeMap<ProcessId, Issued> = BTreeMap::new();
+            for &call in &calls {
+                let Issued { process, id, completed, .. } = call;
+                range = Some(range.map_or((id, id), |(low, high)| (low.min(id), high.max(id))));
+                if let Some(other) = completion_of_id.insert(id, completed) {
+                    let explanation = format!("{key} returned {id} to two calls.");
+                    anomalies.push(Anomaly::new("duplicate id", key, explanation, [other, completed]));
                 }
-                let before = last.insert(*process, (*value, *end));
-                if let (Ascent::PerProcess, Some((before, other))) = (ascent, before)
-                    && before > *value
+                if let Some(before) = last_of_process.insert(process, call)
+                    && ascent == Ascent::PerProcess
+                    && before.id > id
                 {
-                    let explanation = format!("{process} received {value} from {key} after {before}.");
-                    anomalies.push(Anomaly::new("descending id", key, explanation, [other, *end]));
+                    let explanation = format!("{process} received {id} from {key} after {}.", before.id);
+                    anomalies.push(Anomaly::new(
+                        "descending id",
+                        key,
+                        explanation,
+                        [before.completed, completed],
+                    ));
                 }
             }
             if ascent == Ascent::RealTime {
-                anomalies.extend(descents(&ids).map(|(small, large, events)| {
-                    let explanation =
-                        format!("{key} returned {large}, and then the smaller {small} to a later call.");
-                    Anomaly::new("descending id", key, explanation, events)
-                }));
+                anomalies.extend(descents(key, &calls));
             }
         }
+
         let unknown_reason = match unordered {
             Some(id) => Some(format!(
                 "{id} is no 64-bit integer, so it is unknown whether the ids ascend; use --expect all"
             )),
-            None => {
-                if count == 0 {
-                    Some(hints::too_little("no call returned an id"))
-                } else {
-                    None
-                }
-            }
+            None if count == 0 => Some(hints::too_little("no call returned an id")),
+            None => None,
         };
         let report =
             Report::conclude(self.name(), anomalies, unknown_reason, format!("{count} ids, all different"));
@@ -100,24 +112,27 @@ impl Checker for UniqueIds {
 }
 
 /// Finds the calls that returned a smaller id than a call that had ended before they began.
-fn descents(
-    ids: &[(ProcessId, Value, usize, usize)],
-) -> impl Iterator<Item = (Value, Value, [usize; 2])> + use<> {
-    let mut ends: Vec<(usize, Value)> = ids.iter().map(|(_, value, _, end)| (*end, *value)).collect();
-    ends.sort_unstable();
-    let mut next = 0;
-    let mut largest = None::<(Value, usize)>;
+fn descents(key: Key, calls: &[Issued]) -> Vec<Anomaly> {
+    let mut by_completion: Vec<&Issued> = calls.iter().collect();
+    by_completion.sort_unstable_by_key(|call| call.completed);
+    let mut ended = by_completion.into_iter().peekable();
+    let mut largest: Option<&Issued> = None;
     let mut found = Vec::new();
-    for (_, value, begin, end) in ids {
-        while let Some((ended, other)) = ends.get(next).filter(|(ended, _)| ended < begin) {
-            largest = largest.filter(|(large, _)| large >= other).or(Some((*other, *ended)));
-            next += 1;
+    for call in calls {
+        while let Some(earlier) = ended.next_if(|earlier| earlier.completed < call.invoked) {
+            if largest.is_none_or(|largest| largest.id < earlier.id) {
+                largest = Some(earlier);
+            }
         }
-        if let Some((large, ended)) = largest.filter(|(large, _)| large > value) {
-            found.push((*value, large, [ended, *end]));
+        if let Some(largest) = largest
+            && largest.id > call.id
+        {
+            let explanation =
+                format!("{key} returned {}, and then the smaller {} to a later call.", largest.id, call.id);
+            found.push(Anomaly::new("descending id", key, explanation, [largest.completed, call.completed]));
         }
     }
-    found.into_iter()
+    found
 }
 
 #[cfg(test)]

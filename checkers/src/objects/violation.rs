@@ -75,11 +75,14 @@ impl Violation {
     /// Appends descriptions of several operations to the explanation, like [`Violation::op`], separated by
     /// semicolons.
     #[must_use]
-    pub fn ops(self, events: &[u32]) -> Violation {
-        events.iter().enumerate().fold(self, |violation, (place, event)| {
-            let violation = if place == 0 { violation } else { violation.with_text("; ") };
-            violation.op(*event)
-        })
+    pub fn ops(mut self, events: &[u32]) -> Violation {
+        for (place, event) in events.iter().enumerate() {
+            if place > 0 {
+                self = self.with_text("; ");
+            }
+            self = self.op(*event);
+        }
+        self
     }
 
     fn part(mut self, part: ExplanationPart) -> Violation {

@@ -7,12 +7,20 @@
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Key, Op, Outcome, Reply, Value};
+use history::{Call, History, Key, Op, Outcome, Value};
 use std::collections::BTreeMap;
 
 /// Checks that each watcher receives every change of a register, once and in order.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Watch;
+
+/// A change that some watcher received.
+#[derive(Clone, Copy)]
+struct Change {
+    value: Value,
+    /// The first event at which a watcher had received this revision.
+    seen: usize,
+}
 
 impl Checker for Watch {
     fn name(&self) -> &'static str {
@@ -29,13 +37,14 @@ impl Checker for Watch {
         let mut logs = 0;
         let mut changes = 0;
         for (key, ops) in history.by_key() {
-            let mut known: BTreeMap<u64, (Value, usize)> = BTreeMap::new();
+            let mut known: BTreeMap<u64, Change> = BTreeMap::new();
             for (op, log) in ops.iter().filter_map(log) {
-                (logs, changes) = (logs + 1, changes + log.len());
+                logs += 1;
+                changes += log.len();
                 anomalies.extend(contradictions(key, op, log, &mut known));
             }
             let written = written(&ops);
-            for (revision, (value, seen)) in &known {
+            for (revision, Change { value, seen }) in &known {
                 if written.get(value).is_none_or(|called| called > seen) {
                     let explanation = format!(
                         "Revision {revision} of {key} is {value}, which had not been written by then."
@@ -60,11 +69,11 @@ impl Checker for Watch {
     }
 }
 
+/// Returns a successful watch with the changes that it received.
 fn log<'a, 'h>(op: &'a Op<'h>) -> Option<(&'a Op<'h>, &'h [(u64, Value)])> {
-    match (op.call, op.outcome) {
-        (Call::Watch { .. }, Outcome::Ok(Reply::Changes(log))) => Some((op, log)),
-        _ => None,
-    }
+    let Call::Watch { .. } = op.call else { return None };
+    let outcome: &'h Outcome = op.outcome;
+    Some((op, outcome.changes()?))
 }
 
 /// Returns the values that may have been written, each with the first call that wrote it.
@@ -83,14 +92,14 @@ fn contradictions(
     key: Key,
     op: &Op<'_>,
     log: &[(u64, Value)],
-    known: &mut BTreeMap<u64, (Value, usize)>,
+    known: &mut BTreeMap<u64, Change>,
 ) -> Vec<Anomaly> {
     let mut found = Vec::new();
     for (revision, value) in log {
         let seen = op.completed.unwrap_or(op.invoked);
-        let entry = known.entry(*revision).or_insert((*value, seen));
-        entry.1 = entry.1.min(seen);
-        let (first, at) = *entry;
+        let change = known.entry(*revision).or_insert(Change { value: *value, seen });
+        change.seen = change.seen.min(seen);
+        let Change { value: first, seen: at } = *change;
         if first != *value {
             let explanation =
                 format!("Revision {revision} of {key} is {first} for one watcher and {value} for another.");
@@ -104,33 +113,28 @@ fn order_violations(
     key: Key,
     op: &Op<'_>,
     log: &[(u64, Value)],
-    known: &BTreeMap<u64, (Value, usize)>,
+    known: &BTreeMap<u64, Change>,
 ) -> Vec<Anomaly> {
     let Call::Watch { after, .. } = op.call else { return Vec::new() };
-    let events = [Some(op.invoked), op.completed];
+    let events = [op.invoked].into_iter().chain(op.completed);
     let mut found = Vec::new();
-    let mut report = |name: &str, explanation: String, event: Option<usize>| {
-        found.push(Anomaly::new(name, key, explanation, events.into_iter().chain([event]).flatten()));
-    };
     let mut last = *after;
     for (revision, _) in log {
         let revision = *revision;
         if revision == last {
             let what = if last == *after { "which precedes the requested changes" } else { "twice" };
-            report(
-                "duplicate change",
-                format!("A watcher of {key} after revision {after} received revision {revision}, {what}."),
-                None,
-            );
+            let explanation =
+                format!("A watcher of {key} after revision {after} received revision {revision}, {what}.");
+            found.push(Anomaly::new("duplicate change", key, explanation, events.clone()));
         } else if revision < last {
             let explanation =
                 format!("A watcher of {key} received revision {revision} after revision {last}.");
-            report("change out of order", explanation, None);
-        } else if let Some((missing, (_, at))) = known.range(last + 1..revision).next() {
+            found.push(Anomaly::new("change out of order", key, explanation, events.clone()));
+        } else if let Some((missing, change)) = known.range(last + 1..revision).next() {
             let explanation = format!(
                 "A watcher of {key} received revision {revision} right after revision {last}, and never {missing}."
             );
-            report("gap", explanation, Some(*at));
+            found.push(Anomaly::new("gap", key, explanation, events.clone().chain([change.seen])));
         }
         last = last.max(revision);
     }

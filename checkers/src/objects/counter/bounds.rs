@@ -24,8 +24,14 @@ pub struct CounterBounds;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct CounterResults;
 
-/// The steps that the search for sums may take at first, and how many it gains with each result.
-const STEPS: (usize, usize) = (1 << 22, 1 << 9);
+/// The steps that the search for sums may take at first.
+const INITIAL_STEPS: usize = 1 << 22;
+/// The steps that the search for sums gains with each result.
+const STEPS_PER_RESULT: usize = 1 << 9;
+
+/// The indexes of the two signs in the arrays of [`Increments`].
+const POSITIVE: usize = 0;
+const NEGATIVE: usize = 1;
 
 /// A value of a counter that an operation returned.
 #[derive(Clone, Copy)]
@@ -34,23 +40,23 @@ struct Seen {
     completed: usize,
     count: i128,
     /// The amount that the operation added itself.
-    own: i128,
+    added: i128,
 }
 
 impl Seen {
     fn of(op: &Op<'_>, with_increments: bool) -> Option<Seen> {
-        let own = match op.call {
+        let added = match op.call {
             Call::Count { .. } => 0,
             Call::Increment { by, .. } if with_increments => i128::from(*by),
             _ => return None,
         };
         let Outcome::Ok(Reply::Count(count)) = op.outcome else { return None };
-        Some(Seen { invoked: op.invoked, completed: op.completed?, count: i128::from(*count), own })
+        Some(Seen { invoked: op.invoked, completed: op.completed?, count: i128::from(*count), added })
     }
 
     /// Says what happened to the counter: `was read as 5`.
     fn phrase(&self) -> String {
-        match self.own {
+        match self.added {
             0 => format!("was read as {}", self.count),
             by => format!("was incremented by {by} to {}", self.count),
         }
@@ -78,17 +84,25 @@ impl Sum {
 
     fn before(&self, index: usize) -> i128 {
         let count = self.steps.partition_point(|(at, _)| *at < index);
-        count.checked_sub(1).map_or(0, |last| self.steps[last].1)
+        self.steps[..count].last().map_or(0, |(_, sum)| *sum)
     }
 }
 
-/// The increments of one counter, by sign: those that certainly count from their return on, and those that
-/// may count from their invocation on.
+/// An increment that failed, but may have taken effect all the same.
+struct UnclearIncrement<'h> {
+    invoked: usize,
+    by: i128,
+    /// The reason of the failure.
+    reason: &'h str,
+}
+
+/// The increments of one counter.
 struct Increments<'h> {
+    /// For each sign, the increments that certainly count from their return on.
     certain: [Sum; 2],
+    /// For each sign, the increments that may count from their invocation on.
     possible: [Sum; 2],
-    /// Increments that failed, but may have taken effect all the same: call, amount and failure reason.
-    unclear: Vec<(usize, i128, &'h str)>,
+    unclear: Vec<UnclearIncrement<'h>>,
     /// The first call that may have decreased the counter.
     shrinks: Option<usize>,
 }
@@ -100,35 +114,42 @@ impl<'h> Increments<'h> {
         let mut unclear = vec![];
         for op in ops {
             let Call::Increment { by, .. } = op.call else { continue };
-            let sign = usize::from(*by < 0);
+            let sign = if *by < 0 { NEGATIVE } else { POSITIVE };
             let by = i128::from(*by);
-            unclear.extend(hints::ambiguous_failure(op.outcome).map(|reason| (op.invoked, by, reason)));
+            if let Some(reason) = hints::ambiguous_failure(op.outcome) {
+                unclear.push(UnclearIncrement { invoked: op.invoked, by, reason });
+            }
             if !op.outcome.is_fail() {
                 possible[sign].push((op.invoked, by));
             }
-            if let (true, Some(completed)) = (op.outcome.is_ok(), op.completed) {
+            if op.outcome.is_ok()
+                && let Some(completed) = op.completed
+            {
                 certain[sign].push((completed, by));
             }
         }
-        let shrinks = possible[1].first().map(|(invoked, _)| *invoked);
+        let shrinks = possible[NEGATIVE].first().map(|(invoked, _)| *invoked);
         Increments { certain: certain.map(Sum::of), possible: possible.map(Sum::of), unclear, shrinks }
     }
 
     /// Returns the smallest and the largest possible result of an operation.
-    fn bounds(&self, &Seen { invoked, completed, own, .. }: &Seen) -> (i128, i128) {
-        let low = self.certain[0].before(invoked) + self.possible[1].before(completed);
-        let high = self.possible[0].before(completed) + self.certain[1].before(invoked);
-        (low + own.max(0), high + own.min(0))
+    fn bounds(&self, &Seen { invoked, completed, added, .. }: &Seen) -> (i128, i128) {
+        let low = self.certain[POSITIVE].before(invoked) + self.possible[NEGATIVE].before(completed);
+        let high = self.possible[POSITIVE].before(completed) + self.certain[NEGATIVE].before(invoked);
+        (low + added.max(0), high + added.min(0))
     }
 
     /// Returns the failure reason of an increment, if increments that failed for such reasons explain a
     /// result out of bounds.
-    fn explains(&self, completed: usize, count: i128, (low, high): (i128, i128)) -> Option<&'h str> {
-        let before = || self.unclear.iter().filter(|(invoked, ..)| *invoked < completed);
-        let of = |sign: i128| before().map(|(_, by, _)| *by).filter(move |by| by.signum() == sign);
-        let low = low + of(-1).sum::<i128>();
-        let high = high + of(1).sum::<i128>();
-        (low..=high).contains(&count).then(|| before().next().map(|(.., reason)| *reason))?
+    fn explains(&self, result: &Seen) -> Option<&'h str> {
+        let (mut low, mut high) = self.bounds(result);
+        let mut first_reason = None;
+        for increment in self.unclear.iter().filter(|increment| increment.invoked < result.completed) {
+            low += increment.by.min(0);
+            high += increment.by.max(0);
+            first_reason.get_or_insert(increment.reason);
+        }
+        if (low..=high).contains(&result.count) { first_reason } else { None }
     }
 }
 
@@ -166,31 +187,37 @@ fn check(history: &History, with_increments: bool) -> Report {
     let mut anomalies = Vec::new();
     let mut reads = 0;
     let mut widest = 0;
-    let mut search = SumSearch { steps: STEPS.0, undecided: 0 };
+    let mut search = SumSearch { steps: INITIAL_STEPS, undecided: 0 };
     for (key, ops) in history.by_key() {
         let increments = Increments::of(&ops);
         let mut seen: Vec<Seen> = ops.iter().filter_map(|op| Seen::of(op, with_increments)).collect();
         reads += seen.len();
 
         let mut inside = Vec::new();
-        for it in &seen {
-            let (low, high) = increments.bounds(it);
+        for result in &seen {
+            let (low, high) = increments.bounds(result);
             widest = widest.max(high - low);
-            if low < it.count && it.count < high {
-                inside.push(*it);
-            } else if it.count != low && it.count != high {
-                let hint = hints::misrecorded(increments.explains(it.completed, it.count, (low, high)));
-                let possible = match low == high {
-                    true => format!("its increments add up to {low}"),
-                    false => format!("can only be between {low} and {high}"),
+            if low < result.count && result.count < high {
+                inside.push(*result);
+            } else if result.count != low && result.count != high {
+                let hint = hints::misrecorded(increments.explains(result));
+                let possible = if low == high {
+                    format!("its increments add up to {low}")
+                } else {
+                    format!("can only be between {low} and {high}")
                 };
-                let explanation = format!("{key} {}, but {possible}.{hint}", it.phrase());
-                anomalies.push(Anomaly::new("out of bounds", key, explanation, [it.invoked, it.completed]));
+                let explanation = format!("{key} {}, but {possible}.{hint}", result.phrase());
+                anomalies.push(Anomaly::new(
+                    "out of bounds",
+                    key,
+                    explanation,
+                    [result.invoked, result.completed],
+                ));
             }
         }
         anomalies.extend(search.impossible(key, &ops, &increments, inside));
 
-        seen.retain(|it| increments.shrinks.is_none_or(|shrinks| it.completed < shrinks));
+        seen.retain(|result| increments.shrinks.is_none_or(|shrinks| result.completed < shrinks));
         backwards(key, &seen, &mut anomalies);
         overlapping(key, seen, &mut anomalies);
     }
@@ -207,6 +234,14 @@ fn check(history: &History, with_increments: bool) -> Report {
     Report::conclude(CounterBounds.name(), anomalies, unknown_reason, summary)
         .measure("reads", reads)
         .measure("widest bounds", widest)
+}
+
+/// Returns the amount of an increment that may have taken effect.
+fn amount(op: &Op<'_>) -> Option<i64> {
+    match op.call {
+        Call::Increment { by, .. } if !op.outcome.is_fail() => Some(*by),
+        _ => None,
+    }
 }
 
 /// Searches for increments that add up to each result.
@@ -226,19 +261,15 @@ impl SumSearch {
         increments: &Increments<'_>,
         mut seen: Vec<Seen>,
     ) -> Vec<Anomaly> {
-        let amount = |op: &Op<'_>| match op.call {
-            Call::Increment { by, .. } if !op.outcome.is_fail() => Some(*by),
-            _ => None,
-        };
         let mut unknown = Sums::new(ops.iter().filter_map(amount));
         let mut later = ops.iter().filter_map(|op| Some((op, amount(op)?))).peekable();
         // The invocation and the amount of each acknowledged increment so far, by its completion.
         let mut acked: BTreeMap<Option<usize>, (usize, i64)> = BTreeMap::new();
 
         let mut found = Vec::new();
-        seen.sort_unstable_by_key(|it| it.completed);
-        for it in seen {
-            while let Some((op, by)) = later.next_if(|(op, _)| op.invoked < it.completed) {
+        seen.sort_unstable_by_key(|result| result.completed);
+        for result in seen {
+            while let Some((op, by)) = later.next_if(|(op, _)| op.invoked < result.completed) {
                 if op.outcome.is_ok() {
                     acked.insert(op.completed, (op.invoked, by));
                 } else {
@@ -247,22 +278,23 @@ impl SumSearch {
             }
 
             let concurrent =
-                acked.range(Some(it.invoked)..).filter(|(_, (invoked, _))| *invoked != it.invoked);
-            let certain = increments.certain.iter().map(|sum| sum.before(it.invoked)).sum::<i128>() + it.own;
-            match self.adds_up(&unknown, concurrent.map(|(_, (_, by))| *by), it.count - certain) {
+                acked.range(Some(result.invoked)..).filter(|(_, (invoked, _))| *invoked != result.invoked);
+            let certain =
+                increments.certain.iter().map(|sum| sum.before(result.invoked)).sum::<i128>() + result.added;
+            match self.adds_up(&unknown, concurrent.map(|(_, (_, by))| *by), result.count - certain) {
                 Some(true) => {}
                 None => self.undecided += 1,
                 Some(false) => {
                     let explanation = format!(
                         "{key} {}, but the increments that certainly count add up to {certain}, and no choice of the \
                          concurrent and unknown ones makes up the difference.",
-                        it.phrase()
+                        result.phrase()
                     );
                     found.push(Anomaly::new(
                         "impossible count",
                         key,
                         explanation,
-                        [it.invoked, it.completed],
+                        [result.invoked, result.completed],
                     ));
                 }
             }
@@ -273,27 +305,35 @@ impl SumSearch {
     /// Returns whether one of the `unknown` sums and some `concurrent` amounts add up to `sum`; `None` if
     /// there are too many.
     fn adds_up(&mut self, unknown: &Sums, concurrent: impl Iterator<Item = i64>, sum: i128) -> Option<bool> {
-        self.steps += STEPS.1;
+        self.steps += STEPS_PER_RESULT;
         if unknown.is_exact && unknown.has(sum) {
             return Some(true);
         }
 
         let mut amounts: Vec<i64> = concurrent.take(self.steps + 1).collect();
-        self.spend(amounts.len() + unknown.cost())?;
+        if !self.spend(amounts.len() + unknown.cost()) {
+            return None;
+        }
         // Small amounts close the gaps that large ones would leave.
         amounts.sort_unstable_by_key(|by| by.unsigned_abs());
         let mut sums = unknown.clone();
         for by in amounts {
-            self.spend(sums.cost())?;
+            if !self.spend(sums.cost()) {
+                return None;
+            }
             sums.add(by);
         }
-        if sums.has(sum) { if sums.is_exact { Some(true) } else { None } } else { Some(false) }
+        if !sums.has(sum) {
+            return Some(false);
+        }
+        if sums.is_exact { Some(true) } else { None }
     }
 
-    fn spend(&mut self, steps: usize) -> Option<()> {
-        let left = self.steps.checked_sub(steps);
-        self.steps = left.unwrap_or(0);
-        left.map(drop)
+    /// Uses up steps, and returns whether enough were left.
+    fn spend(&mut self, steps: usize) -> bool {
+        let has_enough = steps <= self.steps;
+        self.steps = self.steps.saturating_sub(steps);
+        has_enough
     }
 }
 
@@ -301,20 +341,24 @@ impl SumSearch {
 /// order of their invocation.
 fn backwards(key: Key, seen: &[Seen], anomalies: &mut Vec<Anomaly>) {
     let mut ended: Vec<&Seen> = seen.iter().collect();
-    ended.sort_unstable_by_key(|it| it.completed);
+    ended.sort_unstable_by_key(|result| result.completed);
     let mut ended = ended.into_iter().peekable();
     let mut largest: Option<&Seen> = None;
-    for it in seen {
-        while let Some(earlier) = ended.next_if(|earlier| earlier.completed < it.invoked) {
-            largest = largest.filter(|largest| largest.count >= earlier.count).or(Some(earlier));
+    for result in seen {
+        while let Some(earlier) = ended.next_if(|earlier| earlier.completed < result.invoked) {
+            if largest.is_none_or(|largest| largest.count < earlier.count) {
+                largest = Some(earlier);
+            }
         }
-        if let Some(first) = largest.filter(|first| first.count > it.count - it.own) {
-            let later = match it.own {
-                0 => format!("was read as {} by a read that began later", it.count),
-                _ => format!("{} by a call that began later", it.phrase()),
+        if let Some(first) = largest
+            && first.count > result.count - result.added
+        {
+            let later = match result.added {
+                0 => format!("was read as {} by a read that began later", result.count),
+                _ => format!("{} by a call that began later", result.phrase()),
             };
             let explanation = format!("{key} {}, and {later}.", first.phrase());
-            let events = [first.invoked, first.completed, it.invoked, it.completed];
+            let events = [first.invoked, first.completed, result.invoked, result.completed];
             anomalies.push(Anomaly::new("counter went backwards", key, explanation, events));
         }
     }
@@ -322,9 +366,12 @@ fn backwards(key: Key, seen: &[Seen], anomalies: &mut Vec<Anomaly>) {
 
 /// Finds increments of a growing counter of which neither began at the sum of the other or above.
 fn overlapping(key: Key, mut seen: Vec<Seen>, anomalies: &mut Vec<Anomaly>) {
-    seen.retain(|it| it.own > 0);
-    seen.sort_by_key(|it| it.count);
-    for (first, second) in seen.iter().zip(seen.iter().skip(1)).filter(|(a, b)| b.count - b.own < a.count) {
+    seen.retain(|result| result.added > 0);
+    seen.sort_by_key(|result| result.count);
+    for (first, second) in seen.iter().zip(seen.iter().skip(1)) {
+        if second.count - second.added >= first.count {
+            continue;
+        }
         let explanation = format!(
             "{key} {}, and {}. Neither sum can contain the other increment.",
             first.phrase(),

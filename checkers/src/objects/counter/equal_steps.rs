@@ -88,8 +88,10 @@ impl Windows {
         for step in 1..self.by.len() {
             let not_until = self.not_until[step - 1];
             let (by, reader) = self.by[step];
-            if not_until.is_some_and(|reader| by < reader) {
-                return Err(backwards(reader, by, not_until.unwrap_or(0)));
+            if let Some(earlier_reader) = not_until
+                && by < earlier_reader
+            {
+                return Err(backwards(reader, by, earlier_reader));
             }
             while let Some((invoked, returned)) = later.next_if(|(invoked, _)| *invoked < by) {
                 open.push(Reverse((*returned, *invoked)));
@@ -144,52 +146,75 @@ fn missed(add: u32, returned: u32, reader: u32) -> Violation {
         )
 }
 
+/// The sum of the amounts that count from each event on.
+struct RunningSum {
+    /// Each event, with the sum up to it.
+    sums: Vec<(u32, i128)>,
+}
+
+impl RunningSum {
+    /// Sums up amounts, each of which is given with its event.
+    fn of(mut amounts: Vec<(u32, i128)>) -> RunningSum {
+        amounts.sort_unstable();
+        let mut sum = 0;
+        for (_, amount) in &mut amounts {
+            sum += *amount;
+            *amount = sum;
+        }
+        RunningSum { sums: amounts }
+    }
+
+    fn before(&self, event: u32) -> i128 {
+        let count = self.sums.partition_point(|(at, _)| *at < event);
+        self.sums[..count].last().map_or(0, |(_, sum)| *sum)
+    }
+}
+
+/// The increments of one sign.
+struct Increments {
+    /// What may have been added by each event.
+    possible: RunningSum,
+    /// What must have been added by each event.
+    certain: RunningSum,
+}
+
+impl Increments {
+    /// Sums up the increments whose amounts satisfy `is_included`.
+    fn of(items: &[Item<Action>], is_included: impl Fn(i64) -> bool) -> Increments {
+        let mut possible = Vec::new();
+        let mut certain = Vec::new();
+        for item in items {
+            if let Action::Add(by) | Action::Made { by, .. } = item.action
+                && is_included(by)
+            {
+                possible.push((item.invoked, i128::from(by)));
+                if item.returned != NEVER {
+                    certain.push((item.returned, i128::from(by)));
+                }
+            }
+        }
+        Increments { possible: RunningSum::of(possible), certain: RunningSum::of(certain) }
+    }
+}
+
 /// Checks that every result is between the least and the greatest value that the counter can have had at that
 /// time. Every linearizable history satisfies this, whatever the amounts. This also finds results that
 /// overflowed.
 pub(crate) fn within_bounds(initial: i64, items: &[Item<Action>]) -> Result<(), Violation> {
-    let changes: Vec<(i64, u32, u32)> = (items.iter())
-        .filter_map(|item| match item.action {
-            Action::Add(by) | Action::Made { by, .. } => Some((by, item.invoked, item.returned)),
-            Action::Read(_) => None,
-        })
-        .collect();
-    // For each event, the sum of what may have been added by then, and of what must have been.
-    let sums = |mut changes: Vec<(u32, i128)>| {
-        changes.sort_unstable();
-        let mut sum = 0;
-        for (_, by) in changes.iter_mut() {
-            sum += *by;
-            *by = sum;
-        }
-        changes
-    };
-    let of = |positive: bool| changes.iter().filter(move |(by, ..)| (*by > 0) == positive);
-    let begun = |positive| sums(of(positive).map(|(by, at, _)| (*at, i128::from(*by))).collect());
-    let ended = |positive| {
-        let ended = of(positive).filter(|(.., at)| *at != NEVER);
-        sums(ended.map(|(by, _, at)| (*at, i128::from(*by))).collect())
-    };
-    let up = begun(true);
-    let down = begun(false);
-    let surely_up = ended(true);
-    let surely_down = ended(false);
-    let until = |sums: &[(u32, i128)], event: u32| match sums.partition_point(|(at, _)| *at < event) {
-        0 => 0,
-        place => sums[place - 1].1,
-    };
+    let up = Increments::of(items, |by| by > 0);
+    let down = Increments::of(items, |by| by <= 0);
     for item in items {
-        // What it returned, and what it had added itself by then.
-        let (seen, own) = match item.action {
+        // What the operation returned, and what it had added itself by then.
+        let (seen, added) = match item.action {
             Action::Read(seen) => (seen, 0),
             Action::Made { by, after } if item.returned != NEVER => (after, i128::from(by)),
             _ => continue,
         };
-        let least = until(&surely_up, item.invoked) + until(&down, item.returned) + own.max(0);
-        let most = until(&up, item.returned) + until(&surely_down, item.invoked) + own.min(0);
+        let least = up.certain.before(item.invoked) + down.possible.before(item.returned) + added.max(0);
+        let most = up.possible.before(item.returned) + down.certain.before(item.invoked) + added.min(0);
         let [least, most] = [least, most].map(|sum| i128::from(initial) + sum);
         if i128::from(seen) < least || i128::from(seen) > most {
-            let when = if own == 0 { "all that time" } else { "after it" };
+            let when = if added == 0 { "all that time" } else { "after it" };
             return Err(Violation::new("impossible count").op(item.invoked).with_text(format!(
                 " is impossible. Whatever the order, the counter was between {least} and {most} {when}."
             )));

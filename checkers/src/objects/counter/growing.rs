@@ -45,6 +45,13 @@ struct Add {
     returned: u32,
 }
 
+/// The events of a read. Reads are ordered by their returns.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Read {
+    returned: u32,
+    invoked: u32,
+}
+
 /// The reads of one result.
 #[derive(Clone, Copy)]
 struct Seen {
@@ -52,10 +59,10 @@ struct Seen {
     sum: u64,
     /// The latest invocation of a read of this or an earlier result.
     invoked: u32,
-    /// The earliest return of a read of this or a later result, and the invocation of that read.
-    returned: (u32, u32),
-    /// The earliest return of a read of just this result, and its invocation.
-    own: (u32, u32),
+    /// The read of this or a later result that returned first.
+    deadline: Read,
+    /// The read of just this result that returned first.
+    first: Read,
 }
 
 /// Decides whether the history of a counter is linearizable. Returns `None` if the counter goes in both
@@ -66,7 +73,7 @@ pub(crate) fn check(initial: i64, items: &[Item<Action>], budget: &Budget) -> Op
 
 /// Like [`check`], with another value in place of [`FOLLOWED`].
 fn check_following(
-    followed: (usize, usize),
+    (first_followed, growth): (usize, usize),
     initial: i64,
     items: &[Item<Action>],
     budget: &Budget,
@@ -90,22 +97,23 @@ fn check_following(
             let violation = Violation::new("impossible count").op(item.invoked);
             return Some(Err(violation.with_text(" is impossible: no increment goes in that direction.")));
         };
-        let read = (item.returned, item.invoked);
-        results.push(Seen { sum, invoked: item.invoked, returned: read, own: read });
+        let read = Read { returned: item.returned, invoked: item.invoked };
+        results.push(Seen { sum, invoked: item.invoked, deadline: read, first: read });
     }
     let results = in_order(results);
     for pair in results.windows(2) {
-        let (returned, later) = pair[1].returned;
+        let Read { returned, invoked: later } = pair[1].deadline;
         if returned < pair[0].invoked {
             return Some(Err(backwards(later, returned, pair[0].invoked)));
         }
     }
-    let mut most = followed.0;
+
+    let mut most = first_followed;
     loop {
         match Sets::new(adds.clone(), budget).follow(&results, most)? {
             Followed::All => return Some(Ok(())),
             Followed::None(violation) => return Some(Err(violation)),
-            Followed::TooFew => most = most.saturating_mul(followed.1),
+            Followed::TooFew => most = most.saturating_mul(growth),
         }
     }
 }
@@ -128,17 +136,20 @@ fn in_order(mut reads: Vec<Seen>) -> Vec<Seen> {
         latest = latest.max(read.invoked);
         read.invoked = latest;
     }
-    let mut earliest = (NEVER, NEVER);
+    let mut earliest = Read { returned: NEVER, invoked: NEVER };
     for read in reads.iter_mut().rev() {
-        earliest = earliest.min(read.returned);
-        read.returned = earliest;
+        earliest = earliest.min(read.deadline);
+        read.deadline = earliest;
     }
     // Of equal results, the last has the latest invocation of all, and the first the earliest return.
     let mut results: Vec<Seen> = Vec::new();
     for read in reads {
-        match results.last_mut().filter(|last| last.sum == read.sum) {
-            Some(last) => (last.invoked, last.own) = (read.invoked, last.own.min(read.own)),
-            None => results.push(read),
+        match results.last_mut() {
+            Some(last) if last.sum == read.sum => {
+                last.invoked = read.invoked;
+                last.first = last.first.min(read.first);
+            }
+            _ => results.push(read),
         }
     }
     results
@@ -169,8 +180,10 @@ struct Sets<'b> {
 struct Limits<'b> {
     budget: &'b Budget,
     choices: usize,
-    /// The memory of the sets before the last result, and before the next one.
-    bytes: [usize; 2],
+    /// The memory of the sets before the last result.
+    last_bytes: usize,
+    /// The memory of the sets before the next result.
+    next_bytes: usize,
     /// Whether the time or the memory is used up.
     reached: bool,
 }
@@ -185,8 +198,8 @@ impl Limits<'_> {
 
     /// Counts the memory of a set before the next result.
     fn add(&mut self, bytes: usize) {
-        self.bytes[1] += bytes;
-        self.reached |= self.bytes.iter().sum::<usize>() > self.budget.bytes;
+        self.next_bytes += bytes;
+        self.reached |= self.last_bytes + self.next_bytes > self.budget.bytes;
     }
 }
 
@@ -195,8 +208,10 @@ struct EqualAdds {
     by: u64,
     /// The indexes of those that returned, in the selection that is sorted by steps.
     known: Range<usize>,
-    /// The class of the unknown ones, and how many there are.
-    unknown: (usize, u32),
+    /// The class of the unknown ones.
+    unknown_class: usize,
+    /// The number of the unknown ones.
+    unknown_count: u32,
     /// The sum of all smaller steps that can be added.
     smaller: u64,
 }
@@ -206,7 +221,7 @@ impl<'b> Sets<'b> {
         let (never, mut adds): (Vec<Add>, Vec<Add>) = all.into_iter().partition(|add| add.returned == NEVER);
         adds.sort_unstable_by_key(|add| add.invoked);
         let mut unknown: BTreeMap<Reverse<u64>, Vec<u32>> = BTreeMap::new();
-        for add in never.iter() {
+        for add in &never {
             unknown.entry(Reverse(add.by)).or_default().push(add.invoked);
         }
         let unknown = unknown.into_iter().map(|(Reverse(by), mut invoked)| {
@@ -215,7 +230,7 @@ impl<'b> Sets<'b> {
         });
         let unknown: Vec<UnreturnedAdds> = unknown.collect();
         let empty = vec![0; unknown.len()].into_boxed_slice();
-        let limits = Limits { budget, choices: 0, bytes: [0, 0], reached: false };
+        let limits = Limits { budget, choices: 0, last_bytes: 0, next_bytes: 0, reached: false };
         Sets { adds, unknown, sets: vec![empty], next: FxHashMap::default(), limits }
     }
 
@@ -226,23 +241,26 @@ impl<'b> Sets<'b> {
         let mut left_out = false;
         for seen in results {
             let before = begun;
-            begun += self.adds[begun..].partition_point(|add| add.invoked < seen.returned.0);
+            begun += self.adds[begun..].partition_point(|add| add.invoked < seen.deadline.returned);
             // These began after a read had returned the result, and so must not have returned before another
             // did.
             let mut later = self.adds[begun..].iter().take_while(|add| add.invoked < seen.invoked);
-            let is_possible = later.all(|add| add.returned > seen.invoked);
+            if !later.all(|add| add.returned > seen.invoked) {
+                return Some(Followed::None(inexplicable(seen)));
+            }
+
             let sets = std::mem::take(&mut self.sets);
-            for set in sets.iter().filter(|_| is_possible) {
+            for set in &sets {
                 self.extend(set, before..begun, seen, seen.sum - sum);
                 if self.limits.reached {
                     return None;
                 }
             }
-            self.limits.bytes = [self.limits.bytes[1], 0];
+            self.limits.last_bytes = self.limits.next_bytes;
+            self.limits.next_bytes = 0;
             self.sets = self.next.drain().flat_map(|(_, sets)| sets).collect();
             if self.sets.is_empty() {
-                let too_few = left_out && is_possible;
-                return Some(if too_few { Followed::TooFew } else { Followed::None(inexplicable(seen)) });
+                return Some(if left_out { Followed::TooFew } else { Followed::None(inexplicable(seen)) });
             }
             if self.sets.len() > most {
                 left_out = true;
@@ -280,47 +298,65 @@ impl<'b> Sets<'b> {
         loop {
             let next = left.get(taken).map(|add| self.adds[*add as usize]);
             if next.is_none_or(|next| next.returned > seen.invoked) {
-                let limit = seen.returned.0.min(next.map_or(NEVER, |next| next.returned));
+                let limit = seen.deadline.returned.min(next.map_or(NEVER, |next| next.returned));
                 self.choose(used, &left[taken..], from..limit, missing);
                 from = limit;
             }
-            let Some(next) = next.filter(|next| next.returned < seen.returned.0.max(seen.invoked)) else {
+            let Some(next) = next.filter(|next| next.returned < seen.deadline.returned.max(seen.invoked))
+            else {
                 return;
             };
             let Some(rest) = missing.checked_sub(next.by) else { return };
-            (taken, missing) = (taken + 1, rest);
+            taken += 1;
+            missing = rest;
         }
     }
 
     /// Finds the selections from `left` and from unknown increments that have this sum and whose latest
     /// invocation is one of these events.
     fn choose(&mut self, used: &[u32], left: &[u32], latest: Range<u32>, sum: u64) {
-        let add = |index: &u32| self.adds[*index as usize];
+        let adds = &self.adds;
         let limit = latest.end;
-        let mut open: Vec<u32> = left.iter().copied().filter(|index| add(index).invoked < limit).collect();
+        let mut open: Vec<u32> =
+            left.iter().copied().filter(|index| adds[*index as usize].invoked < limit).collect();
         // With an earlier limit, the other selections were found already.
-        let is_new = |invoked: u32| latest.contains(&invoked);
-        let unknown = self.unknown.iter().flat_map(|unknown| &unknown.invoked);
+        let mut unknown = self.unknown.iter().flat_map(|unknown| &unknown.invoked);
         if latest.start > 0
-            && !open.iter().any(|index| is_new(add(index).invoked))
-            && !unknown.copied().any(is_new)
+            && !open.iter().any(|index| latest.contains(&adds[*index as usize].invoked))
+            && !unknown.any(|invoked| latest.contains(invoked))
         {
             return;
         }
-        open.sort_by_key(|index| add(index).by);
+
+        open.sort_by_key(|index| adds[*index as usize].by);
         let mut equal: Vec<EqualAdds> = Vec::new();
         for (place, index) in open.iter().enumerate() {
-            let by = add(index).by;
-            match equal.last_mut().filter(|last| last.by == by) {
-                Some(last) => last.known.end += 1,
-                None => equal.push(EqualAdds { by, known: place..place + 1, unknown: (0, 0), smaller: 0 }),
+            let by = adds[*index as usize].by;
+            match equal.last_mut() {
+                Some(last) if last.by == by => last.known.end += 1,
+                _ => equal.push(EqualAdds {
+                    by,
+                    known: place..place + 1,
+                    unknown_class: 0,
+                    unknown_count: 0,
+                    smaller: 0,
+                }),
             }
         }
         for (class, (UnreturnedAdds { by, invoked }, used)) in self.unknown.iter().zip(used).enumerate() {
             let count = invoked.partition_point(|invoked| *invoked < limit) as u32 - used;
             match equal.iter_mut().find(|equal| equal.by == *by) {
-                Some(equal) => equal.unknown = (class, count),
-                None => equal.push(EqualAdds { by: *by, known: 0..0, unknown: (class, count), smaller: 0 }),
+                Some(equal) => {
+                    equal.unknown_class = class;
+                    equal.unknown_count = count;
+                }
+                None => equal.push(EqualAdds {
+                    by: *by,
+                    known: 0..0,
+                    unknown_class: class,
+                    unknown_count: count,
+                    smaller: 0,
+                }),
             }
         }
         if equal.len() > MAX_STEPS {
@@ -333,9 +369,9 @@ impl<'b> Sets<'b> {
             equal.smaller = smaller;
             smaller = smaller.saturating_add(equal.by.saturating_mul(equal.count()));
         }
+
         let mut left = left.to_vec();
-        left.sort_unstable_by_key(|index| (add(index).by, *index));
-        let adds = &self.adds;
+        left.sort_unstable_by_key(|index| (adds[*index as usize].by, *index));
         let next = &mut self.next;
         let mut counts = vec![0; equal.len()];
         for_each_choice(&equal, sum, &mut counts, &mut self.limits, &mut |counts| {
@@ -345,7 +381,7 @@ impl<'b> Sets<'b> {
                 let known = equal.known.len().min(*count as usize);
                 chosen.extend(&open[equal.known.start..equal.known.start + known]);
                 if *count as usize > known {
-                    set[equal.unknown.0] += count - known as u32;
+                    set[equal.unknown_class] += count - known as u32;
                 }
             }
             let from = set.len();
@@ -364,26 +400,30 @@ impl<'b> Sets<'b> {
     }
 }
 
+/// Returns the increments that are among `these`, but not among `others`.
+fn difference(adds: &[Add], these: &[u32], others: &[u32]) -> Vec<Add> {
+    these.iter().filter(|index| !others.contains(index)).map(|index| adds[*index as usize]).collect()
+}
+
 /// Returns whether each increment in `other` can be replaced by an equal one in `left` that began no later
 /// and returned no earlier. Both have the same steps.
 fn leaves_more_time(adds: &[Add], left: &[u32], other: &[u32]) -> bool {
-    let only = |these: &[u32], others: &[u32]| -> Vec<Add> {
-        these.iter().filter(|index| !others.contains(index)).map(|index| adds[*index as usize]).collect()
-    };
-    let mut free = only(left, other);
-    let mut replaced = only(other, left);
+    let mut free = difference(adds, left, other);
+    let mut replaced = difference(adds, other, left);
     replaced.sort_unstable_by_key(|add| Reverse(add.returned));
-    replaced.iter().all(|add| {
-        let fits = |one: &Add| one.by == add.by && one.invoked <= add.invoked && one.returned >= add.returned;
-        let candidates = free.iter().enumerate().filter(|(_, one)| fits(one));
-        let best = candidates.max_by_key(|(_, one)| one.invoked).map(|(place, _)| place);
-        best.map(|place| free.swap_remove(place)).is_some()
-    })
+    for add in &replaced {
+        let candidates = free.iter().enumerate().filter(|(_, one)| {
+            one.by == add.by && one.invoked <= add.invoked && one.returned >= add.returned
+        });
+        let Some((best, _)) = candidates.max_by_key(|(_, one)| one.invoked) else { return false };
+        free.swap_remove(best);
+    }
+    true
 }
 
 impl EqualAdds {
     fn count(&self) -> u64 {
-        self.known.len() as u64 + u64::from(self.unknown.1)
+        self.known.len() as u64 + u64::from(self.unknown_count)
     }
 }
 
@@ -399,12 +439,11 @@ fn for_each_choice(
     if limits.reached() {
         return;
     }
-    let Some((largest, rest)) = equal.split_last().filter(|_| sum > 0) else {
-        if sum == 0 {
-            limits.add(found(counts));
-        }
+    if sum == 0 {
+        limits.add(found(counts));
         return;
-    };
+    }
+    let Some((largest, rest)) = equal.split_last() else { return };
     let most = largest.count().min(sum / largest.by);
     let least = sum.saturating_sub(largest.smaller).div_ceil(largest.by);
     for count in least..=most {
@@ -416,16 +455,16 @@ fn for_each_choice(
 
 /// Returns the violation that no set of increments explains this result.
 fn inexplicable(seen: &Seen) -> Violation {
-    let (returned, later) = seen.returned;
-    let (_, reader) = seen.own;
+    let Read { returned, invoked: later } = seen.deadline;
+    let reader = seen.first.invoked;
     let violation = Violation::new("impossible count").op(reader).with_text(format!(
         " needs increments with a sum of {}. No selection of those that can have taken effect by ",
         seen.sum
     ));
-    let violation = match later == reader {
-        true => violation.at(returned),
-        false => violation.at(returned).with_text(", when ").brief(later).with_text(" had returned"),
-    };
+    let mut violation = violation.at(returned);
+    if later != reader {
+        violation = violation.with_text(", when ").brief(later).with_text(" had returned");
+    }
     violation.with_text(", has that sum and explains the results of the other reads.")
 }
 

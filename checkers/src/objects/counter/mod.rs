@@ -46,14 +46,9 @@ impl Model for Counter {
         match action {
             // Real counters wrap, or are wider: a sum may leave the range for a while.
             Action::Add(by) => Some(state.wrapping_add(*by)),
-            Action::Made { by, after } => Some(state.wrapping_add(*by)).filter(|sum| sum == after),
-            Action::Read(seen) => {
-                if seen == state {
-                    Some(*state)
-                } else {
-                    None
-                }
-            }
+            Action::Made { by, after } if state.wrapping_add(*by) == *after => Some(*after),
+            Action::Read(seen) if seen == state => Some(*state),
+            Action::Made { .. } | Action::Read(_) => None,
         }
     }
 

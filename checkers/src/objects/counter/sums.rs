@@ -3,6 +3,10 @@
 /// The largest number of ranges to keep. With more, only the least and the greatest sum are kept.
 const MAX_RANGES: usize = 1 << 12;
 
+fn greatest_common_divisor(a: u64, b: u64) -> u64 {
+    if b == 0 { a } else { greatest_common_divisor(b, a % b) }
+}
+
 /// The sums of all subsets of some amounts.
 #[derive(Clone)]
 pub(crate) struct Sums {
@@ -17,13 +21,7 @@ pub(crate) struct Sums {
 impl Sums {
     /// Starts with the sum of no amount. Only those in `amounts` may be added.
     pub fn new(amounts: impl Iterator<Item = i64>) -> Sums {
-        let divisor = |mut a: u64, mut b: u64| {
-            while b != 0 {
-                (a, b) = (b, a % b);
-            }
-            a
-        };
-        let unit = amounts.map(i64::unsigned_abs).fold(0, divisor).max(1);
+        let unit = amounts.map(i64::unsigned_abs).fold(0, greatest_common_divisor).max(1);
         Sums { unit: unit.into(), ranges: vec![(0, 0)], is_exact: true }
     }
 
@@ -33,23 +31,27 @@ impl Sums {
         if let [(low, high)] = &mut self.ranges[..]
             && (by.abs() <= *high - *low + 1 || !self.is_exact)
         {
-            (*low, *high) = (*low + by.min(0), *high + by.max(0));
+            *low += by.min(0);
+            *high += by.max(0);
             return;
         }
 
         let shifted: Vec<_> = self.ranges.iter().map(|(low, high)| (low + by, high + by)).collect();
         self.ranges.extend(shifted);
         self.ranges.sort();
-        self.ranges.dedup_by(|next, last| {
-            let touches = next.0 <= last.1 + 1;
+        self.ranges.dedup_by(|(next_low, next_high), (_, last_high)| {
+            let touches = *next_low <= *last_high + 1;
             if touches {
-                last.1 = last.1.max(next.1);
+                *last_high = (*last_high).max(*next_high);
             }
             touches
         });
 
-        if let (true, [(low, _), .., (_, high)]) = (self.ranges.len() > MAX_RANGES, &self.ranges[..]) {
-            (self.ranges, self.is_exact) = (vec![(*low, *high)], false);
+        if self.ranges.len() > MAX_RANGES
+            && let [(low, _), .., (_, high)] = self.ranges[..]
+        {
+            self.ranges = vec![(low, high)];
+            self.is_exact = false;
         }
     }
 

@@ -32,6 +32,8 @@ fn reads(items: &[Item<Action>]) -> impl Iterator<Item = (&Item<Action>, &[Value
     })
 }
 
+/// Checks the order of the operations. Appends have even stages, by their positions in the longest read, and
+/// reads the odd stages in between.
 fn in_order(items: &[Item<Action>], appends: &FxHashMap<Value, usize>) -> Result<(), Violation> {
     let longest = reads(items).max_by_key(|(_, all)| all.len());
     let (reader, order) = longest.map_or((0, &[][..]), |(item, all)| (item.invoked, all));
@@ -77,11 +79,12 @@ fn future(reader: u32, returned: u32, append: u32) -> Violation {
         .with_text(".")
 }
 
+fn is_read(stages: &[Staged], invoked: u32) -> bool {
+    stages.iter().any(|staged| staged.invoked == invoked && !staged.stage.is_multiple_of(2))
+}
+
 fn violation(late: &OrderViolation, stages: &[Staged]) -> Violation {
-    let is_read = |invoked: u32| {
-        stages.iter().any(|staged| staged.invoked == invoked && !staged.stage.is_multiple_of(2))
-    };
-    let (name, why) = match (is_read(late.later), is_read(late.earlier)) {
+    let (name, why) = match (is_read(stages, late.later), is_read(stages, late.earlier)) {
         (true, true) => ("stale read", "and returned less, although nothing is ever removed."),
         (false, true) => ("stale read", "and did not return what was appended before."),
         (true, false) => return future(late.later, late.returned, late.earlier),

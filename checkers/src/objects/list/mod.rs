@@ -30,13 +30,8 @@ impl Model for List {
     fn step(&self, state: &Vec<Value>, action: &Action) -> Option<Vec<Value>> {
         match action {
             Action::Append(value) => Some(state.iter().chain([value]).copied().collect()),
-            Action::Elements(all) => {
-                if **all == **state {
-                    Some(state.clone())
-                } else {
-                    None
-                }
-            }
+            Action::Elements(all) if **all == **state => Some(state.clone()),
+            Action::Elements(_) => None,
         }
     }
 
@@ -73,8 +68,11 @@ impl Object for List {
     }
 
     fn prune(&self, items: Vec<Item<Action>>) -> Vec<Item<Action>> {
-        let left = |action: &Action| if let Action::Append(value) = action { Some(*value) } else { None };
-        prune_sequence(items, left, |action| if let Action::Elements(all) = action { all } else { &[] })
+        prune_sequence(
+            items,
+            |action| if let Action::Append(value) = action { Some(*value) } else { None },
+            |action| if let Action::Elements(all) = action { all } else { &[] },
+        )
     }
 
     fn beginning(&self) -> String {

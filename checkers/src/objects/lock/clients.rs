@@ -30,7 +30,7 @@ impl Client {
     /// Returns whether these may be the same client.
     pub fn may_be(&self, other: &Client) -> bool {
         let apart = self.ended < other.began || other.ended < self.began;
-        self.id == other.id || apart && !(self.known && other.known)
+        self.id == other.id || (apart && !(self.known && other.known))
     }
 }
 
@@ -62,11 +62,12 @@ impl<'h> Clients<'h> {
             let began = op.invoked as u32;
             let new = Client { id, known: known.is_some() || op.node != UNKNOWN_NODE, began, ended: NEVER };
             let client: &mut Client = all.entry(id).or_insert(new);
-            let ended = op.completed.and_then(|completed| match op.outcome.is_unknown() {
-                true => Some(completed),
+            let ended = match op.completed {
+                None => None,
+                Some(completed) if op.outcome.is_unknown() => Some(completed),
                 // The next call of the process may be left out, and have an unknown outcome.
-                false => left_out.get(left_out.partition_point(|at| *at < completed) + 1).copied(),
-            });
+                Some(completed) => left_out.get(left_out.partition_point(|at| *at < completed) + 1).copied(),
+            };
             client.ended = ended.map_or(NEVER, |ended| ended as u32);
         }
         Clients { all, ids }
@@ -105,11 +106,10 @@ pub(crate) fn certain_violations<L: OwnedLock>(
     let clients = Clients::of(history);
     let any = clients.any_ended();
     let uncertain = any.ended != NEVER && clients.all.values().any(|client| !client.known);
-    let model = SharedLock { lock, clients, any };
     if !uncertain {
         return None;
     }
-    Some(Linearizable::new(model).violated(history, budget))
+    Some(Linearizable::new(SharedLock { lock, clients, any }).violated(history, budget))
 }
 
 /// A lock that treats two processes as one client wherever they may be.
@@ -146,19 +146,24 @@ impl<L: OwnedLock> Model for SharedLock<'_, L> {
 
     fn step(&self, (state, holder): &Self::State, action: &ClientAction) -> Option<Self::State> {
         let client = action.client;
-        let own = holder.filter(|holder| holder.latest.may_be(&client));
-        let by = own.map_or(client.id, |holder| holder.by);
+        let same_client = holder.filter(|holder| holder.latest.may_be(&client));
+        let by = same_client.map_or(client.id, |holder| holder.by);
         let action = match action.action {
             Action::Acquire { token, leased, .. } => Action::Acquire { by, token, leased },
             Action::Release { .. } => Action::Release { by },
         };
         let after = self.lock.step(state, &action)?;
+
+        let mut latest = client;
         // If the last holder may have lost the lock, this may be another client after all.
-        let is_certain = !L::may_be_lost(state);
-        let is_later =
-            |latest: &Client| latest.id != ANY && (client.id == ANY || latest.began > client.began);
-        let latest = own.filter(|_| is_certain).map(|holder| holder.latest).filter(is_later);
-        let latest = latest.unwrap_or(client);
+        if !L::may_be_lost(state)
+            && let Some(Holder { latest: known, .. }) = same_client
+        {
+            let is_later = known.id != ANY && (client.id == ANY || known.began > client.began);
+            if is_later {
+                latest = known;
+            }
+        }
         let holder = L::holder(&after).map(|by| Holder { by, latest });
         Some((after, holder))
     }
@@ -175,7 +180,6 @@ impl<L: OwnedLock> Model for SharedLock<'_, L> {
 impl<L: OwnedLock> Object for SharedLock<'_, L> {
     fn meaning(&self, op: &Op<'_>) -> Interpretation<ClientAction> {
         let client = self.clients.client(op);
-        let of = |action| Interpretation::Action(ClientAction { action, client });
         match (op.call, op.outcome) {
             // The client may have released the lock as another process.
             (Call::Acquire { lease_ms, .. }, Outcome::Unknown(_)) => {
@@ -184,7 +188,7 @@ impl<L: OwnedLock> Object for SharedLock<'_, L> {
                 Interpretation::Action(ClientAction { action, client })
             }
             _ => match self.lock.meaning_with_ids(op, self.clients.ids) {
-                Interpretation::Action(action) => of(action),
+                Interpretation::Action(action) => Interpretation::Action(ClientAction { action, client }),
                 Interpretation::Nothing => Interpretation::Nothing,
                 Interpretation::Impossible(violation) => Interpretation::Impossible(violation),
                 Interpretation::Unsupported => Interpretation::Unsupported,

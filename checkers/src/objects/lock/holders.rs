@@ -152,6 +152,17 @@ struct Acquisition {
     release: Option<Item<Action>>,
 }
 
+impl Acquisition {
+    /// Returns whether this event invoked the acquisition or its release.
+    fn includes(&self, invoked: u32) -> bool {
+        self.acquire.invoked == invoked || self.release.is_some_and(|release| release.invoked == invoked)
+    }
+}
+
+fn staged(item: Item<Action>, stage: u64) -> Staged {
+    Staged { invoked: item.invoked, returned: item.returned, stage }
+}
+
 /// Decides whether the history of a lock that can be lost without a release is linearizable. Every
 /// acquisition must have returned a fencing token: the tokens give the order of the acquisitions, and a
 /// release comes before the next acquisition.
@@ -159,8 +170,6 @@ pub(crate) fn by_tokens(items: &[Item<Action>]) -> Result<(), Violation> {
     let acquisitions = in_order(items)?;
     let mut stages = Vec::with_capacity(items.len());
     for (place, one) in (0..).zip(&acquisitions) {
-        let staged =
-            |item: Item<Action>, stage| Staged { invoked: item.invoked, returned: item.returned, stage };
         stages.push(staged(one.acquire, 2 * place));
         let next = acquisitions.get(place as usize + 1);
         match (one.release, next) {
@@ -171,22 +180,21 @@ pub(crate) fn by_tokens(items: &[Item<Action>]) -> Result<(), Violation> {
             _ => {}
         }
     }
-    check_order(&stages).map_err(|late| {
-        let of = |event: u32| {
-            let is = |item: &Item<Action>| item.invoked == event;
-            acquisitions.iter().find(|one| is(&one.acquire) || one.release.as_ref().is_some_and(is))
-        };
-        let later = of(late.later).map_or(late.later, |one| one.acquire.invoked);
-        match of(late.earlier) {
-            Some(one) if one.acquire.invoked != late.earlier => too_late(one, late.earlier, later),
-            _ => falling(later, late.earlier),
-        }
-    })
+
+    let Err(late) = check_order(&stages) else { return Ok(()) };
+    let later = acquisitions.iter().find(|one| one.includes(late.later));
+    let later = later.map_or(late.later, |one| one.acquire.invoked);
+    match acquisitions.iter().find(|one| one.includes(late.earlier)) {
+        Some(one) if one.acquire.invoked != late.earlier => Err(too_late(one, late.earlier, later)),
+        _ => Err(falling(later, late.earlier)),
+    }
 }
 
 /// Returns the acquisitions in the order of their tokens.
 fn in_order(items: &[Item<Action>]) -> Result<Vec<Acquisition>, Violation> {
-    let (mut acquisitions, mut last): (Vec<Acquisition>, FxHashMap<ProcessId, usize>) = Default::default();
+    let mut acquisitions: Vec<Acquisition> = Vec::new();
+    // The index of the last acquisition of each process.
+    let mut last: FxHashMap<ProcessId, usize> = FxHashMap::default();
     for item in items.iter().filter(|item| !is_unknown_acquisition(item)) {
         match item.action {
             Action::Acquire { by, token, leased } => {
@@ -195,9 +203,10 @@ fn in_order(items: &[Item<Action>]) -> Result<Vec<Acquisition>, Violation> {
                 acquisitions.push(Acquisition { acquire: *item, by, token, leased, release: None });
             }
             Action::Release { by } => {
-                let own = last.get(&by).map(|at| &mut acquisitions[*at]).filter(|own| own.release.is_none());
-                match own {
-                    Some(own) => own.release = Some(*item),
+                let held =
+                    last.get(&by).map(|at| &mut acquisitions[*at]).filter(|held| held.release.is_none());
+                match held {
+                    Some(held) => held.release = Some(*item),
                     None if item.returned == NEVER => {}
                     None => {
                         return Err(Violation::new("released by another")

@@ -24,7 +24,17 @@ use std::time::Duration;
 pub struct Leases;
 
 /// An event and its time.
-type At = (usize, Time);
+#[derive(Debug, Clone, Copy)]
+struct At {
+    event: usize,
+    time: Time,
+}
+
+impl At {
+    fn of(history: &History, event: usize) -> At {
+        At { event, time: history.entries()[event].time }
+    }
+}
 
 /// A time in which a client may rely on a lock.
 #[derive(Debug, Clone, Copy)]
@@ -46,12 +56,12 @@ struct Hold {
 impl Hold {
     /// Returns the time until which the client may rely on the lock.
     fn until(&self) -> Time {
-        self.released.map_or(self.expires, |(_, time)| time.min(self.expires))
+        self.released.map_or(self.expires, |released| released.time.min(self.expires))
     }
 
     /// Returns whether the client may still rely on the lock at this event.
-    fn lasts_until(&self, (event, time): At) -> bool {
-        time < self.expires && self.released.is_none_or(|(released, _)| event < released)
+    fn lasts_until(&self, at: At) -> bool {
+        at.time < self.expires && self.released.is_none_or(|released| at.event < released.event)
     }
 }
 
@@ -73,15 +83,16 @@ struct Overlap {
 
 impl Overlap {
     fn length(&self) -> Duration {
-        self.first.until().min(self.second.until()).since(self.second.granted.1)
+        self.first.until().min(self.second.until()).since(self.second.granted.time)
     }
 
     /// Returns whether two clients held the lock whichever processes belong to one client.
     fn is_certain(&self, calls: &LockCalls) -> bool {
         let first = &self.first;
         let second = &self.second;
-        let begin = calls.releases.partition_point(|(event, _)| *event < first.granted.0);
-        let mut releases = calls.releases[begin..].iter().take_while(|(event, _)| *event < second.granted.0);
+        let begin = calls.releases.partition_point(|(event, _)| *event < first.granted.event);
+        let mut releases =
+            calls.releases[begin..].iter().take_while(|(event, _)| *event < second.granted.event);
         !first.client.may_be(&second.client) && !releases.any(|(_, client)| client.may_be(&first.client))
     }
 }
@@ -98,26 +109,30 @@ impl Checker for Leases {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let skewed = skewed(history);
-        let during_skew = |from: Time, to: Time| skewed.iter().any(|(begin, end)| *begin < to && from < *end);
         let all = calls(history);
-        let holds = || all.values().flat_map(|calls| &calls.holds);
-        let has_lease = holds().any(|hold| hold.lease.is_some());
+        let holds = all.values().flat_map(|calls| &calls.holds);
+        let has_lease = holds.clone().any(|hold| hold.lease.is_some());
         // Without times no lease expires, so only an overlap leaves a doubt.
-        let has_overlaps = || all.iter().any(|(key, calls)| !overlaps(*key, calls).is_empty());
-        if has_lease && history.entries().iter().all(|entry| entry.time == Time::ZERO) && has_overlaps() {
+        if has_lease
+            && history.entries().iter().all(|entry| entry.time == Time::ZERO)
+            && all.iter().any(|(key, calls)| !overlaps(*key, calls).is_empty())
+        {
             let why = "the history contains no times, so it is unknown when leases ended";
             return Report::unknown(self.name(), why);
         }
-        let count = holds().count();
-        let without_skew = |hold: &&Hold| !during_skew(hold.requested.1, hold.granted.1.max(hold.until()));
-        let checked = holds().filter(without_skew).count();
+
+        let count = holds.clone().count();
+        let checked = holds
+            .filter(|hold| !is_during(&skewed, hold.requested.time, hold.granted.time.max(hold.until())))
+            .count();
         let overlaps = all.iter().flat_map(|(key, calls)| overlaps(*key, calls));
-        let excused = |overlap: &Overlap| {
-            during_skew(overlap.first.requested.1.min(overlap.second.requested.1), overlap.second.granted.1)
-        };
-        let (excused, others): (Vec<Overlap>, Vec<Overlap>) = overlaps.partition(excused);
+        let (excused, others): (Vec<Overlap>, Vec<Overlap>) =
+            overlaps.partition(|Overlap { first, second, .. }| {
+                is_during(&skewed, first.requested.time.min(second.requested.time), second.granted.time)
+            });
         let (invalid, uncertain): (Vec<Overlap>, Vec<Overlap>) =
             others.into_iter().partition(|overlap| overlap.is_certain(&all[&overlap.key]));
+
         let unknown_reason = match uncertain.first() {
             _ if count == 0 => Some(hints::too_little("no lock was acquired")),
             Some(Overlap { key, first, second }) => Some(format!(
@@ -145,8 +160,8 @@ impl Overlap {
     fn anomaly(&self) -> Anomaly {
         let Overlap { key, first, second } = self;
         let by = first.by;
-        let requested = first.requested.1;
-        let granted = first.granted.1;
+        let requested = first.requested.time;
+        let granted = first.granted.time;
         let lease = match (first.lease, first.until()) {
             (Some(lease), until) if until == first.expires => format!(
                 "{by} requested the lock for {lease} ms at {requested}, got it at {granted} and did not release it. Counted \
@@ -160,10 +175,10 @@ impl Overlap {
         let explanation = format!(
             "{lease} But {} got it, too, at {}: both held it for {} ms.",
             second.by,
-            second.granted.1,
+            second.granted.time,
             (self.length().as_micros() + 500) / 1000
         );
-        let events = [first.requested.0, first.granted.0, second.requested.0, second.granted.0];
+        let events = [first.requested, first.granted, second.requested, second.granted].map(|at| at.event);
         Anomaly::new("two holders", *key, explanation, events)
     }
 }
@@ -175,6 +190,11 @@ fn skewed(history: &History) -> Vec<(Time, Time)> {
     skews.map(|span| (history.entries()[span.requested_at].time, span.effects_end(history))).collect()
 }
 
+/// Returns whether the time between `from` and `to` overlaps one of these spans.
+fn is_during(spans: &[(Time, Time)], from: Time, to: Time) -> bool {
+    spans.iter().any(|(begin, end)| *begin < to && from < *end)
+}
+
 /// Returns the time until which a client may rely on a lease that it requested at this time.
 fn relied_until(requested: Time, lease_ms: u64) -> Time {
     let lease = Duration::from_millis(lease_ms);
@@ -184,7 +204,6 @@ fn relied_until(requested: Time, lease_ms: u64) -> Time {
 /// Returns the calls on each lock.
 fn calls(history: &History) -> BTreeMap<Key, LockCalls> {
     let clients = Clients::of(history);
-    let at = |event: usize| (event, history.entries()[event].time);
     let mut all: BTreeMap<Key, LockCalls> = BTreeMap::new();
     // The holds of each client that it has not released yet, as their places in the list.
     let mut open: FxHashMap<(Key, ProcessId), Vec<usize>> = FxHashMap::default();
@@ -192,10 +211,10 @@ fn calls(history: &History) -> BTreeMap<Key, LockCalls> {
         match (op.call, op.outcome, op.completed) {
             (Call::Acquire { key, lease_ms }, Outcome::Ok(_), Some(completed)) => {
                 let client = clients.client(&op);
-                let requested = at(op.invoked);
+                let requested = At::of(history, op.invoked);
                 let lease = *lease_ms;
-                let expires = lease.map_or(Time::NEVER, |lease| relied_until(requested.1, lease));
-                let granted = at(completed);
+                let expires = lease.map_or(Time::NEVER, |lease| relied_until(requested.time, lease));
+                let granted = At::of(history, completed);
                 let holds = &mut all.entry(*key).or_default().holds;
                 open.entry((*key, client.id)).or_default().push(holds.len());
                 holds.push(Hold {
@@ -214,7 +233,7 @@ fn calls(history: &History) -> BTreeMap<Key, LockCalls> {
                 let client = clients.client(&op);
                 let calls = all.entry(*key).or_default();
                 for place in open.remove(&(*key, client.id)).into_iter().flatten() {
-                    calls.holds[place].released = Some(at(op.invoked));
+                    calls.holds[place].released = Some(At::of(history, op.invoked));
                 }
                 calls.releases.push((op.invoked, client));
             }
@@ -228,7 +247,7 @@ fn calls(history: &History) -> BTreeMap<Key, LockCalls> {
 fn overlaps(key: Key, calls: &LockCalls) -> Vec<Overlap> {
     let mut holds: Vec<Hold> =
         calls.holds.iter().filter(|hold| hold.lasts_until(hold.granted)).copied().collect();
-    holds.sort_unstable_by_key(|hold| hold.granted);
+    holds.sort_unstable_by_key(|hold| hold.granted.event);
     let mut open: Vec<Hold> = Vec::new();
     let mut found: Vec<Overlap> = Vec::new();
     for second in holds {

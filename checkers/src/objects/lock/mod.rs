@@ -99,6 +99,15 @@ pub(crate) fn client_of(op: &Op<'_>, ids: &IdInfo) -> ProcessId {
     ids.clients.client(process).unwrap_or(process)
 }
 
+/// Returns the meaning of a call that may have acquired the lock.
+fn acquisition(by: ProcessId, token: Option<u64>, lease_ms: Option<u64>) -> Interpretation<Action> {
+    Interpretation::Action(Action::Acquire { by, token, leased: lease_ms.is_some() })
+}
+
+fn lacks_token(item: &Item<Action>) -> bool {
+    matches!(item.action, Action::Acquire { token: None, .. }) && !holders::is_unknown_acquisition(item)
+}
+
 impl Object for Lock {
     fn meaning(&self, op: &Op<'_>) -> Interpretation<Action> {
         self.meaning_with_ids(op, &IdInfo::default())
@@ -107,16 +116,15 @@ impl Object for Lock {
     fn meaning_with_ids(&self, op: &Op<'_>, ids: &IdInfo) -> Interpretation<Action> {
         let by = client_of(op, ids);
         let clients = &ids.clients;
-        let acquire = |token, lease: &Option<u64>| {
-            Interpretation::Action(Action::Acquire { by, token, leased: lease.is_some() })
-        };
         match (op.call, op.outcome) {
             (Call::Acquire { .. } | Call::Release { .. }, Outcome::Fail(_)) => Interpretation::Nothing,
-            (Call::Acquire { lease_ms, .. }, Outcome::Ok(Reply::Held(token))) => acquire(*token, lease_ms),
-            (Call::Acquire { lease_ms, .. }, Outcome::Ok(Reply::Done)) => acquire(None, lease_ms),
+            (Call::Acquire { lease_ms, .. }, Outcome::Ok(Reply::Held(token))) => {
+                acquisition(by, *token, *lease_ms)
+            }
+            (Call::Acquire { lease_ms, .. }, Outcome::Ok(Reply::Done)) => acquisition(by, None, *lease_ms),
             // The client may release the lock as another process.
             (Call::Acquire { lease_ms, .. }, Outcome::Unknown(_)) if clients.client(op.process).is_some() => {
-                acquire(None, lease_ms)
+                acquisition(by, None, *lease_ms)
             }
             // The process makes no further calls, so the lock is never released if it was acquired: assuming
             // that it was not allows most.
@@ -132,17 +140,20 @@ impl Object for Lock {
         if holders::any_overlaps(items) {
             return FastPath::Undecided;
         }
-        let is_leased = |item: &Item<Action>| matches!(item.action, Action::Acquire { leased: true, .. });
-        let is_bare = |item: &Item<Action>| {
-            matches!(item.action, Action::Acquire { token: None, .. })
-                && !holders::is_unknown_acquisition(item)
+        let has_leases = items.iter().any(|item| matches!(item.action, Action::Acquire { leased: true, .. }));
+        if has_leases && items.iter().any(lacks_token) {
+            return FastPath::Undecided;
+        }
+
+        let (by, result) = if has_leases {
+            ("tokens of a lock", holders::by_tokens(items))
+        } else {
+            ("holders of a lock", holders::check(items, false))
         };
-        let (by, result) = match items.iter().any(is_leased) {
-            true if items.iter().any(is_bare) => return FastPath::Undecided,
-            true => ("tokens of a lock", holders::by_tokens(items)),
-            false => ("holders of a lock", holders::check(items, false)),
-        };
-        result.map_or_else(|violation| FastPath::Invalid(by, violation), |()| FastPath::Valid(by))
+        match result {
+            Ok(()) => FastPath::Valid(by),
+            Err(violation) => FastPath::Invalid(by, violation),
+        }
     }
 
     fn certain_violations(&self, history: &History, budget: &Budget) -> Option<BTreeSet<Key>> {

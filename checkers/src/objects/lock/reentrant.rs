@@ -44,7 +44,7 @@ impl Model for ReentrantLock {
             Action::Acquire { by, token, leased } => {
                 let again = state.by == Some(*by);
                 let free = state.leased || state.certain == 0;
-                let ascends = token.is_none() || *token > state.token || again && *token == state.token;
+                let ascends = token.is_none() || *token > state.token || (again && *token == state.token);
                 let depth = if again { state.depth + 1 } else { 1 };
                 let token = (*token).max(state.token);
                 // If an earlier lease of the process has expired, only this acquisition counts.
@@ -91,24 +91,26 @@ impl Object for ReentrantLock {
         if holders::any_overlaps(items) {
             return FastPath::Undecided;
         }
-        let by = "holders of a reentrant lock";
-        let known = items.iter().filter(|item| !holders::is_unknown_acquisition(item));
-        let acquired = known.filter_map(|item| match item.action {
-            Action::Acquire { token, leased, .. } => Some((token.is_some(), leased)),
-            Action::Release { .. } => None,
-        });
-        let mut fenced = [false; 2];
-        let mut leased = false;
-        for (token, lease) in acquired {
-            fenced[usize::from(token)] = true;
-            leased |= lease;
+        let mut has_token = false;
+        let mut lacks_token = false;
+        let mut has_lease = false;
+        for item in items.iter().filter(|item| !holders::is_unknown_acquisition(item)) {
+            if let Action::Acquire { token, leased, .. } = item.action {
+                has_token |= token.is_some();
+                lacks_token |= token.is_none();
+                has_lease |= leased;
+            }
         }
         // Locks that can be lost, and histories in which some tokens are missing, need a search.
-        if leased || fenced == [true; 2] {
+        if has_lease || (has_token && lacks_token) {
             return FastPath::Undecided;
         }
-        holders::check(items, true)
-            .map_or_else(|violation| FastPath::Invalid(by, violation), |()| FastPath::Valid(by))
+
+        let by = "holders of a reentrant lock";
+        match holders::check(items, true) {
+            Ok(()) => FastPath::Valid(by),
+            Err(violation) => FastPath::Invalid(by, violation),
+        }
     }
 
     fn certain_violations(&self, history: &History, budget: &Budget) -> Option<BTreeSet<Key>> {
@@ -138,13 +140,8 @@ impl Model for FencingTokens {
 
     fn step(&self, state: &Option<u64>, action: &Action) -> Option<Option<u64>> {
         match action {
-            Action::Acquire { token, .. } => {
-                if token > state {
-                    Some(*token)
-                } else {
-                    None
-                }
-            }
+            Action::Acquire { token, .. } if token > state => Some(*token),
+            Action::Acquire { .. } => None,
             Action::Release { .. } => Some(*state),
         }
     }
@@ -171,8 +168,10 @@ impl Object for FencingTokens {
 
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
         let by = "tokens of a lock";
-        holders::by_tokens(items)
-            .map_or_else(|violation| FastPath::Invalid(by, violation), |()| FastPath::Valid(by))
+        match holders::by_tokens(items) {
+            Ok(()) => FastPath::Valid(by),
+            Err(violation) => FastPath::Invalid(by, violation),
+        }
     }
 
     fn beginning(&self) -> String {

@@ -9,8 +9,8 @@
 use super::contents::{Logs, Passed};
 use super::operations::Operation;
 use crate::Anomaly;
-use history::internal::Resume;
-use history::{Call, Key, Outcome, ProcessId};
+use history::internal::{CallView, Resume};
+use history::{Key, Outcome, ProcessId};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -24,51 +24,64 @@ pub(super) struct Followed {
 /// Adds the anomalies in the calls of each process.
 pub(super) fn follow(ops: &[Operation<'_>], logs: &Logs, anomalies: &mut Vec<Anomaly>) -> Followed {
     let mut processes: BTreeMap<ProcessId, Vec<&Operation<'_>>> = BTreeMap::new();
-    for it in ops.iter() {
-        processes.entry(it.op.process).or_default().push(it);
+    for operation in ops {
+        processes.entry(operation.op.process).or_default().push(operation);
     }
 
     let mut passed = Vec::new();
     let mut has_subscribers = false;
-    for own in processes.values() {
+    for of_process in processes.values() {
         let mut consumer = Consumer::default();
         let mut sent = BTreeMap::new();
-        for (place, it) in own.iter().enumerate() {
-            if let (Call::Assign { keys, shared }, Outcome::Ok(reply)) = (it.op.call, it.op.outcome) {
-                consumer.assign(keys, *shared, Resume::of(reply));
+        for (place, operation) in of_process.iter().enumerate() {
+            if let CallView::Assign { keys, shared } = operation.op.call.view()
+                && let Outcome::Ok(reply) = operation.op.outcome
+            {
+                consumer.assign(keys, shared, Resume::of(reply));
             }
-            anomalies.extend(sends(it, ops, logs, &mut sent));
-            anomalies.extend(consumer.polls(it, own.get(place + 1).copied(), logs));
-            has_subscribers |= consumer.is_subscriber && it.polled().next().is_some();
+            anomalies.extend(sends(operation, ops, logs, &mut sent));
+            anomalies.extend(consumer.polls(operation, of_process.get(place + 1).copied(), logs));
+            has_subscribers |= consumer.is_subscriber && operation.polled().next().is_some();
         }
         passed.append(&mut consumer.passed);
     }
     Followed { passed: Passed::new(passed), has_subscribers }
 }
 
-/// Finds messages that are not behind the last one of their process. `sent` has its offset and invocation for
-/// each log.
+/// Finds messages that are not behind the last message of their process. `sent` has the offset and the
+/// invocation of that last message for each log.
 fn sends(
-    it: &Operation<'_>,
+    operation: &Operation<'_>,
     ops: &[Operation<'_>],
     logs: &Logs,
     sent: &mut BTreeMap<Key, (u64, usize)>,
 ) -> Vec<Anomaly> {
+    let op = &operation.op;
     let mut found = Vec::new();
-    for (key, reported, value) in it.sends().filter(|_| !it.op.outcome.is_fail()) {
-        // If no other call sent the message, a poll shows its offset as well.
+    if op.outcome.is_fail() {
+        return found;
+    }
+    for (key, reported, value) in operation.sends() {
         let message = logs.get(&key).and_then(|log| log.messages.get(&value));
-        let polled = || message.filter(|message| message.sender().is_some())?.lowest_offset();
-        let Some(offset) = reported.filter(|_| it.has_committed()).or_else(polled) else { continue };
+        let offset = match (reported, message) {
+            (Some(offset), _) if operation.has_committed() => Some(offset),
+            // If no other call sent the message, a poll shows its offset as well.
+            (_, Some(message)) if message.sender().is_some() => message.lowest_offset(),
+            _ => None,
+        };
+        let Some(offset) = offset else { continue };
 
-        if let Some((last, at)) =
-            sent.insert(key, (offset, it.op.invoked)).filter(|(last, _)| *last >= offset)
+        if let Some((last, at)) = sent.insert(key, (offset, op.invoked))
+            && last >= offset
         {
             let explanation =
-                format!("{} sent {value} to offset {offset} of {key} after offset {last}.", it.op.process);
-            let polled_by = message.and_then(|message| message.polled_by).filter(|_| reported.is_none());
-            let polled_by = polled_by.map(|place| ops[place].op.invoked);
-            let events = [at, it.op.invoked].into_iter().chain(polled_by);
+                format!("{} sent {value} to offset {offset} of {key} after offset {last}.", op.process);
+            let mut events = vec![at, op.invoked];
+            if reported.is_none()
+                && let Some(poller) = message.and_then(|message| message.polled_by)
+            {
+                events.push(ops[poller].op.invoked);
+            }
             found.push(Anomaly::new("sends out of order", key, explanation, events));
         }
     }
@@ -94,38 +107,50 @@ struct Consumer {
 
 impl Consumer {
     fn assign(&mut self, keys: &[Key], shared: bool, resume: Resume) {
-        let position = |key: &Key| match resume {
-            Resume::Kept => Some((*key, *self.positions.get(key)?)),
-            Resume::Beginning => Some((*key, Position::Beginning)),
-            Resume::Committed | Resume::Rebalanced => None,
-        };
-        self.positions = keys.iter().filter(|_| !shared).filter_map(position).collect();
         self.is_subscriber = shared;
+        match resume {
+            Resume::Kept if !shared => {
+                self.positions =
+                    keys.iter().filter_map(|key| Some((*key, *self.positions.get(key)?))).collect()
+            }
+            Resume::Beginning if !shared => {
+                self.positions = keys.iter().map(|key| (*key, Position::Beginning)).collect()
+            }
+            _ => self.positions.clear(),
+        }
     }
 
     /// Returns the logs that moved during a transaction. `next` is the next operation of its process.
-    fn moved<'o>(&self, it: &'o Operation<'_>, next: Option<&'o Operation<'_>>) -> &'o [Key] {
-        let Some(next) = next.map(|next| &next.op) else { return &it.rebalanced };
-        let Call::Assign { keys, shared: true } = next.call else { return &it.rebalanced };
-        let is_rebalance =
-            match if let Outcome::Ok(reply) = next.outcome { Resume::of(reply) } else { Resume::Committed } {
-                Resume::Rebalanced => true,
-                Resume::Committed => {
-                    self.is_subscriber && it.op.completed.is_some_and(|end| end + 1 == next.invoked)
-                }
-                Resume::Kept | Resume::Beginning => false,
-            };
-        if is_rebalance && it.rebalanced.is_empty() { keys } else { &it.rebalanced }
+    fn moved<'o>(&self, operation: &'o Operation<'_>, next: Option<&'o Operation<'_>>) -> &'o [Key] {
+        let Some(next) = next.map(|next| &next.op) else { return &operation.rebalanced };
+        let CallView::Assign { keys, shared: true } = next.call.view() else { return &operation.rebalanced };
+        let resume = match next.outcome {
+            Outcome::Ok(reply) => Resume::of(reply),
+            _ => Resume::Committed,
+        };
+        let is_rebalance = match resume {
+            Resume::Rebalanced => true,
+            Resume::Committed => {
+                self.is_subscriber && operation.op.completed.is_some_and(|end| end + 1 == next.invoked)
+            }
+            Resume::Kept | Resume::Beginning => false,
+        };
+        if is_rebalance && operation.rebalanced.is_empty() { keys } else { &operation.rebalanced }
     }
 
     /// Finds the messages of a transaction that do not follow the position in their log.
-    fn polls(&mut self, it: &Operation<'_>, next: Option<&Operation<'_>>, logs: &Logs) -> Vec<Anomaly> {
-        let moved = self.moved(it, next);
-        let process = it.op.process;
+    fn polls(
+        &mut self,
+        operation: &Operation<'_>,
+        next: Option<&Operation<'_>>,
+        logs: &Logs,
+    ) -> Vec<Anomaly> {
+        let moved = self.moved(operation, next);
+        let process = operation.op.process;
         let mut reached = BTreeMap::new();
         let mut found = Vec::new();
-        for (key, offset, _) in it.polled().filter(|(key, ..)| !moved.contains(key)) {
-            let before = reached.insert(key, Position::After(offset, it.op.invoked));
+        for (key, offset, _) in operation.polled().filter(|(key, ..)| !moved.contains(key)) {
+            let before = reached.insert(key, Position::After(offset, operation.op.invoked));
             let (name, explanation, at) = match before.or_else(|| self.positions.get(&key).copied()) {
                 None => continue,
                 // The system may have removed old messages, so this is no skip. But one that was never polled
@@ -149,14 +174,14 @@ impl Consumer {
                 }
             };
             let name = if self.is_subscriber { format!("{name} in a transaction") } else { name.to_owned() };
-            found.push(Anomaly::new(&name, key, explanation, [at, it.op.invoked]));
+            found.push(Anomaly::new(&name, key, explanation, [at, operation.op.invoked]));
         }
 
-        if !it.rebalanced.is_empty() {
+        if !operation.rebalanced.is_empty() {
             self.assign(&[], true, Resume::Rebalanced);
         }
         // What an aborted transaction has polled must be delivered again.
-        if it.op.outcome.is_ok() && !self.is_subscriber {
+        if operation.op.outcome.is_ok() && !self.is_subscriber {
             self.positions.extend(reached);
         }
         found

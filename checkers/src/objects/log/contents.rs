@@ -69,17 +69,17 @@ impl Message {
 /// Collects the messages of all logs, and marks the transactions of unknown outcome that have committed.
 pub(super) fn gather(ops: &mut [Operation<'_>]) -> Logs {
     let mut logs = Logs::new();
-    for (place, it) in ops.iter().enumerate() {
-        for (key, _, value) in it.sends() {
+    for (place, operation) in ops.iter().enumerate() {
+        for (key, _, value) in operation.sends() {
             let message = logs.entry(key).or_default().messages.entry(value).or_default();
-            if it.op.outcome.is_fail() {
+            if operation.op.outcome.is_fail() {
                 message.failed.get_or_insert(place);
             } else {
                 message.senders.push(place);
             }
         }
-        for (key, offset, value) in it.polled() {
-            logs.entry(key).or_default().add_polled(offset, value, place, it);
+        for (key, offset, value) in operation.polled() {
+            logs.entry(key).or_default().add_polled(offset, value, place, operation);
         }
     }
 
@@ -89,13 +89,13 @@ pub(super) fn gather(ops: &mut [Operation<'_>]) -> Logs {
         }
     }
 
-    for (place, it) in ops.iter().enumerate().filter(|(_, it)| it.has_committed()) {
-        for (key, offset, value) in it.sends() {
+    for (place, operation) in ops.iter().enumerate().filter(|(_, operation)| operation.has_committed()) {
+        for (key, offset, value) in operation.sends() {
             if let Some(offset) = offset {
                 logs.entry(key).or_default().put(offset, value, place);
             }
         }
-        for (key, _, value) in it.polled() {
+        for (key, _, value) in operation.polled() {
             logs.entry(key).or_default().messages.entry(value).or_default().read_by.get_or_insert(place);
         }
     }
@@ -117,9 +117,10 @@ impl Contents {
         let message = self.messages.entry(value).or_default();
         // A broken log may have many messages at one offset, or one message at many, so the shorter list is
         // searched.
-        let is_known = match values.len() < message.offsets.len() {
-            true => values.iter().any(|(other, _)| *other == value),
-            false => message.offsets.iter().any(|(other, _)| *other == offset),
+        let is_known = if values.len() < message.offsets.len() {
+            values.iter().any(|(other, _)| *other == value)
+        } else {
+            message.offsets.iter().any(|(other, _)| *other == offset)
         };
         if !is_known {
             values.push((value, by));
@@ -134,7 +135,9 @@ impl Contents {
         if by.op.outcome.is_unknown() {
             message.taken_by.get_or_insert(place);
         }
-        if let (true, Some(completed)) = (by.op.outcome.is_ok(), by.op.completed) {
+        if by.op.outcome.is_ok()
+            && let Some(completed) = by.op.completed
+        {
             message.received_by.get_or_insert(place);
             let first = self.reached.entry(offset).or_insert(completed);
             *first = completed.min(*first);
@@ -151,19 +154,28 @@ impl Contents {
         self.places.range(offsets).next().map(|(offset, _)| *offset)
     }
 
+    /// Returns the first event at which a successful poll returned a higher offset than this one.
+    fn first_poll_beyond(&self, offset: u64) -> Option<usize> {
+        let (_, event) = self.reached.range(offset.checked_add(1)?..).next()?;
+        Some(*event)
+    }
+
     /// Finds offsets with several messages, and messages with several offsets.
     pub fn contradictions(&self, key: Key, ops: &[Operation<'_>]) -> Vec<Anomaly> {
         let mut found = Vec::new();
         for (offset, values) in self.places.iter().filter(|(_, values)| values.len() > 1) {
-            let (all, events) = evidence(values, ops);
-            let (why, poll) = self.proof(values, ops).unzip();
-            let explanation = format!("Offset {offset} of {key} holds {all}.{}", why.unwrap_or_default());
-            found.push(Anomaly::new("inconsistent offset", key, explanation, events.into_iter().chain(poll)));
+            let (all, mut events) = evidence(values, ops);
+            let mut explanation = format!("Offset {offset} of {key} holds {all}.");
+            if let Some((why, poll)) = self.proof(values, ops) {
+                explanation += &why;
+                events.push(poll);
+            }
+            found.push(Anomaly::new("inconsistent offset", key, explanation, events));
         }
 
         // A message that was sent twice may be there twice.
         for (value, message) in
-            self.messages.iter().filter(|(_, it)| it.offsets.len() > it.senders.len().max(1))
+            self.messages.iter().filter(|(_, message)| message.offsets.len() > message.senders.len().max(1))
         {
             let (all, events) = evidence(&message.offsets, ops);
             found.push(Anomaly::new(
@@ -179,8 +191,9 @@ impl Contents {
     /// Says why the offset of a message counts if only a send of unknown outcome shows it, and returns the
     /// poll that proves it.
     fn proof(&self, values: &[(Value, usize)], ops: &[Operation<'_>]) -> Option<(String, usize)> {
-        let is_unpolled = |value| self.messages.get(value).is_some_and(|message| message.polled_by.is_none());
-        let mut unpolled = values.iter().filter(|(value, _)| is_unpolled(value));
+        let mut unpolled = values
+            .iter()
+            .filter(|(value, _)| self.messages.get(value).is_some_and(|message| message.polled_by.is_none()));
         let (value, poll) = unpolled.find_map(|(value, by)| Some((value, ops[*by].proved_by?)))?;
         let why = format!(
             " The transaction that sent {value} has committed, because another of its messages was polled."
@@ -190,23 +203,25 @@ impl Contents {
 
     /// Finds messages that were polled although no send can have taken effect.
     pub fn unwritten(&self, key: Key, ops: &[Operation<'_>]) -> Vec<Anomaly> {
-        let anomaly = |(value, message): (&Value, &Message)| {
-            let Some(failed) = message.failed.map(|failed| &ops[failed]) else {
-                let explanation = format!("{value} was polled from {key}, but never sent.");
-                return Some(Anomaly::new(
-                    "unsent message",
-                    key,
-                    explanation,
-                    [ops[message.polled_by?].op.invoked],
-                ));
-            };
-            let events = [failed.op.invoked, ops[message.read_by?].op.invoked];
-            let hint = failed.failure_hint();
-            let explanation =
-                format!("{value} was polled from {key}, although sending it had certainly failed.{hint}");
-            Some(Anomaly::new("aborted read", key, explanation, events))
-        };
-        self.messages.iter().filter(|(_, message)| message.senders.is_empty()).filter_map(anomaly).collect()
+        let mut found = Vec::new();
+        for (value, message) in self.messages.iter().filter(|(_, message)| message.senders.is_empty()) {
+            match (message.failed, message.polled_by, message.read_by) {
+                (None, Some(poller), _) => {
+                    let explanation = format!("{value} was polled from {key}, but never sent.");
+                    found.push(Anomaly::new("unsent message", key, explanation, [ops[poller].op.invoked]));
+                }
+                (Some(sender), _, Some(reader)) => {
+                    let hint = ops[sender].failure_hint();
+                    let explanation = format!(
+                        "{value} was polled from {key}, although sending it had certainly failed.{hint}"
+                    );
+                    let events = [ops[sender].op.invoked, ops[reader].op.invoked];
+                    found.push(Anomaly::new("aborted read", key, explanation, events));
+                }
+                _ => {}
+            }
+        }
+        found
     }
 }
 
@@ -219,57 +234,68 @@ fn evidence<T: Copy + Ord + ToString>(shown: &[(T, usize)], ops: &[Operation<'_>
 }
 
 /// The offsets of each log that a consumer has passed without receiving their messages.
-pub(super) struct Passed(Vec<((Key, u64), (Key, u64))>);
+pub(super) struct Passed {
+    /// Sorted by their starts. Each range has the farthest end so far, so that one search finds an offset.
+    ranges: Vec<Range<LogOffset>>,
+}
+
+/// An offset in one log.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LogOffset {
+    key: Key,
+    offset: u64,
+}
 
 impl Passed {
     pub fn new(ranges: Vec<(Key, Range<u64>)>) -> Passed {
-        let mut ranges: Vec<_> =
-            ranges.into_iter().map(|(key, it)| ((key, it.start), (key, it.end))).collect();
-        ranges.sort_unstable();
-        // Each range gets the farthest end so far, so that one search finds an offset.
+        let mut ranges: Vec<Range<LogOffset>> = ranges
+            .into_iter()
+            .map(|(key, range)| LogOffset { key, offset: range.start }..LogOffset { key, offset: range.end })
+            .collect();
+        ranges.sort_unstable_by_key(|range| (range.start, range.end));
         for place in 1..ranges.len() {
-            ranges[place].1 = ranges[place].1.max(ranges[place - 1].1);
+            ranges[place].end = ranges[place].end.max(ranges[place - 1].end);
         }
-        Passed(ranges)
+        Passed { ranges }
     }
 
-    fn contains(&self, offset: (Key, u64)) -> bool {
-        let before = &self.0[..self.0.partition_point(|(start, _)| *start <= offset)];
-        before.last().is_some_and(|(_, end)| offset < *end)
+    fn contains(&self, offset: LogOffset) -> bool {
+        let before = &self.ranges[..self.ranges.partition_point(|range| range.start <= offset)];
+        before.last().is_some_and(|range| offset < range.end)
     }
 }
 
 /// Finds the committed messages that no successful poll returned, although one returned a higher offset.
 pub(super) fn losses(ops: &[Operation<'_>], logs: &Logs, passed: &Passed) -> Vec<Anomaly> {
     let hiding = ops.iter().position(Operation::may_hide_messages);
-    let loss = |key: Key, log: &Contents, value: Value, message: &Message| {
-        let sender = &ops[message.committed_by(ops)?].op;
-        let offset = message.lowest_offset()?;
-        let (_, reached) = log.reached.range(offset.checked_add(1)?..).next()?;
-        let (highest, _) = log.reached.last_key_value()?;
-
-        // A consumer that crashed may have committed its offsets, so that the next one began behind the
-        // message.
-        let may_be_taken = hiding.into_iter().chain(message.taken_by).any(|by| ops[by].op.invoked < *reached);
-        if may_be_taken && !passed.contains((key, offset)) {
-            return None;
-        }
-
-        let how = if sender.outcome.is_ok() { "acknowledged" } else { "committed" };
-        let polled =
-            if message.polled_by.is_some() { "polled by no successful call" } else { "never polled" };
-        let explanation = format!(
-            "The message {value}, {how} at offset {offset} of {key}, was {polled}, although polls reached offset {highest}."
-        );
-        let events =
-            message.polled_by.map(|by| ops[by].op.invoked).into_iter().chain([sender.invoked, *reached]);
-        Some(Anomaly::new("lost write", key, explanation, events))
-    };
-
     let mut found = Vec::new();
-    for (key, log) in logs {
-        let unreceived = log.messages.iter().filter(|(_, message)| !message.is_received());
-        found.extend(unreceived.filter_map(|(value, message)| loss(*key, log, *value, message)));
+    for (&key, log) in logs {
+        let Some((highest, _)) = log.reached.last_key_value() else { continue };
+        for (value, message) in log.messages.iter().filter(|(_, message)| !message.is_received()) {
+            let Some(sender) = message.committed_by(ops) else { continue };
+            let Some(offset) = message.lowest_offset() else { continue };
+            let Some(reached) = log.first_poll_beyond(offset) else { continue };
+
+            // A consumer that crashed may have committed its offsets, so that the next one began behind the
+            // message.
+            let may_be_taken =
+                [hiding, message.taken_by].into_iter().flatten().any(|by| ops[by].op.invoked < reached);
+            if may_be_taken && !passed.contains(LogOffset { key, offset }) {
+                continue;
+            }
+
+            let sender = &ops[sender].op;
+            let how = if sender.outcome.is_ok() { "acknowledged" } else { "committed" };
+            let polled =
+                if message.polled_by.is_some() { "polled by no successful call" } else { "never polled" };
+            let explanation = format!(
+                "The message {value}, {how} at offset {offset} of {key}, was {polled}, although polls \
+                 reached offset {highest}."
+            );
+            let poll = message.polled_by.map(|by| ops[by].op.invoked);
+            let events = poll.into_iter().chain([sender.invoked, reached]);
+            found.push(Anomaly::new("lost write", key, explanation, events));
+        }
     }
     found
 }

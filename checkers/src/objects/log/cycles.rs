@@ -19,12 +19,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 type Graph = DiGraph<(), (Key, Value)>;
 type Edge<'g> = EdgeReference<'g, (Key, Value)>;
 
+/// The last invocation among an operation and the operations on which it depends.
+struct Latest<'g> {
+    invoked: usize,
+    /// The edge from the direction of that invocation; `None` if it is that of the operation itself.
+    edge: Option<Edge<'g>>,
+}
+
 pub(super) fn find(ops: &[Operation<'_>], logs: &Logs) -> Vec<Anomaly> {
     let mut found = Vec::new();
     let graph = graph(ops, logs, &mut found);
 
-    // For each operation: the last invocation of one on which it depends, and the edge from that direction.
-    let mut latest: Vec<(usize, Option<Edge<'_>>)> = ops.iter().map(|it| (it.op.invoked, None)).collect();
+    let mut latest: Vec<Latest<'_>> =
+        ops.iter().map(|operation| Latest { invoked: operation.op.invoked, edge: None }).collect();
     for component in kosaraju_scc(&graph).iter().rev() {
         let [node] = component[..] else {
             let ending = "So one of them polled a message that was not committed.";
@@ -32,16 +39,17 @@ pub(super) fn find(ops: &[Operation<'_>], logs: &Logs) -> Vec<Anomaly> {
             continue;
         };
 
-        let edges = graph.edges_directed(node, Incoming).map(|edge| (latest[edge.source().index()].0, edge));
+        let edges =
+            graph.edges_directed(node, Incoming).map(|edge| (latest[edge.source().index()].invoked, edge));
         let Some((invoked, edge)) = edges.max_by_key(|(invoked, _)| *invoked) else { continue };
         let op = &ops[node.index()].op;
         if op.completed.is_some_and(|completed| completed < invoked) {
             let path: Vec<_> =
-                std::iter::successors(Some(edge), |edge| latest[edge.source().index()].1).collect();
+                std::iter::successors(Some(edge), |edge| latest[edge.source().index()].edge).collect();
             let ending = "But the first of these calls had ended before the last one began.";
             found.push(anomaly("future read", &path, ending, ops));
         } else if invoked > op.invoked {
-            latest[node.index()] = (invoked, Some(edge));
+            latest[node.index()] = Latest { invoked, edge: Some(edge) };
         }
     }
     found
@@ -51,15 +59,17 @@ pub(super) fn find(ops: &[Operation<'_>], logs: &Logs) -> Vec<Anomaly> {
 fn graph(ops: &[Operation<'_>], logs: &Logs, found: &mut Vec<Anomaly>) -> Graph {
     let mut graph = Graph::with_capacity(ops.len(), 0);
     let nodes: Vec<NodeIndex> = ops.iter().map(|_| graph.add_node(())).collect();
-    for (reader, it) in ops.iter().enumerate() {
-        let own: BTreeSet<(Key, Value)> = it.sends().map(|(key, _, value)| (key, value)).collect();
+    for (reader, operation) in ops.iter().enumerate() {
+        let sent: BTreeSet<(Key, Value)> = operation.sends().map(|(key, _, value)| (key, value)).collect();
         let mut senders = BTreeSet::new();
-        for (key, _, value) in it.polled() {
+        for (key, _, value) in operation.polled() {
             let Some(message) = logs.get(&key).and_then(|log| log.messages.get(&value)) else { continue };
-            if own.contains(&(key, value)) && message.senders.iter().all(|sender| *sender == reader) {
+            if sent.contains(&(key, value)) && message.senders.iter().all(|sender| *sender == reader) {
                 let explanation = format!("A transaction polled {value} from {key}, which it sent itself.");
-                found.push(Anomaly::new("precommitted read", key, explanation, [it.op.invoked]));
-            } else if let Some(sender) = message.sender().filter(|sender| senders.insert(*sender)) {
+                found.push(Anomaly::new("precommitted read", key, explanation, [operation.op.invoked]));
+            } else if let Some(sender) = message.sender()
+                && senders.insert(sender)
+            {
                 graph.add_edge(nodes[sender], nodes[reader], (key, value));
             }
         }
@@ -83,23 +93,32 @@ fn cycle<'g>(graph: &'g Graph, component: &[NodeIndex]) -> Vec<Edge<'g>> {
         }
     }
 
-    let before = |edge: &Edge<'g>| reached_by.get(&edge.source()).copied().filter(|_| edge.source() != first);
-    std::iter::successors(reached_by.get(&first).copied(), before).collect()
+    let mut cycle = Vec::new();
+    let mut node = first;
+    while let Some(&edge) = reached_by.get(&node) {
+        cycle.push(edge);
+        node = edge.source();
+        if node == first {
+            break;
+        }
+    }
+    cycle
 }
 
 /// Explains a path, in which each edge leads to the source of the edge before it.
 fn anomaly(name: &str, path: &[Edge<'_>], ending: &str, ops: &[Operation<'_>]) -> Anomaly {
-    let op = |node: NodeIndex| &ops[node.index()].op;
-    let step = |edge: &Edge<'_>| {
+    let mut explanation = String::new();
+    let mut events = Vec::new();
+    for edge in path {
         let (key, value) = edge.weight();
-        let reader = op(edge.target());
-        let sender = op(edge.source());
-        format!(
+        let sender = &ops[edge.source().index()].op;
+        let reader = &ops[edge.target().index()].op;
+        explanation += &format!(
             "A call of {} polled {value} from {key}, which one of {} sent. ",
             reader.process, sender.process
-        )
-    };
-    let explanation = path.iter().map(step).collect::<String>() + ending;
-    let events = path.iter().flat_map(|edge| [edge.source(), edge.target()]).map(|node| op(node).invoked);
+        );
+        events.extend([sender.invoked, reader.invoked]);
+    }
+    explanation += ending;
     Anomaly::new(name, None, explanation, events)
 }

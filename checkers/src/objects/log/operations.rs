@@ -32,7 +32,8 @@ impl<'h> Operation<'h> {
         self.op.outcome.is_ok() || self.proved_by.is_some()
     }
 
-    /// Returns the messages that it sent, in order, each with its offset if the client received one.
+    /// Returns the messages that the operation sent, in order, each with its offset if the client received
+    /// one.
     pub fn sends(&self) -> impl Iterator<Item = (Key, Option<u64>, Value)> {
         self.mops.iter().enumerate().filter_map(|(place, mop)| match (mop, self.results.get(place)) {
             (Mop::Send { key, value }, Some(MopResult::Offset(offset))) => Some((*key, *offset, *value)),
@@ -50,12 +51,12 @@ impl<'h> Operation<'h> {
         })
     }
 
-    /// Returns the messages that it polled, in order.
+    /// Returns the messages that the operation polled, in order.
     pub fn polled(&self) -> impl Iterator<Item = (Key, u64, Value)> {
         self.polls().flatten().flatten().copied()
     }
 
-    /// Returns whether it may have consumed messages that the history does not show.
+    /// Returns whether the operation may have consumed messages that the history does not show.
     pub fn may_hide_messages(&self) -> bool {
         self.op.outcome.is_unknown() && self.polls().any(|messages| messages.is_none())
     }

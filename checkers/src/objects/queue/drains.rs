@@ -52,6 +52,7 @@ pub(crate) struct QueueOps {
 /// after another if no other operation overlaps the drain; else they are concurrent, which allows more orders
 /// than the drain did.
 pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
+    // Each dequeue of a drain takes two points in time, which must fit between two events.
     let longest = items.iter().map(|item| match &item.action {
         Action::Drain(all) => 2 * all.len() as u64 + 4,
         _ => 1,
@@ -65,7 +66,7 @@ pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
         let span = Span { from, to, invoked: item.invoked, returned: item.returned };
         match &item.action {
             Action::Put(value) => queue_ops.all.push((QueueOp::Put(*value), span)),
-            // It need not have taken effect. Leaving the value open requires less.
+            // The dequeue need not have taken effect. Leaving its value open requires less.
             Action::Take(_) if item.returned == NEVER => {
                 queue_ops.exact = false;
                 queue_ops.all.push((QueueOp::TakeAny, span));
@@ -78,9 +79,11 @@ pub(crate) fn split_drains(items: &[Item<Action>], order: Order) -> QueueOps {
                 queue_ops.exact &= alone;
                 let taken = all.iter().map(|value| Some(*value)).chain([None]);
                 for (step, value) in (0..).zip(taken) {
-                    let to = from + 2 + 2 * step;
-                    let from = from + 1 + 2 * step;
-                    let span = if alone { Span { from, to, ..span } } else { span };
+                    let span = if alone {
+                        Span { from: from + 1 + 2 * step, to: from + 2 + 2 * step, ..span }
+                    } else {
+                        span
+                    };
                     queue_ops.all.push((QueueOp::Take(value), span));
                 }
             }

@@ -24,16 +24,11 @@ pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
     if let Err(violation) = in_order(&intervals) {
         return Some(Err(violation));
     }
-    match empties(&intervals.match_missing()) {
-        Ok(()) => {
-            if queue_ops.exact {
-                Some(Ok(()))
-            } else {
-                None
-            }
-        }
-        Err(violation) => Some(Err(violation)),
+    let result = empties(&intervals.match_missing());
+    if result.is_ok() && !queue_ops.exact {
+        return None;
     }
+    Some(result)
 }
 
 /// Checks that no value overtakes another.
@@ -42,50 +37,62 @@ fn in_order(intervals: &Intervals) -> Result<(), Violation> {
     by_call.sort_unstable_by_key(|interval| interval.put.from);
     let mut by_return: Vec<&Interval> = by_call.clone();
     by_return.sort_unstable_by_key(|interval| interval.put.to);
-    let stays = |interval: &Interval| {
-        if intervals.crashed.is_empty() { interval.earliest_dequeue() } else { certainly(interval) }
-    };
     let mut returned = by_return.iter().peekable();
     let mut longest: Option<&Interval> = None;
     for interval in &by_call {
         while let Some(before) = returned.next_if(|before| before.put.to < interval.put.from) {
-            if longest.is_none_or(|longest| stays(longest) < stays(before)) {
+            if longest.is_none_or(|longest| stays_until(intervals, longest) < stays_until(intervals, before))
+            {
                 longest = Some(before);
             }
         }
-        if let Some(longest) = longest.filter(|longest| interval.latest_dequeue() < stays(longest)) {
+        if let Some(longest) = longest
+            && interval.latest_dequeue() < stays_until(intervals, longest)
+        {
             return Err(overtaken(longest, interval));
         }
     }
-    match intervals.crashed.is_empty() {
-        true => Ok(()),
-        false => crashed(intervals, &by_call),
+    if intervals.crashed.is_empty() { Ok(()) } else { crashed(intervals, &by_call) }
+}
+
+/// Returns the time until which a value certainly stayed in the queue. That is 0 if a dequeue of unknown
+/// outcome may have taken it.
+fn stays_until(intervals: &Intervals, interval: &Interval) -> LogicalTime {
+    if intervals.crashed.is_empty() {
+        interval.earliest_dequeue()
+    } else {
+        interval.taken.map_or(0, |taken| taken.from)
     }
 }
 
-/// Returns when a known operation dequeued the value; 0 if there is none.
-fn certainly(interval: &Interval) -> LogicalTime {
-    interval.taken.map_or(0, |taken| taken.from)
+/// The time by which a value had certainly left the queue. All values ahead of it must have left by then too.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Deadline {
+    by: LogicalTime,
+    /// The place of the value in the order of the calls.
+    overtaker: usize,
 }
 
 /// Assigns missing values to the dequeues of unknown outcome, the earliest of both first.
 fn crashed(intervals: &Intervals, by_call: &[&Interval]) -> Result<(), Violation> {
-    // For each place in `by_call`: the earliest time at which a value from there on was gone, and its place.
-    let mut gone: Vec<(LogicalTime, usize)> = vec![(NOT_YET, usize::MAX); by_call.len() + 1];
+    // For each place in `by_call`, the earliest deadline of a value from there on.
+    let mut gone = vec![Deadline { by: NOT_YET, overtaker: usize::MAX }; by_call.len() + 1];
     for at in (0..by_call.len()).rev() {
-        gone[at] = gone[at + 1].min((by_call[at].latest_dequeue(), at));
+        gone[at] = gone[at + 1].min(Deadline { by: by_call[at].latest_dequeue(), overtaker: at });
     }
-    let deadline =
-        |interval: &&Interval| gone[by_call.partition_point(|other| other.put.from < interval.put.to)];
-    let mut missing: Vec<((LogicalTime, usize), &Interval)> = (intervals.all.iter())
-        .filter(|interval| interval.taken.is_none())
-        .map(|interval| (deadline(&interval), interval))
-        .filter(|((by, _), _)| *by != NOT_YET)
-        .collect();
+
+    let mut missing: Vec<(Deadline, &Interval)> = Vec::new();
+    for interval in intervals.all.iter().filter(|interval| interval.taken.is_none()) {
+        let deadline = gone[by_call.partition_point(|other| other.put.from < interval.put.to)];
+        if deadline.by != NOT_YET {
+            missing.push((deadline, interval));
+        }
+    }
     missing.sort_unstable_by_key(|(deadline, _)| *deadline);
+
     let mut unknown_dequeues: Vec<&Span> = intervals.crashed.iter().collect();
     unknown_dequeues.sort_unstable_by_key(|unknown_dequeue| unknown_dequeue.from);
-    for (place, ((by, overtaker), interval)) in missing.iter().enumerate() {
+    for (place, (Deadline { by, overtaker }, interval)) in missing.iter().enumerate() {
         if unknown_dequeues.get(place).is_none_or(|unknown_dequeue| unknown_dequeue.from > *by) {
             let violation = overtaken(interval, by_call[*overtaker]);
             let before = unknown_dequeues.iter().filter(|unknown_dequeue| unknown_dequeue.from < *by).count();

@@ -5,6 +5,9 @@ use crate::Violation;
 use history::Value;
 use rustc_hash::FxHashMap;
 
+/// The largest number of values that an explanation names.
+const MAX_NAMED: usize = 8;
+
 /// A value in a queue: enqueued within one span of time, dequeued within another.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Interval {
@@ -101,9 +104,7 @@ impl Intervals {
         self.all.retain(|interval| interval.put.to != NOT_YET || interval.taken.is_some());
         Ok(self)
     }
-}
 
-impl Intervals {
     /// Assigns the dequeues of unknown outcome, sorted by invocation, to the values without a known dequeue,
     /// sorted by the return of their enqueue. If this leaves one of these values certainly in the queue at
     /// some time, then at least one of them was in the queue at that time, whichever values those dequeues
@@ -113,10 +114,9 @@ impl Intervals {
             self.all.iter_mut().filter(|interval| interval.taken.is_none()).collect();
         missing.sort_unstable_by_key(|interval| interval.put.to);
         self.crashed.sort_unstable_by_key(|unknown_dequeue| unknown_dequeue.from);
-        let unknown_dequeues =
-            self.crashed.iter().map(|unknown_dequeue| Some(*unknown_dequeue)).chain(std::iter::repeat(None));
-        for ((number, interval), unknown_dequeue) in (1..).zip(missing).zip(unknown_dequeues) {
-            (interval.taken, interval.missing) = (unknown_dequeue, Some(number));
+        for (index, interval) in missing.into_iter().enumerate() {
+            interval.taken = self.crashed.get(index).copied();
+            interval.missing = Some(index + 1);
         }
         self
     }
@@ -143,24 +143,35 @@ fn future(interval: &Interval, taken: &Span) -> Violation {
         .with_text(": no enqueue of that value had begun.")
 }
 
-/// Returns the spans of time in which the queue was certainly not empty, ascending: begin, end, and the
-/// indexes in `intervals` of values that together cover this time.
-pub(crate) fn covered(intervals: &[Interval]) -> Vec<(LogicalTime, LogicalTime, Vec<usize>)> {
-    let mut certain: Vec<(LogicalTime, LogicalTime, usize)> = (intervals.iter().enumerate())
-        .filter_map(|(at, l)| l.certainly_inside().map(|(b, c)| (b, c, at)))
-        .collect();
+/// A span of time in which the queue was certainly not empty.
+struct Covered {
+    from: LogicalTime,
+    to: LogicalTime,
+    /// The indexes of the intervals that together cover this time.
+    by: Vec<usize>,
+}
+
+/// Returns the spans of time in which the queue was certainly not empty, ascending.
+fn covered(intervals: &[Interval]) -> Vec<Covered> {
+    let mut certain = Vec::new();
+    for (index, interval) in intervals.iter().enumerate() {
+        if let Some((from, to)) = interval.certainly_inside() {
+            certain.push((from, to, index));
+        }
+    }
     certain.sort_unstable();
-    let mut joined: Vec<(LogicalTime, LogicalTime, Vec<usize>)> = Vec::new();
-    for (from, to, at) in certain {
+
+    let mut joined: Vec<Covered> = Vec::new();
+    for (from, to, index) in certain {
         match joined.last_mut() {
-            Some((_, end, covering)) if from < *end => {
+            Some(last) if from < last.to => {
                 // Only values that extend the time are needed.
-                if to > *end {
-                    *end = to;
-                    covering.push(at);
+                if to > last.to {
+                    last.to = to;
+                    last.by.push(index);
                 }
             }
-            _ => joined.push((from, to, vec![at])),
+            _ => joined.push(Covered { from, to, by: vec![index] }),
         }
     }
     joined
@@ -174,12 +185,12 @@ pub(crate) fn empties(intervals: &Intervals) -> Result<(), Violation> {
     }
     let joined = covered(&intervals.all);
     for empty in &intervals.empties {
-        let after = joined.partition_point(|(from, ..)| *from < empty.from);
-        if after == 0 || joined[after - 1].1 < empty.to {
+        let begun = joined.partition_point(|span| span.from < empty.from);
+        let Some(span) = joined[..begun].last() else { continue };
+        if span.to < empty.to {
             continue;
         }
-        let covering = &joined[after - 1].2;
-        let beside = covering.iter().map(|at| &intervals.all[*at]);
+        let beside = span.by.iter().map(|at| &intervals.all[*at]);
         let beside =
             beside.filter(|interval| interval.earliest_dequeue() > empty.from && interval.put.to < empty.to);
         return Err(not_empty(empty, &beside.collect::<Vec<_>>()));
@@ -191,7 +202,7 @@ fn not_empty(empty: &Span, inside: &[&Interval]) -> Violation {
     let mut violation = Violation::new("not empty")
         .op(empty.invoked)
         .with_text(" found the queue empty. But during all of that time ");
-    for (place, interval) in inside.iter().take(8).enumerate() {
+    for (place, interval) in inside.iter().take(MAX_NAMED).enumerate() {
         let link = if place == 0 { "" } else { ", and then " };
         violation = match interval.missing {
             Some(number) if number > 1 => {

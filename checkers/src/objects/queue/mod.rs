@@ -57,13 +57,8 @@ impl Queue {
 
     fn take(&self, state: &mut Vec<Value>) -> Option<Value> {
         match self.order {
-            Order::First => {
-                if !state.is_empty() {
-                    Some(state.remove(0))
-                } else {
-                    None
-                }
-            }
+            Order::First if state.is_empty() => None,
+            Order::First => Some(state.remove(0)),
             Order::Last | Order::Largest => state.pop(),
         }
     }
@@ -85,9 +80,15 @@ impl Model for Queue {
                 after.insert(after.partition_point(|other| other <= value), *value);
             }
             Action::Put(value) => after.push(*value),
-            Action::Take(expected) if self.take(&mut after) != *expected => return None,
-            Action::Take(_) => {}
-            Action::TakeAny => drop(self.take(&mut after)),
+            Action::Take(expected) => {
+                let taken = self.take(&mut after);
+                if taken != *expected {
+                    return None;
+                }
+            }
+            Action::TakeAny => {
+                self.take(&mut after);
+            }
             Action::Drain(all) => {
                 let same = match self.order {
                     Order::First => all.iter().eq(state),

@@ -20,16 +20,10 @@ pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
         return None;
     }
     let result = in_order(&intervals).and_then(|()| empties(&intervals));
-    match result {
-        Ok(()) => {
-            if queue_ops.exact {
-                Some(Ok(()))
-            } else {
-                None
-            }
-        }
-        Err(violation) => Some(Err(violation)),
+    if result.is_ok() && !queue_ops.exact {
+        return None;
     }
+    Some(result)
 }
 
 /// The gaps between instants. Blocked gaps are skipped by following links, as in a union-find structure.
@@ -104,7 +98,7 @@ fn overtook(interval: &Interval, larger: &[&Interval]) -> Violation {
     let from = interval.put.from.max(taken.from);
     let to = taken.to;
     let mut beside: Vec<&&Interval> = (larger.iter())
-        .filter(|other| other.certainly_inside().is_some_and(|(b, c)| b < to && from < c))
+        .filter(|other| other.certainly_inside().is_some_and(|(begin, end)| begin < to && from < end))
         .collect();
     beside.sort_unstable_by_key(|other| other.put.to);
     // At each step, take the value that stays longest.
@@ -117,7 +111,10 @@ fn overtook(interval: &Interval, larger: &[&Interval]) -> Violation {
             .max_by_key(|other| other.earliest_dequeue());
         let Some(next) = next.filter(|next| next.earliest_dequeue() > reached) else { break };
         reached = next.earliest_dequeue();
-        needed.extend([Some(next.put.invoked), next.taken.map(|taken| taken.invoked)].into_iter().flatten());
+        needed.push(next.put.invoked);
+        if let Some(dequeue) = next.taken {
+            needed.push(dequeue.invoked);
+        }
     }
     Violation::new("overtaken")
         .op(taken.invoked)

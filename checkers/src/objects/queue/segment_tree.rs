@@ -1,5 +1,7 @@
 //! A segment tree: adds to a range of numbers, and finds the first small one in a range, both in O(log n).
 
+use std::ops::Range;
+
 /// A segment tree of minima.
 #[derive(Debug)]
 pub(crate) struct SegmentTree {
@@ -37,27 +39,28 @@ impl SegmentTree {
 
     /// Adds `by` to every number with an index in `from..to`.
     pub fn add(&mut self, from: usize, to: usize, by: i64) {
-        self.add_below(1, 0, self.size, (from, to), by);
+        self.add_below(1, 0, self.size, &(from..to), by);
     }
 
-    fn add_below(&mut self, node: usize, begin: usize, end: usize, (from, to): (usize, usize), by: i64) {
-        if to <= begin || end <= from {
+    /// Adds `by` to the numbers in `range` below a node, which covers the indexes `begin..end`.
+    fn add_below(&mut self, node: usize, begin: usize, end: usize, range: &Range<usize>, by: i64) {
+        if range.end <= begin || end <= range.start {
             return;
         }
-        if from <= begin && end <= to {
+        if range.start <= begin && end <= range.end {
             self.least[node] += by;
             self.added[node] += by;
             return;
         }
         let middle = (begin + end) / 2;
-        self.add_below(2 * node, begin, middle, (from, to), by);
-        self.add_below(2 * node + 1, middle, end, (from, to), by);
+        self.add_below(2 * node, begin, middle, range, by);
+        self.add_below(2 * node + 1, middle, end, range, by);
         self.least[node] = self.least[2 * node].min(self.least[2 * node + 1]) + self.added[node];
     }
 
     /// Returns the first index in `from..to` with a number of at most `limit`, or `None` if there is none.
     pub fn first(&self, from: usize, to: usize, limit: i64) -> Option<usize> {
-        self.first_below(1, 0, self.size, (from, to), limit)
+        self.first_below(1, 0, self.size, &(from..to), limit)
     }
 
     fn first_below(
@@ -65,10 +68,10 @@ impl SegmentTree {
         node: usize,
         begin: usize,
         end: usize,
-        (from, to): (usize, usize),
+        range: &Range<usize>,
         limit: i64,
     ) -> Option<usize> {
-        if to <= begin || end <= from || self.least[node] > limit {
+        if range.end <= begin || end <= range.start || self.least[node] > limit {
             return None;
         }
         if node >= self.size {
@@ -76,8 +79,8 @@ impl SegmentTree {
         }
         let middle = (begin + end) / 2;
         let limit = limit - self.added[node];
-        self.first_below(2 * node, begin, middle, (from, to), limit)
-            .or_else(|| self.first_below(2 * node + 1, middle, end, (from, to), limit))
+        self.first_below(2 * node, begin, middle, range, limit)
+            .or_else(|| self.first_below(2 * node + 1, middle, end, range, limit))
     }
 }
 

@@ -13,6 +13,9 @@ use super::intervals::{Interval, Intervals, empties};
 use super::segment_tree::{HUGE, SegmentTree};
 use crate::Violation;
 
+/// The largest number of values that an explanation names.
+const MAX_NAMED: usize = 8;
+
 /// Decides whether the history of a stack is linearizable. Returns `None` if a value was pushed twice, if a
 /// pop has an unknown outcome, or if no violation was found and `queue_ops` is not exact.
 pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
@@ -26,16 +29,10 @@ pub(crate) fn check(queue_ops: &QueueOps) -> Option<Result<(), Violation>> {
     let certain: Vec<&Interval> =
         intervals.all.iter().filter(|interval| interval.certainly_inside().is_some()).collect();
     let result = Stack::of(&certain).check(&certain).and_then(|()| empties(&intervals));
-    match result {
-        Ok(()) => {
-            if queue_ops.exact {
-                Some(Ok(()))
-            } else {
-                None
-            }
-        }
-        Err(violation) => Some(Err(violation)),
+    if result.is_ok() && !queue_ops.exact {
+        return None;
     }
+    Some(result)
 }
 
 /// The four limits of an interval, as positions in the sorted list of all limits.
@@ -85,20 +82,21 @@ impl Stack {
             .filter(|instant| *instant != NOT_YET)
             .collect();
         instants.sort_unstable();
-        let place = |instant: LogicalTime| instants.partition_point(|other| *other < instant);
-        let ends = |(interval, l): (usize, &&Interval)| Ends {
-            put_from: place(l.put.from),
-            put_to: place(l.put.to),
-            taken_from: place(l.earliest_dequeue()),
-            taken_to: place(l.latest_dequeue()),
-            interval,
-        };
-        let mut ends: Vec<Ends> = intervals.iter().enumerate().map(ends).collect();
+
+        let mut ends = Vec::with_capacity(intervals.len());
+        for (index, interval) in intervals.iter().enumerate() {
+            let limits =
+                [interval.put.from, interval.put.to, interval.earliest_dequeue(), interval.latest_dequeue()];
+            let [put_from, put_to, taken_from, taken_to] =
+                limits.map(|instant| instants.partition_point(|other| *other < instant));
+            ends.push(Ends { put_from, put_to, taken_from, taken_to, interval: index });
+        }
         ends.sort_unstable_by_key(|ends| ends.put_to);
         let mut by_end: Vec<usize> = (0..ends.len()).collect();
         by_end.sort_by_key(|at| ends[*at].taken_from);
+
         let mut cover = SegmentTree::of(&vec![0; instants.len() + 1]);
-        for ends in ends.iter() {
+        for ends in &ends {
             cover.add(ends.put_to, ends.taken_from, 1);
         }
         let begins: Vec<i64> = ends.iter().map(|ends| ends.put_from as i64).collect();
@@ -153,12 +151,16 @@ impl Stack {
             .filter(|at| !self.removed[*at])
             .map(|at| intervals[self.ends[at].interval])
             .collect();
-        let events =
-            |interval: &Interval| [Some(interval.put.invoked), interval.taken.map(|taken| taken.invoked)];
-        let named: Vec<u32> = all.iter().take(8).flat_map(|interval| events(interval)).flatten().collect();
+        let mut named = Vec::new();
+        for interval in all.iter().take(MAX_NAMED) {
+            named.push(interval.put.invoked);
+            if let Some(taken) = interval.taken {
+                named.push(taken.invoked);
+            }
+        }
         let more = match all.len() {
-            0..=8 => String::new(),
-            more => format!("; and {} more values", more - 8),
+            0..=MAX_NAMED => String::new(),
+            count => format!("; and {} more values", count - MAX_NAMED),
         };
         Violation::new("not last in, first out")
             .with_text(

@@ -33,6 +33,20 @@ struct Copies<'h> {
     ambiguous_failure: Option<&'h str>,
 }
 
+impl Copies<'_> {
+    /// Creates an anomaly about the dequeues and the first enqueue of the value.
+    fn anomaly(&self, name: &str, key: Key, explanation: String) -> Anomaly {
+        Anomaly::new(name, key, explanation, self.out.iter().copied().chain(self.put))
+    }
+}
+
+/// An acknowledged value of which some copies were never dequeued.
+struct Missing<'c> {
+    value: Value,
+    copies: &'c Copies<'c>,
+    count: usize,
+}
+
 #[derive(Default)]
 struct Counts {
     acked: usize,
@@ -62,7 +76,9 @@ impl Checker for TotalQueue {
         let mut unknown_reasons = Vec::new();
         let mut counts = Counts::default();
         for (key, ops) in history.by_key() {
-            unknown_reasons.extend(self.check_key(key, &ops, &mut anomalies, &mut counts));
+            if let Some(reason) = self.check_key(key, &ops, &mut anomalies, &mut counts) {
+                unknown_reasons.push(reason);
+            }
         }
         if counts.out == 0 {
             unknown_reasons.push(hints::too_little("no value was dequeued"));
@@ -81,6 +97,7 @@ impl Checker for TotalQueue {
 }
 
 impl TotalQueue {
+    /// Checks one queue. Returns why its verdict is unknown, if it is.
     fn check_key(
         &self,
         key: Key,
@@ -88,94 +105,70 @@ impl TotalQueue {
         anomalies: &mut Vec<Anomaly>,
         counts: &mut Counts,
     ) -> Option<String> {
-        let (values, drained, unknown_dequeues) = follow(ops);
+        let QueueCalls { values, drained, unknown_dequeues } = follow(ops);
         let mut missing = Vec::new();
         for (value, copies) in &values {
-            let mut report = |name: &str, explanation: String| {
-                anomalies.push(Anomaly::new(
-                    name,
-                    key,
-                    explanation,
-                    copies.out.iter().copied().chain(copies.put),
-                ));
-            };
             let possible = copies.acked + copies.unknown;
             let out = copies.out.len();
             counts.acked += copies.acked;
             counts.out += out;
             counts.recovered += out.min(possible).saturating_sub(copies.acked);
-            if out > 0 && possible == 0 {
-                match copies.failed {
-                    0 => report(
-                        "unexpected value",
-                        format!("{value} was dequeued from {key}, but never enqueued."),
-                    ),
-                    _ => report(
-                        "aborted read",
-                        format!(
-                            "{value} was dequeued from {key}, although enqueuing it had failed.{}",
-                            hints::misrecorded(copies.ambiguous_failure)
-                        ),
-                    ),
-                }
+            if out > 0 && possible == 0 && copies.failed == 0 {
+                let explanation = format!("{value} was dequeued from {key}, but never enqueued.");
+                anomalies.push(copies.anomaly("unexpected value", key, explanation));
+            } else if out > 0 && possible == 0 {
+                let hint = hints::misrecorded(copies.ambiguous_failure);
+                let explanation =
+                    format!("{value} was dequeued from {key}, although enqueuing it had failed.{hint}");
+                anomalies.push(copies.anomaly("aborted read", key, explanation));
             } else if out > possible {
                 counts.duplicated += out - possible;
                 if self.exactly_once {
                     let explanation = format!(
                         "{value} was dequeued from {key} {out} times, but enqueued {possible} times."
                     );
-                    report("duplicate value", explanation);
+                    anomalies.push(copies.anomaly("duplicate value", key, explanation));
                 }
             } else if out < copies.acked {
-                missing.push((value, copies, copies.acked - out));
+                missing.push(Missing { value: *value, copies, count: copies.acked - out });
             }
         }
-        let total: usize = missing.iter().map(|(_, _, count)| count).sum();
-        match (drained, unknown_dequeues) {
-            _ if total == 0 => None,
-            (None, _) => {
-                counts.unaccounted += total;
-                Some(hints::ends_early(format!(
-                    "{key} was not drained at the end, so {total} values may still be in it"
-                )))
-            }
-            (Some(_), UnknownDequeues { drains, .. }) if drains > 0 => {
-                counts.unaccounted += total;
-                let why = format!("a drain of {key} of unknown outcome may have taken {total} values");
-                Some(why + "; dequeue them one at a time")
-            }
-            (Some([began, ended]), UnknownDequeues { single_dequeues: ones, .. }) => {
-                // What was enqueued later may still be in the queue.
-                missing.retain(|(_, copies, _)| copies.last < began);
-                let lost: usize = missing.iter().map(|(_, _, count)| count).sum();
-                counts.unaccounted += total - lost + lost.min(ones);
-                if lost <= ones {
-                    return None;
-                }
-                let lost = missing.into_iter();
-                anomalies.extend(lost.map(|(value, copies, count)| {
-                    lost_value(key, *value, copies, [began, ended], count, ones)
-                }));
-                None
-            }
+
+        let total: usize = missing.iter().map(|missing| missing.count).sum();
+        if total == 0 {
+            return None;
         }
+        let Some([began, ended]) = drained else {
+            counts.unaccounted += total;
+            let why = format!("{key} was not drained at the end, so {total} values may still be in it");
+            return Some(hints::ends_early(why));
+        };
+        if unknown_dequeues.drains > 0 {
+            counts.unaccounted += total;
+            let why = format!("a drain of {key} of unknown outcome may have taken {total} values");
+            return Some(why + "; dequeue them one at a time");
+        }
+
+        // What was enqueued later may still be in the queue.
+        missing.retain(|missing| missing.copies.last < began);
+        let lost: usize = missing.iter().map(|missing| missing.count).sum();
+        let unknown = unknown_dequeues.single_dequeues;
+        counts.unaccounted += total - lost + lost.min(unknown);
+        if lost > unknown {
+            anomalies.extend(missing.iter().map(|missing| lost_value(key, missing, [began, ended], unknown)));
+        }
+        None
     }
 }
 
-/// Explains that `count` copies of an acknowledged value never came out. `drained` has the events of the call
-/// that found the queue empty, and `ones` is the number of dequeues of unknown outcome.
-fn lost_value(
-    key: Key,
-    value: Value,
-    copies: &Copies<'_>,
-    drained: [usize; 2],
-    count: usize,
-    ones: usize,
-) -> Anomaly {
-    let maybe = if ones == 0 {
+/// Explains that copies of an acknowledged value never came out. `drained` has the events of the call that
+/// found the queue empty, and `unknown` is the number of dequeues of unknown outcome.
+fn lost_value(key: Key, missing: &Missing<'_>, drained: [usize; 2], unknown: usize) -> Anomaly {
+    let Missing { value, copies, count } = missing;
+    let maybe = if unknown == 0 {
         String::new()
     } else {
-        format!(" (dequeues of unknown outcome took at most {ones} of these values)")
+        format!(" (dequeues of unknown outcome took at most {unknown} of these values)")
     };
     let explanation = match copies.acked {
         1 => format!("The enqueue of {value} was acknowledged, but {key} was drained without it{maybe}."),
@@ -193,9 +186,15 @@ struct UnknownDequeues {
     drains: usize,
 }
 
-/// Returns the copies of each value, the events of the last call that found the queue empty, and the number
-/// of calls of unknown outcome.
-fn follow<'h>(ops: &[Op<'h>]) -> (BTreeMap<Value, Copies<'h>>, Option<[usize; 2]>, UnknownDequeues) {
+/// What the calls on one queue show.
+struct QueueCalls<'h> {
+    values: BTreeMap<Value, Copies<'h>>,
+    /// The events of the last call that found the queue empty.
+    drained: Option<[usize; 2]>,
+    unknown_dequeues: UnknownDequeues,
+}
+
+fn follow<'h>(ops: &[Op<'h>]) -> QueueCalls<'h> {
     let mut values: BTreeMap<Value, Copies<'h>> = BTreeMap::new();
     let mut drained = None;
     let mut unknown_dequeues = UnknownDequeues::default();
@@ -224,7 +223,7 @@ fn follow<'h>(ops: &[Op<'h>]) -> (BTreeMap<Value, Copies<'h>>, Option<[usize; 2]
             }
             (Call::Drain { .. }, Outcome::Ok(Reply::List(all))) => {
                 drained = Some(events);
-                for value in all.iter() {
+                for value in all {
                     values.entry(*value).or_default().out.push(op.invoked);
                 }
             }
@@ -233,7 +232,7 @@ fn follow<'h>(ops: &[Op<'h>]) -> (BTreeMap<Value, Copies<'h>>, Option<[usize; 2]
             _ => {}
         }
     }
-    (values, drained, unknown_dequeues)
+    QueueCalls { values, drained, unknown_dequeues }
 }
 
 #[cfg(test)]

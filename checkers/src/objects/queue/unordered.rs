@@ -21,14 +21,69 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct UnorderedQueue;
 
+/// A call that may have enqueued a value.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Enqueue {
+    invoked: usize,
+    /// The completion, if the call succeeded.
+    acknowledged: Option<usize>,
+}
+
+/// A successful dequeue or drain. These calls are ordered by their completions.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Dequeue {
+    completed: usize,
+    invoked: usize,
+}
+
+/// The events between which a value was certainly in the queue.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Stay {
+    from: usize,
+    until: usize,
+    value: Value,
+}
+
 /// The calls on one value.
 #[derive(Default)]
 struct Copies<'h> {
-    /// The calls that may have enqueued it: invocation, and completion if it succeeded.
-    put: Vec<(usize, Option<usize>)>,
-    /// The calls that dequeued it: completion and invocation.
-    out: Vec<(usize, usize)>,
+    enqueues: Vec<Enqueue>,
+    dequeues: Vec<Dequeue>,
+    /// The first enqueue that failed.
     failed: Option<Op<'h>>,
+}
+
+impl Copies<'_> {
+    /// Returns an anomaly if the value was dequeued too often or too early.
+    fn surplus(&mut self, key: Key, value: Value) -> Option<Anomaly> {
+        self.enqueues.sort_unstable();
+        self.dequeues.sort_unstable();
+        // The first dequeue needs the first enqueue, and so on.
+        let (index, dequeue) = self.dequeues.iter().enumerate().find(|(index, dequeue)| {
+            self.enqueues.get(*index).is_none_or(|enqueue| enqueue.invoked > dequeue.completed)
+        })?;
+
+        let enqueued = self.enqueues.len();
+        let (name, explanation) = if index < enqueued {
+            ("future read", format!("{value} was dequeued from {key} before it was enqueued."))
+        } else if enqueued > 0 {
+            let dequeued = self.dequeues.len();
+            let explanation =
+                format!("{value} was dequeued from {key} {dequeued} times, but enqueued {enqueued} times.");
+            ("duplicate value", explanation)
+        } else if let Some(failed) = self.failed {
+            let hint = hints::misrecorded(hints::ambiguous_failure(failed.outcome));
+            (
+                "aborted read",
+                format!("{value} was dequeued from {key}, although enqueuing it had failed.{hint}"),
+            )
+        } else {
+            ("unexpected value", format!("{value} was dequeued from {key}, but never enqueued."))
+        };
+        let first_enqueue = self.enqueues.first().map(|enqueue| enqueue.invoked);
+        let events = [dequeue.invoked, dequeue.completed].into_iter().chain(first_enqueue);
+        Some(Anomaly::new(name, key, explanation, events))
+    }
 }
 
 /// The calls on one queue.
@@ -36,10 +91,11 @@ struct Copies<'h> {
 struct QueueHistory<'h> {
     values: BTreeMap<Value, Copies<'h>>,
     /// The calls that found the queue empty, or emptied it.
-    empty: Vec<(usize, usize)>,
-    /// The dequeues of unknown outcome.
+    empty: Vec<Dequeue>,
+    /// The invocations of the dequeues of unknown outcome.
     unknown_dequeues: Vec<usize>,
-    drains: Vec<usize>,
+    /// The invocations of the drains of unknown outcome.
+    unknown_drains: Vec<usize>,
     /// The successful drains: invocation and values.
     drained: Vec<(usize, &'h [Value])>,
 }
@@ -48,28 +104,33 @@ impl<'h> QueueHistory<'h> {
     fn of(ops: &[Op<'h>]) -> QueueHistory<'h> {
         let mut queue = QueueHistory::default();
         for op in ops {
-            let end = op.completed.unwrap_or(usize::MAX);
+            let dequeue = Dequeue { invoked: op.invoked, completed: op.completed.unwrap_or(usize::MAX) };
             match (op.call, op.outcome) {
                 (Call::Enqueue { value, .. }, outcome) => {
                     let copies = queue.values.entry(*value).or_default();
                     match outcome {
                         Outcome::Fail(_) => copies.failed = copies.failed.or(Some(*op)),
-                        _ => copies.put.push((op.invoked, op.completed.filter(|_| outcome.is_ok()))),
+                        Outcome::Ok(_) => {
+                            copies.enqueues.push(Enqueue { invoked: op.invoked, acknowledged: op.completed })
+                        }
+                        Outcome::Unknown(_) => {
+                            copies.enqueues.push(Enqueue { invoked: op.invoked, acknowledged: None })
+                        }
                     }
                 }
-                (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(None))) => queue.empty.push((op.invoked, end)),
+                (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(None))) => queue.empty.push(dequeue),
                 (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(Some(value)))) => {
-                    queue.values.entry(*value).or_default().out.push((end, op.invoked));
+                    queue.values.entry(*value).or_default().dequeues.push(dequeue);
                 }
                 (Call::Drain { .. }, Outcome::Ok(Reply::List(all))) => {
-                    queue.empty.push((op.invoked, end));
+                    queue.empty.push(dequeue);
                     queue.drained.push((op.invoked, all));
                     for value in all {
-                        queue.values.entry(*value).or_default().out.push((end, op.invoked));
+                        queue.values.entry(*value).or_default().dequeues.push(dequeue);
                     }
                 }
                 (Call::Dequeue { .. }, Outcome::Unknown(_)) => queue.unknown_dequeues.push(op.invoked),
-                (Call::Drain { .. }, Outcome::Unknown(_)) => queue.drains.push(op.invoked),
+                (Call::Drain { .. }, Outcome::Unknown(_)) => queue.unknown_drains.push(op.invoked),
                 _ => {}
             }
         }
@@ -78,103 +139,97 @@ impl<'h> QueueHistory<'h> {
 
     /// Finds values that were dequeued too often or too early.
     fn surplus(&mut self, key: Key) -> Vec<Anomaly> {
-        let check = |(value, copies): (&Value, &mut Copies<'_>)| {
-            copies.put.sort_unstable();
-            copies.out.sort_unstable();
-            // The first dequeue needs the first enqueue, and so on.
-            let needs =
-                copies.out.iter().enumerate().find(|(place, (end, _))| {
-                    copies.put.get(*place).is_none_or(|(invoked, _)| invoked > end)
-                });
-            let (place, (end, invoked)) = needs?;
-            let events = [*invoked, *end].into_iter().chain(copies.put.first().map(|(invoked, _)| *invoked));
-            let (name, explanation) = match (copies.put.get(place), copies.put.len(), copies.failed) {
-                (Some(_), ..) => {
-                    ("future read", format!("{value} was dequeued from {key} before it was enqueued."))
-                }
-                (None, 0, Some(failed)) => {
-                    let hint = hints::misrecorded(hints::ambiguous_failure(failed.outcome));
-                    (
-                        "aborted read",
-                        format!("{value} was dequeued from {key}, although enqueuing it had failed.{hint}"),
-                    )
-                }
-                (None, 0, None) => {
-                    ("unexpected value", format!("{value} was dequeued from {key}, but never enqueued."))
-                }
-                (None, times, _) => {
-                    let out = copies.out.len();
-                    let explanation =
-                        format!("{value} was dequeued from {key} {out} times, but enqueued {times} times.");
-                    ("duplicate value", explanation)
-                }
-            };
-            Some(Anomaly::new(name, key, explanation, events))
-        };
-        self.values.iter_mut().filter_map(check).collect()
+        self.values.iter_mut().filter_map(|(value, copies)| copies.surplus(key, *value)).collect()
     }
 
     /// Returns for each drain, by its invocation, the event before which it cannot have taken effect: the
     /// last enqueue of a value that it returned began then.
     fn drains_from(&self) -> BTreeMap<usize, usize> {
-        let enqueued = |value: &Value| match self.values.get(value).map(|copies| &copies.put[..]) {
-            Some([(invoked, _)]) => Some(*invoked),
-            _ => None,
-        };
-        let from = |(invoked, all): &(usize, &[Value])| {
-            (*invoked, all.iter().filter_map(enqueued).fold(*invoked, usize::max))
-        };
-        self.drained.iter().map(from).collect()
+        let mut drains = BTreeMap::new();
+        for &(invoked, values) in &self.drained {
+            let mut from = invoked;
+            for copies in values.iter().filter_map(|value| self.values.get(value)) {
+                if let [enqueue] = copies.enqueues[..] {
+                    from = from.max(enqueue.invoked);
+                }
+            }
+            drains.insert(invoked, from);
+        }
+        drains
+    }
+
+    /// Returns when each value was certainly inside, even if it was enqueued as late and dequeued as early as
+    /// possible. The result is sorted. `drains` is the result of [`Self::drains_from`].
+    fn stays(&self, drains: &BTreeMap<usize, usize>) -> Vec<Stay> {
+        let mut stays = Vec::new();
+        for (&value, copies) in &self.values {
+            let [Enqueue { acknowledged: Some(from), .. }] = copies.enqueues[..] else { continue };
+            let until = match copies.dequeues[..] {
+                [] => usize::MAX,
+                [dequeue] => dequeue.earliest_effect(drains),
+                _ => continue,
+            };
+            if from < until {
+                stays.push(Stay { from, until, value });
+            }
+        }
+        stays.sort_unstable();
+        stays
     }
 
     /// Finds calls that found the queue empty although some value was certainly inside all the time.
     fn not_empty(&self, key: Key) -> Vec<Anomaly> {
         let drains = self.drains_from();
-        let begin = |invoked: &usize| drains.get(invoked).copied().unwrap_or(*invoked);
-        // The time in which each value was certainly inside, if it was enqueued as late and dequeued as early
-        // as possible.
-        let inside = |(value, copies): (&Value, &Copies<'_>)| match (&copies.put[..], &copies.out[..]) {
-            ([(_, Some(from))], []) => Some((*from, usize::MAX, *value)),
-            ([(_, Some(from))], [(_, taken)]) if *from < begin(taken) => Some((*from, begin(taken), *value)),
-            _ => None,
-        };
-        let mut inside: Vec<(usize, usize, Value)> = self.values.iter().filter_map(inside).collect();
-        inside.sort_unstable();
-        let mut until: Vec<usize> = inside.iter().map(|(_, until, _)| *until).collect();
-        until.sort_unstable();
-        let enqueued = |at: usize| inside.partition_point(|(from, ..)| *from <= at);
-        // For each value, which one stayed the longest of it and of those that were enqueued before.
-        let mut longest = inside.clone();
-        for place in 1..longest.len() {
-            if longest[place - 1].1 >= longest[place].1 {
-                longest[place] = longest[place - 1];
+        let stays = self.stays(&drains);
+        let mut ends: Vec<usize> = stays.iter().map(|stay| stay.until).collect();
+        ends.sort_unstable();
+        // For each prefix of `stays`, the stay that ends last.
+        let mut longest = stays.clone();
+        for index in 1..longest.len() {
+            if longest[index - 1].until >= longest[index].until {
+                longest[index] = longest[index - 1];
             }
         }
-        let check = |(invoked, end): &(usize, usize)| {
-            let before = |calls: &[usize]| calls.partition_point(|at| at < end);
-            if before(&self.drains) > 0 {
-                return None;
+
+        let mut anomalies = Vec::new();
+        for call in &self.empty {
+            let end = call.completed;
+            if self.unknown_drains.first().is_some_and(|invoked| *invoked < end) {
+                continue;
             }
-            // The count changes only at events, so it is enough to check right after each.
-            let count = |at: usize| enqueued(at) - until.partition_point(|until| *until <= at);
-            let start = begin(invoked);
-            let least = (start..*end).map(count).min().unwrap_or(0);
-            if least <= before(&self.unknown_dequeues) {
-                return None;
+            // The number of values changes only at events, so it is enough to check right after each.
+            let start = call.earliest_effect(&drains);
+            let counts =
+                (start..end).map(|at| begun_by(&stays, at) - ends.partition_point(|until| *until <= at));
+            let least = counts.min().unwrap_or(0);
+            if least <= self.unknown_dequeues.partition_point(|invoked| *invoked < end) {
+                continue;
             }
-            let there = enqueued(start).checked_sub(1).map(|last| longest[last]);
-            let there = there.filter(|(_, until, _)| until > end);
-            let reason = there.map_or_else(
-                || format!("{key} was found empty, but was not empty at any time during the call"),
-                |(_, _, value)| {
-                    format!("{key} was found empty, but {value} had been enqueued and not dequeued")
-                },
-            );
-            let events = [Some(*invoked), Some(*end), there.map(|(from, ..)| from)];
-            Some(Anomaly::new("not empty", key, format!("{reason}."), events.into_iter().flatten()))
-        };
-        self.empty.iter().filter_map(check).collect()
+
+            let mut events = vec![call.invoked, end];
+            let explanation = match longest[..begun_by(&stays, start)].last() {
+                Some(&Stay { from, until, value }) if until > end => {
+                    events.push(from);
+                    format!("{key} was found empty, but {value} had been enqueued and not dequeued.")
+                }
+                _ => format!("{key} was found empty, but was not empty at any time during the call."),
+            };
+            anomalies.push(Anomaly::new("not empty", key, explanation, events));
+        }
+        anomalies
     }
+}
+
+impl Dequeue {
+    /// Returns the event before which the call cannot have taken effect.
+    fn earliest_effect(self, drains: &BTreeMap<usize, usize>) -> usize {
+        drains.get(&self.invoked).copied().unwrap_or(self.invoked)
+    }
+}
+
+/// Returns how many of the sorted stays have begun by the event `at`.
+fn begun_by(stays: &[Stay], at: usize) -> usize {
+    stays.partition_point(|stay| stay.from <= at)
 }
 
 impl Checker for UnorderedQueue {
@@ -193,7 +248,7 @@ impl Checker for UnorderedQueue {
         let mut empty = 0;
         for (key, ops) in history.by_key() {
             let mut queue = QueueHistory::of(&ops);
-            out += queue.values.values().map(|copies| copies.out.len()).sum::<usize>();
+            out += queue.values.values().map(|copies| copies.dequeues.len()).sum::<usize>();
             empty += queue.empty.len();
             anomalies.extend(queue.surplus(key));
             anomalies.extend(queue.not_empty(key));

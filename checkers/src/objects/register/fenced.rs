@@ -35,21 +35,11 @@ impl Model for Guarded {
     }
 
     fn step(&self, state: &Self::State, action: &Action) -> Option<Self::State> {
-        match action {
-            Action::Read(seen) => {
-                if *seen == state.0 {
-                    Some(*state)
-                } else {
-                    None
-                }
-            }
-            Action::Write { value, token } => {
-                if *token >= state.1 {
-                    Some((Some(*value), *token))
-                } else {
-                    None
-                }
-            }
+        let (current, highest_token) = *state;
+        match *action {
+            Action::Read(seen) if seen == current => Some(*state),
+            Action::Write { value, token } if token >= highest_token => Some((Some(value), token)),
+            Action::Read(_) | Action::Write { .. } => None,
         }
     }
 
@@ -79,15 +69,12 @@ impl Object for Guarded {
 
     /// Acknowledged writes must come in the order of their tokens, whatever was read.
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
-        let writes: Vec<_> = (items.iter())
-            .filter_map(|item| match item.action {
-                Action::Write { token, .. } => {
-                    Some(stages::Staged { invoked: item.invoked, returned: item.returned, stage: token })
-                }
-                Action::Read(_) => None,
-            })
-            .filter(|write| write.returned != crate::NEVER)
-            .collect();
+        let mut writes = Vec::new();
+        for item in items.iter().filter(|item| item.returned != crate::NEVER) {
+            if let Action::Write { token, .. } = item.action {
+                writes.push(stages::Staged { invoked: item.invoked, returned: item.returned, stage: token });
+            }
+        }
         match stages::check_order(&writes) {
             Ok(()) if writes.len() == items.len() => FastPath::Valid("tokens of writes"),
             Ok(()) => FastPath::Undecided,

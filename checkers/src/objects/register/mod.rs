@@ -85,7 +85,7 @@ impl Model for Register {
         if !possible {
             return None;
         }
-        Some(action.written_value().map_or(*state, Some))
+        Some(action.written_value().or(*state))
     }
 
     fn observes(&self, action: &Action) -> bool {

@@ -45,13 +45,13 @@ pub(crate) fn check(initial: Option<Value>, items: &[Item<Action>]) -> Result<So
 
 impl Sources {
     fn of(start: Option<Value>, items: &[Item<Action>]) -> Sources {
-        let written_values =
-            || items.iter().filter_map(|item| item.action.written_value().map(|written| (written, item)));
         let nothing = Zone { first: NEVER, last: 0, root: None };
         let mut initial = Source { writers: 1, begun: 0, zone: Zone { first: 0, ..nothing } };
         let blank = Source { writers: 0, begun: NEVER, zone: nothing };
-        let mut others = ValueMap::new(written_values().map(|(written, _)| written), items.len(), blank);
-        for (written, item) in written_values() {
+        let written_values = items.iter().filter_map(|item| item.action.written_value());
+        let mut others = ValueMap::new(written_values, items.len(), blank);
+        for item in items {
+            let Some(written) = item.action.written_value() else { continue };
             if Some(written) == start {
                 initial.writers += 1;
                 continue;
@@ -68,12 +68,8 @@ impl Sources {
 
     /// Returns `None` if the value was never written.
     fn find(&mut self, saw: Option<Value>) -> Option<&mut Source> {
-        match saw {
-            saw if saw == self.start => Some(&mut self.initial),
-            Some(value) => self.others.find(value),
-            None => None,
-        }
-        .filter(|source| source.writers > 0)
+        let source = if saw == self.start { &mut self.initial } else { self.others.find(saw?)? };
+        if source.writers > 0 { Some(source) } else { None }
     }
 
     /// Returns each value with the operations that wrote or read it. The first value is the initial one,

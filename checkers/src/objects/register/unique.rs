@@ -87,6 +87,9 @@ pub(crate) fn check(initial: Option<Value>, items: &[Item<Action>]) -> Option<Re
 const INITIAL: u32 = 0;
 const NONE: u32 = u32::MAX;
 
+/// The number of first writes that are compared with one another before a table of all writes is built.
+const EARLY_WRITES: usize = 8;
+
 /// The place of the operation that wrote each value.
 struct Writers {
     initial: Option<Value>,
@@ -96,16 +99,15 @@ struct Writers {
 impl Writers {
     /// Returns `None` if some value is not unique.
     fn of(initial: Option<Value>, items: &[Item<Action>]) -> Option<Writers> {
-        let written_values = || items.iter().filter_map(|item| item.action.written_value());
+        let written_values = items.iter().filter_map(|item| item.action.written_value());
         // If values repeat, they usually do so early.
-        if written_values()
-            .take(8)
-            .enumerate()
-            .any(|(at, value)| written_values().take(at).any(|before| before == value))
-        {
-            return None;
+        for (at, value) in written_values.clone().take(EARLY_WRITES).enumerate() {
+            if written_values.clone().take(at).any(|before| before == value) {
+                return None;
+            }
         }
-        let mut by_value = ValueMap::new(written_values(), items.len(), NONE);
+
+        let mut by_value = ValueMap::new(written_values, items.len(), NONE);
         for (place, item) in (1..).zip(items) {
             let Some(value) = item.action.written_value() else { continue };
             let earlier = std::mem::replace(by_value.known(value), place);
@@ -246,9 +248,9 @@ impl Blocks {
                 place = self.written[place as usize].replaced_by;
             }
         }
-        let real =
-            |place: usize| self.written[place].real && items[place - 1].action.written_value().is_some();
-        let at = (1..rooted.len()).find(|place| !rooted[*place] && real(*place));
+        let at = (1..rooted.len()).find(|&place| {
+            !rooted[place] && self.written[place].real && items[place - 1].action.written_value().is_some()
+        });
         RegisterViolation::Circular {
             at: items[at.expect("a compare-and-set that no root leads to") - 1].invoked,
         }

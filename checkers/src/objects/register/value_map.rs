@@ -28,8 +28,12 @@ pub(crate) enum ValueMap<T> {
 impl<T: Copy> ValueMap<T> {
     /// Creates a map for `values`, about `count` of them, with the entry `blank` for each.
     pub fn new(values: impl Iterator<Item = Value>, count: usize, blank: T) -> ValueMap<T> {
-        let (low, high) =
-            values.fold((i64::MAX, i64::MIN), |(low, high), Value(v)| (low.min(v), high.max(v)));
+        let mut low = i64::MAX;
+        let mut high = i64::MIN;
+        for Value(value) in values {
+            low = low.min(value);
+            high = high.max(value);
+        }
         let span = high.checked_sub(low).and_then(|span| usize::try_from(span).ok());
         match span.filter(|span| *span <= (4 * count).max(TABLE / size_of::<T>())) {
             Some(span) => ValueMap::Dense { low, table: vec![blank; span + 1] },

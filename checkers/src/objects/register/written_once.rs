@@ -25,7 +25,7 @@ pub(crate) fn check(sources: &Sources, items: &[Item<Action>]) -> Result<(), Reg
     }
     for item in items.iter().filter(|item| item.returned != NEVER) {
         let before = zones.partition_point(|(zone, _)| zone.first < item.invoked || zone.first == 0);
-        let Some((outer, value)) = before.checked_sub(1).map(|at| zones[at]) else { continue };
+        let Some(&(outer, value)) = zones[..before].last() else { continue };
         if item.returned < outer.last && item.action != Action::Read(value) {
             let root = item.action.written_value().map(|_| item.invoked);
             let inner = Zone { first: item.returned, last: item.invoked, root };

@@ -34,7 +34,9 @@ pub(crate) fn additions<'h>(ops: &[Op<'h>]) -> BTreeMap<Value, Addition<'h>> {
         if !op.outcome.is_fail() {
             of.possible = Some(of.possible.map_or(op.invoked, |possible| possible.min(op.invoked)));
         }
-        if let (true, Some(at)) = (op.outcome.is_ok(), op.completed) {
+        if op.outcome.is_ok()
+            && let Some(at) = op.completed
+        {
             of.acked = Some(of.acked.map_or((at, op.invoked), |acked| acked.min((at, op.invoked))));
         }
     }
@@ -54,13 +56,15 @@ pub(crate) struct SetRead<'h> {
 
 /// Returns all successful reads, in the order of their invocation.
 pub(crate) fn set_reads<'h>(ops: &[Op<'h>]) -> Vec<SetRead<'h>> {
-    let read = |op: &Op<'h>| match (op.call, op.outcome, op.completed) {
-        (Call::Elements { .. }, Outcome::Ok(Reply::List(there)), Some(completed)) => {
-            Some(SetRead { invoked: op.invoked, completed, returned_values: there })
+    let mut reads = Vec::new();
+    for op in ops {
+        if let (Call::Elements { .. }, Outcome::Ok(Reply::List(values))) = (op.call, op.outcome)
+            && let Some(completed) = op.completed
+        {
+            reads.push(SetRead { invoked: op.invoked, completed, returned_values: values });
         }
-        _ => None,
-    };
-    ops.iter().filter_map(read).collect()
+    }
+    reads
 }
 
 /// Returns whether an anomaly of this name remains a violation whatever follows. These are the anomalies that
@@ -79,9 +83,12 @@ pub(crate) fn impossible(
 ) -> Vec<Anomaly> {
     let mut anomalies = Vec::new();
     let mut reported = BTreeSet::new();
-    let possible = |of: &Addition<'_>| of.possible.unwrap_or(usize::MAX);
-    let places: FxHashMap<Value, (usize, usize)> =
-        additions.iter().enumerate().map(|(place, (value, of))| (*value, (place, possible(of)))).collect();
+    // For each element, its index in `last_read`, and the event from which on it may be in the set.
+    let places: FxHashMap<Value, (usize, usize)> = additions
+        .iter()
+        .enumerate()
+        .map(|(place, (value, of))| (*value, (place, of.possible.unwrap_or(usize::MAX))))
+        .collect();
     // The last read that returned each element.
     let mut last_read = vec![usize::MAX; additions.len()];
     for (rank, read) in set_reads.iter().enumerate() {
@@ -89,7 +96,8 @@ pub(crate) fn impossible(
         for value in read.returned_values {
             let is_repeated = match places.get(value) {
                 Some((place, possible)) => {
-                    let is_repeated = std::mem::replace(&mut last_read[*place], rank) == rank;
+                    let is_repeated = last_read[*place] == rank;
+                    last_read[*place] = rank;
                     // Almost all elements of large reads end here.
                     if !is_repeated && read.completed >= *possible {
                         continue;
@@ -98,6 +106,7 @@ pub(crate) fn impossible(
                 }
                 None => !never_added.insert(value),
             };
+
             let (name, explanation, event) = match additions.get(value) {
                 _ if is_repeated => {
                     ("duplicate element", format!("One read returned {value} more than once."), None)

@@ -22,20 +22,21 @@ impl Checker for BoundedLoss {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let mut halts = fault_spans(history);
-        halts.retain(|it| {
-            !it.is_skipped()
-                && (can_lose(it) || matches!(it.fault, Fault::Pause { .. } | Fault::Terminate { .. }))
+        halts.retain(|halt| {
+            !halt.is_skipped()
+                && (can_lose(halt) || matches!(halt.fault, Fault::Pause { .. } | Fault::Terminate { .. }))
         });
-        halts.sort_by_key(|it| it.requested_at);
-        let nodes = history.ops().map(|op| op.node).chain(halts.iter().flat_map(|it| it.fault.victims()));
-        let is_single = BTreeSet::from_iter(nodes).len() == 1;
+        halts.sort_by_key(|halt| halt.requested_at);
+        let nodes = history.ops().map(|op| op.node).chain(halts.iter().flat_map(|halt| halt.fault.victims()));
+        let is_single = nodes.collect::<BTreeSet<_>>().len() == 1;
 
         // A fault takes effect between its request and its result. An acknowledgement may still be on its way
         // then.
         FinalSet.check_with(history, &|called, acked, last_seen| {
             let existed = if is_single { last_seen().unwrap_or(called).max(called) } else { called };
-            let mut later =
-                halts.iter().filter(|it| can_lose(it) && it.result.is_none_or(|(end, _)| existed < end));
+            let mut later = halts
+                .iter()
+                .filter(|halt| can_lose(halt) && halt.result.is_none_or(|(end, _)| existed < end));
             later.any(|stop| running_time(history, &halts, history.entries()[acked].time, stop) <= self.0)
         })
     }
@@ -55,8 +56,8 @@ fn running_time(
 ) -> Duration {
     let victims = stop.fault.victims();
     let mut running = Duration::ZERO;
-    for halt in halts.iter().take_while(|it| it.requested_at <= stop.requested_at) {
-        if halt.fault.victims().iter().any(|it| victims.contains(it)) {
+    for halt in halts.iter().take_while(|halt| halt.requested_at <= stop.requested_at) {
+        if halt.fault.victims().iter().any(|node| victims.contains(node)) {
             running += history.entries()[halt.requested_at].time.since(from);
             from = from.max(halt.repaired_at(history));
         }

@@ -41,7 +41,7 @@ impl CompactReads {
     pub fn of(mut reads: Vec<SetRead<'_>>) -> CompactReads {
         reads.sort_unstable_by_key(|read| read.completed);
         let mut compact = CompactReads::default();
-        for read in reads.iter() {
+        for read in &reads {
             compact.push(read);
         }
         compact
@@ -68,7 +68,9 @@ impl CompactReads {
                 notable.extend([*value; 2]);
             }
             *word |= bit;
-            (previous, guess) = (guess, self.elements[guess].1 as usize);
+            previous = guess;
+            let (_, next) = self.elements[guess];
+            guess = next as usize;
         }
         words.sort_unstable();
         let bits = words.iter().map(|word| (*word, std::mem::take(&mut self.scratch[*word as usize])));
@@ -122,30 +124,14 @@ impl CompactReads {
             ends[at - 1] = ends[at - 1].max(ends[at]);
         }
 
-        // Decides the `matching` elements of a word by a read, and returns those that need no further read.
-        let mut found = vec![None; wanted.len()];
-        let mut decide = |(read, end): (&'r CompactRead, usize), index: u32, mut matching: u64| {
-            let mut decided = 0u64;
-            while matching != 0 {
-                let bit = matching.trailing_zeros() as usize;
-                matching &= matching - 1;
-                let place = places[index as usize * 64 + bit];
-                let (_, since) = wanted[place];
-                if read.completed > since || end <= since {
-                    found[place] = Some(read).filter(|read| read.completed > since);
-                    decided |= 1 << bit;
-                }
-            }
-            decided
-        };
-
+        let mut search = FirstReads { wanted, places, found: vec![None; wanted.len()] };
         let reads = order.iter().copied().zip(ends);
         if contains {
             // Lost elements stay open to the end, so only the words of each read are visited.
             for (read, end) in reads {
                 for (index, word) in &read.bits {
                     let open = &mut all[*index as usize];
-                    *open &= !decide((read, end), *index, *open & word);
+                    *open &= !search.decide(read, end, *index, *open & word);
                 }
             }
         } else {
@@ -155,12 +141,42 @@ impl CompactReads {
                 open.retain_mut(|(index, open)| {
                     while words.next_if(|(other, _)| other < index).is_some() {}
                     let word = words.next_if(|(other, _)| other == index).map_or(0, |(_, word)| *word);
-                    *open &= !decide((read, end), *index, *open & !word);
+                    *open &= !search.decide(read, end, *index, *open & !word);
                     *open != 0
                 });
             }
         }
-        found
+        search.found
+    }
+}
+
+/// The state of [`CompactReads::first_of`].
+struct FirstReads<'r, 'w> {
+    wanted: &'w [(Value, usize)],
+    /// The index in `wanted` of each element, by its number.
+    places: Vec<usize>,
+    /// The first read of each wanted element.
+    found: Vec<Option<&'r CompactRead>>,
+}
+
+impl<'r> FirstReads<'r, '_> {
+    /// Decides the `matching` elements of the word at `index` by a read, and returns the elements that need
+    /// no further read. `end` is the last completion of this read and all later ones.
+    fn decide(&mut self, read: &'r CompactRead, end: usize, index: u32, mut matching: u64) -> u64 {
+        let mut decided = 0u64;
+        while matching != 0 {
+            let bit = matching.trailing_zeros() as usize;
+            matching &= matching - 1;
+            let place = self.places[index as usize * 64 + bit];
+            let (_, since) = self.wanted[place];
+            if read.completed > since {
+                self.found[place] = Some(read);
+                decided |= 1 << bit;
+            } else if end <= since {
+                decided |= 1 << bit;
+            }
+        }
+        decided
     }
 }
 

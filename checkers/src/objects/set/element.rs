@@ -4,17 +4,31 @@
 use crate::objects::set::Action;
 use crate::{Item, NEVER, Violation};
 
+/// An operation that shows the element in the set by the time of its return.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Witness {
+    returned: u32,
+    invoked: u32,
+}
+
+/// Makes an item the witness if it returned before the present one.
+fn keep_earlier(witness: &mut Option<Witness>, item: &Item<Action>) {
+    if witness.is_none_or(|witness| item.returned < witness.returned) {
+        *witness = Some(Witness { returned: item.returned, invoked: item.invoked });
+    }
+}
+
 /// Limits for the instant at which the element was added, with the events that set them.
 #[derive(Default)]
 struct Bounds {
-    /// The first invocation of an addition: it was not in the set before.
+    /// The first invocation of an addition: the element was not in the set before.
     begun: Option<u32>,
-    /// The first return of an addition: it was in the set by then. With the invocation.
-    there: Option<(u32, u32)>,
-    /// The last invocation of a read without the element: it was not in the set at that time.
+    /// The addition that returned first.
+    added: Option<Witness>,
+    /// The last invocation of a read without the element: the element was not in the set at that time.
     missing: Option<u32>,
-    /// The first return of a read with the element, and its invocation.
-    seen: Option<(u32, u32)>,
+    /// The read with the element that returned first.
+    seen: Option<Witness>,
 }
 
 /// Decides whether the history of a set is linearizable. Returns `None` if it contains other operations than
@@ -22,22 +36,17 @@ struct Bounds {
 pub(crate) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
     let mut bounds = Bounds::default();
     let mut element = None;
-    let sooner = |bound: &mut Option<(u32, u32)>, item: &Item<Action>| {
-        if bound.is_none_or(|(returned, _)| item.returned < returned) {
-            *bound = Some((item.returned, item.invoked));
-        }
-    };
     for item in items {
         let value = match item.action {
             Action::Add(value) => {
                 bounds.begun = Some(bounds.begun.map_or(item.invoked, |begun| begun.min(item.invoked)));
                 if item.returned != NEVER {
-                    sooner(&mut bounds.there, item);
+                    keep_earlier(&mut bounds.added, item);
                 }
                 value
             }
             Action::Contains(value, true) => {
-                sooner(&mut bounds.seen, item);
+                keep_earlier(&mut bounds.seen, item);
                 value
             }
             Action::Contains(value, false) => {
@@ -52,17 +61,17 @@ pub(crate) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
     }
     let value = element?;
     Some(match (bounds.begun, bounds.seen) {
-        (None, Some((_, seen_by))) => Err(Violation::phantom(seen_by, value)),
-        (Some(begun), Some((returned, seen))) if returned < begun => Err(too_soon(seen, returned, begun)),
+        (None, Some(seen)) => Err(Violation::phantom(seen.invoked, value)),
+        (Some(begun), Some(seen)) if seen.returned < begun => Err(too_soon(seen, begun)),
         _ => bounds.no_loss(),
     })
 }
 
-fn too_soon(seen: u32, returned: u32, begun: u32) -> Violation {
+fn too_soon(seen: Witness, begun: u32) -> Violation {
     Violation::new("future read")
-        .brief(seen)
+        .brief(seen.invoked)
         .with_text(" had returned by ")
-        .at(returned)
+        .at(seen.returned)
         .with_text(", although the element was not added before ")
         .op(begun)
         .with_text(" was invoked.")
@@ -71,15 +80,15 @@ fn too_soon(seen: u32, returned: u32, begun: u32) -> Violation {
 impl Bounds {
     /// Checks that no read misses the element after it was in the set.
     fn no_loss(&self) -> Result<(), Violation> {
-        let there = [self.there, self.seen].into_iter().flatten().min();
-        let (Some(missing), Some((returned, by))) = (self.missing, there) else { return Ok(()) };
-        if missing < returned {
+        let first = [self.added, self.seen].into_iter().flatten().min();
+        let (Some(missing), Some(witness)) = (self.missing, first) else { return Ok(()) };
+        if missing < witness.returned {
             return Ok(());
         }
         Err(Violation::new("stale read")
-            .brief(by)
+            .brief(witness.invoked)
             .with_text(" had returned by ")
-            .at(returned)
+            .at(witness.returned)
             .with_text(", so the element was in the set. Yet ")
             .op(missing)
             .with_text(", invoked after that, did not find it, although it was never removed."))

@@ -48,8 +48,8 @@ impl Checker for FinalSet {
     }
 }
 
-/// Whether an element may be lost, given the events of its call and its acknowledgement. The function returns
-/// the call of the last read that has still seen the effect of this addition.
+/// Returns whether an element may be lost. It gets the events of the call and of the acknowledgement, and a
+/// function that returns the call of the last read that has still seen the effect of this addition.
 type MayBeLost<'m> = &'m dyn Fn(usize, usize, &dyn Fn() -> Option<usize>) -> bool;
 
 impl FinalSet {
@@ -87,6 +87,19 @@ impl FinalSet {
     }
 }
 
+/// Returns the node through which a read was made.
+fn node_of(ops: &[Op<'_>], read: &SetRead<'_>) -> NodeId {
+    ops[ops.partition_point(|op| op.invoked < read.invoked)].node
+}
+
+/// Returns the call of the last read that returned a value; `None` also if the value was added several times.
+fn last_seen(key: Key, value: Value, ops: &[Op<'_>], reads: &[SetRead<'_>]) -> Option<usize> {
+    if ops.iter().filter(|op| *op.call == Call::Add { key, value }).count() != 1 {
+        return None;
+    }
+    reads.iter().filter(|read| read.returned_values.contains(&value)).map(|read| read.invoked).max()
+}
+
 /// Checks one set. `settled_from` is the index of the first event at which the nodes have had time to
 /// recover.
 fn check(
@@ -102,34 +115,35 @@ fn check(
     anomalies.extend(impossible(key, &additions, &set_reads));
 
     let last = set_reads.last().ok_or_else(|| hints::too_little(format!("no read of {key} succeeded")))?;
-    let node = |read: &SetRead<'_>| ops[ops.partition_point(|op| op.invoked < read.invoked)].node;
-    let of_others = set_reads.iter().filter(|read| read.invoked >= settled_from && node(read) != node(last));
-    let of_others: BTreeMap<NodeId, &SetRead<'_>> = of_others.map(|read| (node(read), read)).collect();
-    let judged: Vec<(&SetRead<'_>, BTreeSet<Value>)> = std::iter::once(last)
+    let last_node = node_of(ops, last);
+    let mut of_others: BTreeMap<NodeId, &SetRead<'_>> = BTreeMap::new();
+    for read in set_reads.iter().filter(|read| read.invoked >= settled_from) {
+        of_others.insert(node_of(ops, read), read);
+    }
+    of_others.remove(&last_node);
+    let checked: Vec<(&SetRead<'_>, BTreeSet<Value>)> = std::iter::once(last)
         .chain(of_others.into_values())
         .map(|read| (read, read.returned_values.iter().copied().collect()))
         .collect();
 
-    let recovered = |value: &&Value| additions.get(value).is_some_and(|of| of.acked.is_none());
-    counts.recovered += judged[0].1.iter().filter(recovered).count();
+    let (_, in_last) = &checked[0];
+    counts.recovered +=
+        in_last.iter().filter(|value| additions.get(value).is_some_and(|of| of.acked.is_none())).count();
     for (value, of) in &additions {
         let Some((acked, called)) = of.acked else { continue };
         counts.added += 1;
-        counts.late += usize::from(acked > last.invoked);
+        if acked > last.invoked {
+            counts.late += 1;
+        }
 
-        let lacking = judged.iter().find(|(read, seen)| acked < read.invoked && !seen.contains(value));
+        let lacking = checked.iter().find(|(read, seen)| acked < read.invoked && !seen.contains(value));
         let Some((read, seen)) = lacking else { continue };
-        let last_seen = || {
-            let is_unique = ops.iter().filter(|op| *op.call == Call::Add { key, value: *value }).count() == 1;
-            let seeing = set_reads.iter().filter(|it| is_unique && it.returned_values.contains(value));
-            seeing.map(|it| it.invoked).max()
-        };
-        if may_be_lost(called, acked, &last_seen) {
+        if may_be_lost(called, acked, &|| last_seen(key, *value, ops, &set_reads)) {
             counts.excused += 1;
             continue;
         }
-        let through =
-            if node(read) == node(last) { String::new() } else { format!(" through {}", node(read)) };
+        let node = node_of(ops, read);
+        let through = if node == last_node { String::new() } else { format!(" through {node}") };
         let explanation = format!(
             "The addition of {value} was acknowledged at event {}. But the last read{through}, which returned {} elements at \
              event {}, does not contain it.",

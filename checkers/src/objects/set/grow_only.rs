@@ -51,6 +51,8 @@ struct Read<'i> {
     returned: u32,
 }
 
+/// Checks the order of the operations. Reads have even stages, by their sizes, and additions the odd stages
+/// in between.
 fn in_order(adds: &mut FxHashMap<Value, Add>, reads: &[Read<'_>]) -> Result<(), Violation> {
     let mut stages = Vec::with_capacity(adds.len() + reads.len());
     let mut before: &[Value] = &[];
@@ -87,43 +89,36 @@ fn added<'v>(small: &'v [Value], large: &'v [Value]) -> impl Iterator<Item = Val
 
 fn incomparable(one: &Read<'_>, other: &Read<'_>, missing: Value) -> Violation {
     let surplus = first_missing(other.all, one.all);
-    let violation =
+    let mut violation =
         Violation::new("incomparable reads").op(one.invoked).with_text(format!(" returned {missing}"));
-    let violation = match surplus {
-        Some(surplus) => violation.with_text(format!(" but not {surplus}")),
-        None => violation,
-    };
-    let violation =
+    if let Some(surplus) = surplus {
+        violation = violation.with_text(format!(" but not {surplus}"));
+    }
+    violation =
         violation.with_text(", and ").op(other.invoked).with_text(format!(" did not return {missing}"));
-    let violation = match surplus {
-        Some(surplus) => violation.with_text(format!(" but returned {surplus}")),
-        None => violation,
-    };
+    if let Some(surplus) = surplus {
+        violation = violation.with_text(format!(" but returned {surplus}"));
+    }
     violation
         .with_text(". No element is ever removed, so one of the two must contain all elements of the other.")
 }
 
+fn is_read(stages: &[Staged], invoked: u32) -> bool {
+    stages.iter().any(|staged| staged.invoked == invoked && staged.stage.is_multiple_of(2))
+}
+
 fn violation(late: &OrderViolation, stages: &[Staged]) -> Violation {
-    let is_read = |invoked: u32| {
-        stages.iter().any(|staged| staged.invoked == invoked && staged.stage.is_multiple_of(2))
+    let (name, why) = match (is_read(stages, late.later), is_read(stages, late.earlier)) {
+        (true, true) => ("stale read", "and returned less, although no element is ever removed."),
+        (false, true) => ("stale read", "and did not return that element, although none is ever removed."),
+        (true, false) => ("future read", "although its element had been returned before."),
+        (false, false) => ("reordered adds", "although a read returned its element without the other one."),
     };
-    let violation = |name, why: &str| {
-        Violation::new(name)
-            .brief(late.later)
-            .with_text(" had returned by ")
-            .at(late.returned)
-            .with_text(". After that ")
-            .op(late.earlier)
-            .with_text(format!(" was invoked, {why}"))
-    };
-    match (is_read(late.later), is_read(late.earlier)) {
-        (true, true) => violation("stale read", "and returned less, although no element is ever removed."),
-        (false, true) => {
-            violation("stale read", "and did not return that element, although none is ever removed.")
-        }
-        (true, false) => violation("future read", "although its element had been returned before."),
-        (false, false) => {
-            violation("reordered adds", "although a read returned its element without the other one.")
-        }
-    }
+    Violation::new(name)
+        .brief(late.later)
+        .with_text(" had returned by ")
+        .at(late.returned)
+        .with_text(". After that ")
+        .op(late.earlier)
+        .with_text(format!(" was invoked, {why}"))
 }

@@ -42,20 +42,21 @@ impl Model for Set {
     }
 
     fn step(&self, state: &Vec<Value>, action: &Action) -> Option<Vec<Value>> {
-        let found = |value: &Value| state.binary_search(value);
         let mut after = state.clone();
         match action {
-            Action::Add(value) | Action::Insert(value) => match found(value) {
+            Action::Add(value) | Action::Insert(value) => match state.binary_search(value) {
                 Ok(_) if matches!(action, Action::Insert(_)) => return None,
                 Ok(_) => {}
                 Err(at) => after.insert(at, *value),
             },
-            Action::Remove(value) | Action::Delete(value) => match found(value) {
-                Ok(at) => drop(after.remove(at)),
+            Action::Remove(value) | Action::Delete(value) => match state.binary_search(value) {
+                Ok(at) => {
+                    after.remove(at);
+                }
                 Err(_) if matches!(action, Action::Delete(_)) => return None,
                 Err(_) => {}
             },
-            Action::Contains(value, is) if found(value).is_ok() != *is => return None,
+            Action::Contains(value, is) if state.binary_search(value).is_ok() != *is => return None,
             Action::Elements(all) if **all != **state => return None,
             Action::Contains(..) | Action::Elements(_) => {}
         }
@@ -77,30 +78,26 @@ impl Model for Set {
 
 impl Object for Set {
     fn meaning(&self, op: &Op<'_>) -> Interpretation<Action> {
-        let contains = |value: &Value, is| Interpretation::Action(Action::Contains(*value, is));
-        match (op.call, op.outcome) {
+        let action = match (op.call, op.outcome) {
             (Call::Add { .. } | Call::Remove { .. }, Outcome::Fail(_))
             | (Call::Contains { .. } | Call::Elements { .. }, Outcome::Fail(_) | Outcome::Unknown(_)) => {
-                Interpretation::Nothing
+                return Interpretation::Nothing;
             }
-            (Call::Add { value, .. }, Outcome::Ok(Reply::Is(true))) => {
-                Interpretation::Action(Action::Insert(*value))
-            }
-            (Call::Add { value, .. }, Outcome::Ok(Reply::Is(false))) => contains(value, true),
-            (Call::Add { value, .. }, Outcome::Ok(Reply::Done) | Outcome::Unknown(_)) => {
-                Interpretation::Action(Action::Add(*value))
-            }
-            (Call::Remove { value, .. }, Outcome::Ok(Reply::Is(true))) => {
-                Interpretation::Action(Action::Delete(*value))
-            }
-            (Call::Remove { value, .. }, Outcome::Ok(Reply::Is(false))) => contains(value, false),
+            (Call::Add { value, .. }, Outcome::Ok(Reply::Is(true))) => Action::Insert(*value),
+            (Call::Add { value, .. }, Outcome::Ok(Reply::Is(false))) => Action::Contains(*value, true),
+            (Call::Add { value, .. }, Outcome::Ok(Reply::Done) | Outcome::Unknown(_)) => Action::Add(*value),
+            (Call::Remove { value, .. }, Outcome::Ok(Reply::Is(true))) => Action::Delete(*value),
+            (Call::Remove { value, .. }, Outcome::Ok(Reply::Is(false))) => Action::Contains(*value, false),
             (Call::Remove { value, .. }, Outcome::Ok(Reply::Done) | Outcome::Unknown(_)) => {
-                Interpretation::Action(Action::Remove(*value))
+                Action::Remove(*value)
             }
-            (Call::Contains { value, .. }, Outcome::Ok(Reply::Is(is))) => contains(value, *is),
-            (Call::Elements { .. }, Outcome::Ok(Reply::List(all))) => elements(op.invoked as u32, all),
-            _ => Interpretation::Unsupported,
-        }
+            (Call::Contains { value, .. }, Outcome::Ok(Reply::Is(is))) => Action::Contains(*value, *is),
+            (Call::Elements { .. }, Outcome::Ok(Reply::List(all))) => {
+                return elements(op.invoked as u32, all);
+            }
+            _ => return Interpretation::Unsupported,
+        };
+        Interpretation::Action(action)
     }
 
     fn part(&self, call: &Call) -> Option<Value> {

@@ -50,12 +50,15 @@ fn elements<'r>(additions: &BTreeMap<Value, Addition<'_>>, reads: &'r CompactRea
     let first = reads.first_of(&order, true, &added);
     order.sort_unstable_by_key(|read| Reverse(read.invoked));
     let [present, absent] = [true, false].map(|contains| reads.first_of(&order, contains, &added));
-    let element = |(place, (value, added)): (usize, (Value, usize))| {
+
+    let mut elements = Vec::with_capacity(added.len());
+    for (place, (value, added)) in added.into_iter().enumerate() {
         let acked = additions[&value].acked.map(|(acked, _)| acked);
-        let known = acked.into_iter().chain(first[place].map(|read| read.completed)).min();
-        Element { value, added, known, present: present[place], absent: absent[place] }
-    };
-    added.into_iter().enumerate().map(element).collect()
+        let first_seen = first[place].map(|read| read.completed);
+        let known = [acked, first_seen].into_iter().flatten().min();
+        elements.push(Element { value, added, known, present: present[place], absent: absent[place] });
+    }
+    elements
 }
 
 /// The number of elements that are stable, lost, never read and stale.
@@ -92,8 +95,13 @@ impl Checker for SetFull {
     }
 
     fn online(&self) -> Option<Box<dyn OnlineChecker + '_>> {
-        let (history, open, sets) = Default::default();
-        Some(Box::new(OnlineSets { checker: *self, history, malformed: None, open, sets }))
+        Some(Box::new(OnlineSets {
+            checker: *self,
+            history: History::default(),
+            malformed: None,
+            open: FxHashMap::default(),
+            sets: BTreeMap::new(),
+        }))
     }
 }
 
@@ -133,7 +141,10 @@ impl OnlineChecker for OnlineSets {
     }
 
     fn violation(&mut self, _: &Budget) -> Option<String> {
-        let report = self.malformed.is_none().then(|| self.checker.check_reads(&self.history, &self.sets))?;
+        if self.malformed.is_some() {
+            return None;
+        }
+        let report = self.checker.check_reads(&self.history, &self.sets);
         crate::checker::violation(&self.checker, report)
     }
 
@@ -175,6 +186,7 @@ impl SetFull {
                 self.classify(*key, &element, history, &mut anomalies, &mut tally);
             }
         }
+
         let unknown_reason = if tally.stable == 0 {
             Some(hints::too_little("no element became visible and stayed"))
         } else {
@@ -182,15 +194,13 @@ impl SetFull {
         };
         let summary = format!("{} elements became visible and stayed, none was lost", tally.stable);
         tally.latencies.sort_unstable();
-        let quantile = |part: f64| {
-            let last = tally.latencies.len().checked_sub(1)?;
-            Some(tally.latencies[((tally.latencies.len() as f64 * part) as usize).min(last)])
-        };
-        let quantiles: Vec<String> = [0.0, 0.5, 0.95, 0.99, 1.0]
-            .iter()
-            .filter_map(|part| quantile(*part))
-            .map(|ms| ms.to_string())
-            .collect();
+        let mut quantiles = Vec::new();
+        if let Some(last) = tally.latencies.len().checked_sub(1) {
+            for share in [0.0, 0.5, 0.95, 0.99, 1.0] {
+                let index = ((tally.latencies.len() as f64 * share) as usize).min(last);
+                quantiles.push(tally.latencies[index].to_string());
+            }
+        }
         Report::conclude(self.name(), anomalies, unknown_reason, summary)
             .measure("stable elements", tally.stable)
             .measure("lost elements", tally.lost)
@@ -224,19 +234,24 @@ impl SetFull {
         tally: &mut Tally,
     ) {
         let Element { value, added, present, absent, .. } = *element;
-        let before = |a: Option<&CompactRead>, b: Option<&CompactRead>| match (a, b) {
-            (None, Some(_)) => true,
-            (Some(a), Some(b)) => a.invoked < b.invoked,
-            (_, None) => false,
+        // The last read that missed the element, if it began when the element was known.
+        let missed = match (absent, element.known) {
+            (Some(absent), Some(known)) if known < absent.invoked => Some((absent, known)),
+            _ => None,
         };
-        let missed = absent.zip(element.known).filter(|(absent, known)| *known < absent.invoked);
-        if before(absent, present) {
+        // `None` is less than every invocation.
+        let last_present = present.map(|read| read.invoked);
+        let last_absent = absent.map(|read| read.invoked);
+
+        if last_absent < last_present {
             tally.stable += 1;
-            let time = |index: usize| history.entries()[index].time.0 / 1_000_000;
-            let latency =
-                missed.map_or(0, |(absent, known)| 1 + time(absent.completed).saturating_sub(time(known)));
-            tally.latencies.push(latency);
-            let Some((absent, known)) = missed else { return };
+            let Some((absent, known)) = missed else {
+                tally.latencies.push(0);
+                return;
+            };
+            let [known_ms, missed_ms] =
+                [known, absent.completed].map(|event| history.entries()[event].time.0 / 1_000_000);
+            tally.latencies.push(1 + missed_ms.saturating_sub(known_ms));
             tally.stale += 1;
             if self.linearizable {
                 let explanation = format!(
@@ -249,7 +264,9 @@ impl SetFull {
                     [known, absent.invoked, absent.completed],
                 ));
             }
-        } else if let Some((absent, known)) = missed.filter(|(absent, _)| before(present, Some(absent))) {
+        } else if last_present < last_absent
+            && let Some((absent, known)) = missed
+        {
             tally.lost += 1;
             let explanation = format!(
                 "{value} was acknowledged or read, but a read that began later missed it, and no later one returned it."

@@ -50,13 +50,8 @@ impl Model for Text {
         match action {
             Action::Put(value) => Some(vec![*value]),
             Action::Append(value) => Some(state.iter().chain([value]).copied().collect()),
-            Action::Get(all) => {
-                if **all == **state {
-                    Some(state.clone())
-                } else {
-                    None
-                }
-            }
+            Action::Get(all) if **all == **state => Some(state.clone()),
+            Action::Get(_) => None,
         }
     }
 

@@ -7,6 +7,7 @@
 //! either. It remains to check that all reads agree on the piece before each one; [`unique`] does the rest.
 
 use crate::objects::register::Action as Access;
+use crate::objects::register::unique::Zone;
 use crate::objects::register::{RegisterViolation, ValueMap, unique};
 use crate::objects::text::Action;
 use crate::{Item, Violation};
@@ -19,8 +20,21 @@ pub(crate) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
 
 /// Decides like [`check`] for pieces that stand for others. Explanations name the `original` ones.
 pub(crate) fn check_renamed(items: &[Item<Action>], original: Original<'_>) -> Option<Result<(), Violation>> {
-    let pieces = Pieces::of(items)?;
-    in_order(items, pieces, original).transpose()
+    let mut pieces = Pieces::of(items)?;
+    if let Err(violation) = agree(items, &mut pieces, original) {
+        return Some(Err(violation));
+    }
+
+    let register: Vec<Item<Access>> = items
+        .iter()
+        .map(|item| Item {
+            action: pieces.access(&item.action),
+            invoked: item.invoked,
+            returned: item.returned,
+        })
+        .collect();
+    let result = unique::check(None, &register)?;
+    Some(result.map_err(|violation| describe(violation, items)))
 }
 
 /// Returns the piece of the history that a piece stands for.
@@ -52,19 +66,17 @@ struct Pieces {
 impl Pieces {
     /// Returns `None` if a piece was written twice.
     fn of(items: &[Item<Action>]) -> Option<Pieces> {
-        let written = |item: &Item<Action>| match item.action {
-            Action::Put(value) | Action::Append(value) => Some(value),
-            Action::Get(_) => None,
-        };
         let blank = Piece { writer: NONE, put: false, longest: NONE, reader: NONE, before: None };
-        let mut by_value = ValueMap::new(items.iter().filter_map(written), items.len(), blank);
+        let mut by_value =
+            ValueMap::new(items.iter().filter_map(|item| item.action.written_value()), items.len(), blank);
         for (place, item) in (0..).zip(items) {
-            let Some(value) = written(item) else { continue };
+            let Some(value) = item.action.written_value() else { continue };
             let piece = by_value.known(value);
             if piece.writer != NONE {
                 return None;
             }
-            (piece.writer, piece.put) = (place, item.action == Action::Put(value));
+            piece.writer = place;
+            piece.put = item.action == Action::Put(value);
         }
         Some(Pieces { by_value, longest: NONE })
     }
@@ -86,29 +98,23 @@ impl Pieces {
     fn before(&mut self, value: Value) -> Option<Option<Value>> {
         self.find(value).filter(|piece| piece.reader != NONE).map(|piece| piece.before)
     }
+
+    /// Returns an operation on the text as one on a register that holds the last piece.
+    fn access(&mut self, action: &Action) -> Access {
+        match action {
+            Action::Get(all) => Access::Read(all.last().copied()),
+            Action::Put(value) => Access::Write(*value),
+            Action::Append(value) => match self.before(*value) {
+                Some(expected) => Access::Cas { expected, new: *value },
+                None => Access::Write(*value),
+            },
+        }
+    }
 }
 
-fn in_order(
-    items: &[Item<Action>],
-    mut pieces: Pieces,
-    original: Original<'_>,
-) -> Result<Option<()>, Violation> {
-    agree(items, &mut pieces, original)?;
-    let mut access = |action: &Action| match action {
-        Action::Get(all) => Access::Read(all.last().copied()),
-        Action::Put(value) => Access::Write(*value),
-        Action::Append(value) => match pieces.before(*value) {
-            Some(expected) => Access::Cas { expected, new: *value },
-            None => Access::Write(*value),
-        },
-    };
-    let item = |item: &Item<Action>| Item {
-        action: access(&item.action),
-        invoked: item.invoked,
-        returned: item.returned,
-    };
-    let register: Vec<Item<Access>> = items.iter().map(item).collect();
-    unique::check(None, &register).transpose().map_err(|violation| describe(violation, items))
+/// Returns the reads that returned at least one piece, each with its index in `items`.
+fn nonempty_reads(items: &[Item<Action>]) -> impl Iterator<Item = (u32, &[Value])> {
+    (0..items.len() as u32).map(|reader| (reader, read(items, reader))).filter(|(_, all)| !all.is_empty())
 }
 
 /// Returns what an item read.
@@ -121,16 +127,13 @@ fn read(items: &[Item<Action>], reader: u32) -> &[Value] {
 
 /// Finds the piece before each piece, and checks that all reads agree on it.
 fn agree(items: &[Item<Action>], pieces: &mut Pieces, original: Original<'_>) -> Result<(), Violation> {
-    let reads = || {
-        (0..).zip(items).map(|(reader, _)| (reader, read(items, reader))).filter(|(_, all)| !all.is_empty())
-    };
-    for (reader, all) in reads() {
+    for (reader, all) in nonempty_reads(items) {
         let longest = pieces.longest(all);
         if read(items, *longest).len() < all.len() {
             *longest = reader;
         }
     }
-    for (reader, all) in reads() {
+    for (reader, all) in nonempty_reads(items) {
         let longest = *pieces.longest(all);
         if !read(items, longest).starts_with(all) {
             let both = [reader, longest].map(|reader| items[reader as usize].invoked);
@@ -157,82 +160,111 @@ fn follow(
     original: Original<'_>,
 ) -> Result<(), Violation> {
     let mut before = None;
-    let invoked = |place: u32| items[place as usize].invoked;
+    let invoked = items[reader as usize].invoked;
     for value in read(items, reader) {
         let Some(piece) = pieces.find(*value) else {
-            return Err(Violation::phantom(invoked(reader), *value));
+            return Err(Violation::phantom(invoked, *value));
         };
         if piece.reader != NONE {
             let also = Violation::new("duplicate element")
-                .op(invoked(reader))
+                .op(invoked)
                 .with_text(format!(" returned {}", original(*value)));
-            let also = match piece.reader == reader {
-                true => also.with_text(" twice"),
-                false => also.with_text(", and so did ").op(invoked(piece.reader)),
+            let also = if piece.reader == reader {
+                also.with_text(" twice")
+            } else {
+                also.with_text(", and so did ").op(items[piece.reader as usize].invoked)
             };
             let also = also.with_text(" at another position. But it can only have been written by ");
-            return Err(also.op(invoked(piece.writer)).with_text("."));
+            return Err(also.op(items[piece.writer as usize].invoked).with_text("."));
         }
         if piece.put && before.is_some() {
             return Err(Violation::new("surviving text")
-                .op(invoked(reader))
+                .op(invoked)
                 .with_text(format!(
                     " returned a piece before {}. But the whole text was replaced by that, in ",
                     original(*value)
                 ))
-                .op(invoked(piece.writer))
+                .op(items[piece.writer as usize].invoked)
                 .with_text("."));
         }
-        (piece.reader, piece.before) = (reader, before);
+        piece.reader = reader;
+        piece.before = before;
         before = Some(*value);
     }
     Ok(())
 }
 
-fn describe(violation: RegisterViolation, items: &[Item<Action>]) -> Violation {
-    let item = |invoked: u32| items.get(items.partition_point(|item| item.invoked < invoked));
-    let is_read = |invoked: u32| item(invoked).is_some_and(|item| matches!(item.action, Action::Get(_)));
-    let stale = |last: u32| Violation::new(if is_read(last) { "stale read" } else { "lost update" });
-    // A text that began with a put, or was initially empty, stays until the next put.
-    let holds = |violation: Violation, first: u32, last: u32, root: Option<u32>| {
-        let violation = match root {
-            Some(root) => violation
-                .with_text("The text that began with ")
-                .op(root)
-                .with_text(" was there from ")
-                .at(first)
-                .with_text(" on"),
-            None => violation.with_text("The initial text had not been replaced"),
-        };
-        violation.with_text(" until ").at(last).with_text(" at least, because of ").op(last).with_text(". ")
+/// Returns the item that was invoked at this event.
+fn item_at(items: &[Item<Action>], invoked: u32) -> Option<&Item<Action>> {
+    items.get(items.partition_point(|item| item.invoked < invoked))
+}
+
+fn is_read(items: &[Item<Action>], invoked: u32) -> bool {
+    item_at(items, invoked).is_some_and(|item| matches!(item.action, Action::Get(_)))
+}
+
+/// Begins the violation that the last operation of a zone saw a text that had been replaced.
+fn stale(items: &[Item<Action>], zone: Zone) -> Violation {
+    Violation::new(if is_read(items, zone.last) { "stale read" } else { "lost update" })
+}
+
+/// Adds a sentence about how long the text of a zone must have lasted. A text that began with a put, or was
+/// initially empty, stays until the next put.
+fn with_duration(violation: Violation, Zone { first, last, root, .. }: Zone) -> Violation {
+    let violation = match root {
+        Some(root) => violation
+            .with_text("The text that began with ")
+            .op(root)
+            .with_text(" was there from ")
+            .at(first)
+            .with_text(" on"),
+        None => violation.with_text("The initial text had not been replaced"),
     };
+    violation.with_text(" until ").at(last).with_text(" at least, because of ").op(last).with_text(". ")
+}
+
+/// Explains a violation of the register in terms of the text.
+fn describe(violation: RegisterViolation, items: &[Item<Action>]) -> Violation {
     match violation {
         RegisterViolation::Unwritten { seen_by } => {
             Violation::new("phantom value").op(seen_by).with_text(" returned a piece that was never written.")
         }
-        RegisterViolation::ReplacedTwice { one, other } => Violation::new("lost update").ops(&[one, other]).with_text(
-            ". Both were appended directly after the same piece: the second should have come after the first.",
-        ),
-        RegisterViolation::Circular { at } => {
-            Violation::new("incompatible orders").op(at).with_text(" depends on itself through other operations.")
+        RegisterViolation::ReplacedTwice { one, other } => {
+            Violation::new("lost update").ops(&[one, other]).with_text(
+                ". Both were appended directly after the same piece: the second should have come after the \
+                 first.",
+            )
         }
+        RegisterViolation::Circular { at } => Violation::new("incompatible orders")
+            .op(at)
+            .with_text(" depends on itself through other operations."),
         RegisterViolation::Disordered { later, earlier } => {
-            let (name, why) = match is_read(earlier) {
-                true => ("stale read", ", and returned less, although nothing had been put in between."),
-                false => ("future read", ", but the piece that it wrote comes before that."),
+            let (name, why) = if is_read(items, earlier) {
+                ("stale read", ", and returned less, although nothing had been put in between.")
+            } else {
+                ("future read", ", but the piece that it wrote comes before that.")
             };
-            let violation = Violation::new(name).op(later).with_text(" had returned by ").at(later).with_text(". After that ");
+            let violation = Violation::new(name)
+                .op(later)
+                .with_text(" had returned by ")
+                .at(later)
+                .with_text(". After that ");
             violation.op(earlier).with_text(" was invoked").with_text(why)
         }
         RegisterViolation::Overlap { one, other } => {
-            let violation = holds(stale(one.last), one.first, one.last, one.root);
-            holds(violation, other.first, other.last, other.root).with_text("The text cannot have been both at the same time.")
+            let violation = with_duration(stale(items, one), one);
+            with_duration(violation, other).with_text("The text cannot have been both at the same time.")
         }
         RegisterViolation::Within { inner, outer } => {
-            let violation = holds(stale(outer.last), outer.first, outer.last, outer.root);
-            let violation = violation.with_text("Yet this took effect in between and replaced it: ").op(inner.last);
-            let alone = item(inner.last).is_some_and(|item| item.returned == inner.first);
-            if alone { violation.with_text(".") } else { violation.with_text("; ").op(inner.first).with_text(".") }
+            let violation = with_duration(stale(items, outer), outer);
+            let violation =
+                violation.with_text("Yet this took effect in between and replaced it: ").op(inner.last);
+            let alone = item_at(items, inner.last).is_some_and(|item| item.returned == inner.first);
+            if alone {
+                violation.with_text(".")
+            } else {
+                violation.with_text("; ").op(inner.first).with_text(".")
+            }
         }
     }
 }

@@ -20,33 +20,46 @@ pub(super) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
     let mut ambiguous = Vec::new();
     let mut impossible = None;
     for (place, item) in items.iter().enumerate() {
-        let renamed = |action| Item { action, invoked: item.invoked, returned: item.returned };
         match &item.action {
-            Action::Put(_) => certain.push(renamed(Action::Put(own_piece(place)))),
-            Action::Append(_) => certain.push(renamed(Action::Append(own_piece(place)))),
+            Action::Put(_) => certain.push(with_action(item, Action::Put(unique_piece(place)))),
+            Action::Append(_) => certain.push(with_action(item, Action::Append(unique_piece(place)))),
             Action::Get(all) => match writes.sources(item, all) {
-                Ok([first, last]) if first == last => certain.push(renamed(Action::Get(first))),
-                Ok(choices) => ambiguous.push(choices.map(|choice| renamed(Action::Get(choice)))),
+                Ok([first, last]) if first == last => certain.push(with_action(item, Action::Get(first))),
+                Ok(choices) => ambiguous.push(choices.map(|choice| with_action(item, Action::Get(choice)))),
                 Err(violation) => impossible = impossible.or(Some(violation)),
             },
         }
     }
-    let original = |piece: Value| items[piece.0 as usize].action.written_value().unwrap_or(piece);
+
+    let result = pieces::check_renamed(&certain, &|piece| {
+        items[piece.0 as usize].action.written_value().unwrap_or(piece)
+    })?;
     // A violation among several operations shows more than one that is only about a read.
-    if let Some(violation) = pieces::check_renamed(&certain, &original)?.err().or(impossible) {
+    if let Some(violation) = result.err().or(impossible) {
         return Some(Err(violation));
     }
-    let has_order = |choice: usize| {
+    if ambiguous.is_empty() {
+        return Some(Ok(()));
+    }
+
+    // Try the last write that fits each piece, and then the first.
+    for choice in [1, 0] {
         let chosen = ambiguous.iter().map(|choices| &choices[choice]);
         let mut all: Vec<Item<Action>> = certain.iter().chain(chosen).cloned().collect();
         all.sort_unstable_by_key(|item| item.invoked);
-        pieces::check(&all) == Some(Ok(()))
-    };
-    if ambiguous.is_empty() || has_order(1) || has_order(0) { Some(Ok(())) } else { None }
+        if pieces::check(&all) == Some(Ok(())) {
+            return Some(Ok(()));
+        }
+    }
+    None
+}
+
+fn with_action(item: &Item<Action>, action: Action) -> Item<Action> {
+    Item { action, invoked: item.invoked, returned: item.returned }
 }
 
 /// Returns the piece that stands for the write at this place of the items.
-fn own_piece(place: usize) -> Value {
+fn unique_piece(place: usize) -> Value {
     Value(place as i64)
 }
 
@@ -67,7 +80,9 @@ impl<'a> Writes<'a> {
             let Some(piece) = item.action.written_value() else { continue };
             let places = of_piece.entry(piece).or_default();
             places.push(place);
-            (places.len() <= MOST_WRITES).then_some(())?;
+            if places.len() > MOST_WRITES {
+                return None;
+            }
         }
         let puts = items.iter().filter(|item| matches!(item.action, Action::Put(_)));
         let mut replaced: Vec<(u32, u32)> = puts.map(|put| (put.returned, put.invoked)).collect();
@@ -80,45 +95,55 @@ impl<'a> Writes<'a> {
         Some(Writes { items, of_piece, replaced })
     }
 
+    /// Returns the `writes` that can have left a piece at position `at` of a text, and were open at some time
+    /// between two events. Only the first piece can be of a put.
+    fn fitting(
+        &self,
+        writes: &[usize],
+        at: usize,
+        after: u32,
+        before: u32,
+    ) -> impl Iterator<Item = usize> + Clone {
+        writes.iter().copied().filter(move |place| {
+            let write = &self.items[*place];
+            let is_append = matches!(write.action, Action::Append(_));
+            (at == 0 || is_append) && write.returned > after && write.invoked < before
+        })
+    }
+
     /// Returns the result of a read twice: with the first write that fits each of its pieces, and with the
     /// last. Fails if none fits one of them.
     fn sources(&self, read: &Item<Action>, all: &[Value]) -> Result<[Box<[Value]>; 2], Violation> {
-        let writes = |piece: &Value| {
-            self.of_piece
-                .get(piece)
-                .map(Vec::as_slice)
-                .ok_or_else(|| Violation::phantom(read.invoked, *piece))
-        };
-        let writes: Vec<&[usize]> = all.iter().map(writes).collect::<Result<_, _>>()?;
+        let mut writes: Vec<&[usize]> = Vec::with_capacity(all.len());
+        for piece in all {
+            writes.push(self.of_piece.get(piece).ok_or_else(|| Violation::phantom(read.invoked, *piece))?);
+        }
         if writes.iter().all(|places| places.len() == 1) {
-            let only: Box<[Value]> = writes.iter().map(|places| own_piece(places[0])).collect();
+            let only: Box<[Value]> = writes.iter().map(|places| unique_piece(places[0])).collect();
             return Ok([only.clone(), only]);
         }
-        // A write fits if it was open at some time between two events. Only the first piece can be of a put.
-        let fitting = |at: usize, after: u32, before: u32| {
-            writes[at].iter().copied().filter(move |place| {
-                let write = &self.items[*place];
-                let is_append = matches!(write.action, Action::Append(_));
-                (at == 0 || is_append) && write.returned > after && write.invoked < before
-            })
-        };
         let puts = self.replaced.partition_point(|(returned, _)| *returned < read.invoked);
         let mut after = self.replaced[..puts].last().map_or(0, |(_, invoked)| *invoked);
         let mut earliest = Vec::with_capacity(all.len());
         for (at, piece) in all.iter().enumerate() {
             earliest.push(after);
-            let first =
-                fitting(at, after, read.returned).next().ok_or_else(|| no_write_fits(read, *piece))?;
+            let first = self
+                .fitting(writes[at], at, after, read.returned)
+                .next()
+                .ok_or_else(|| no_write_fits(read, *piece))?;
             after = after.max(self.items[first].invoked);
         }
+
         let mut first = Box::<[Value]>::from(all);
         let mut last = Box::<[Value]>::from(all);
         let mut before = read.returned;
         for (at, piece) in all.iter().enumerate().rev() {
-            let fit = fitting(at, earliest[at], before);
-            let (one, other) =
-                fit.clone().min().zip(fit.clone().max()).ok_or_else(|| no_write_fits(read, *piece))?;
-            (first[at], last[at]) = (own_piece(one), own_piece(other));
+            let fit = self.fitting(writes[at], at, earliest[at], before);
+            let (Some(one), Some(other)) = (fit.clone().min(), fit.clone().max()) else {
+                return Err(no_write_fits(read, *piece));
+            };
+            first[at] = unique_piece(one);
+            last[at] = unique_piece(other);
             before = before.min(fit.map(|place| self.items[place].returned).max().unwrap_or(NEVER));
         }
         Ok([first, last])
