@@ -114,8 +114,10 @@ impl OnlineChecker for BufferedChecker<'_> {
     }
 
     fn violation(&mut self, budget: &Budget) -> Option<String> {
-        let supported = old_methods::supports_online(self.checker) && self.malformed.is_none();
-        supported.then(|| violation(self.checker, self.checker.check(&self.history, budget)))?
+        if !old_methods::supports_online(self.checker) || self.malformed.is_some() {
+            return None;
+        }
+        violation(self.checker, self.checker.check(&self.history, budget))
     }
 
     fn finish(self: Box<Self>, budget: &Budget) -> Report {
@@ -181,11 +183,12 @@ impl OnlineChecker for SelectiveChecker<'_> {
 /// might have cleared make a report `unknown`.
 pub fn check_all(checkers: &[&dyn Checker], history: &History, budget: &Budget) -> Vec<Report> {
     let is_early = early_end::ended_early(history);
-    let one = |checker: &&dyn Checker| {
-        let report = catch_panic(*checker, || checker.check(history, budget)).unwrap_or_else(|report| report);
-        if is_early { early_end::proven(*checker, report) } else { report }
-    };
-    checkers.iter().map(one).collect()
+    let mut reports = Vec::with_capacity(checkers.len());
+    for &checker in checkers {
+        let report = catch_panic(checker, || checker.check(history, budget)).unwrap_or_else(|report| report);
+        reports.push(if is_early { early_end::proven(checker, report) } else { report });
+    }
+    reports
 }
 
 /// Returns the result of `check`, or a report of verdict `unknown` if the checker panics.

@@ -39,12 +39,7 @@ impl<'c> CheckerSet<'c> {
     /// Starts a check with each checker. `bytes` is the memory budget of all; the shared copy of the history,
     /// if one is needed, may take two thirds of it.
     pub fn new(checkers: &[&'c dyn Checker], bytes: usize) -> CheckerSet<'c> {
-        let member = |checker: &&'c dyn Checker| {
-            let online = old_methods::start(*checker);
-            let ignores_operations = online.as_ref().is_some_and(|online| online.ignores_operations());
-            Member { checker: *checker, online, ignores_operations, failed: None }
-        };
-        let members: Vec<Member<'c>> = checkers.iter().map(member).collect();
+        let members: Vec<Member<'c>> = checkers.iter().copied().map(Member::start).collect();
         let needs_copy = members.iter().any(|member| member.online.is_none());
         let whole = if needs_copy {
             Some(SharedHistory { history: History::new(), bytes: 0, incomplete_reason: None })
@@ -95,17 +90,23 @@ impl<'c> CheckerSet<'c> {
         // The checkers cannot use the memory that the history takes.
         let kept = whole.as_ref().map_or(0, |whole| whole.bytes);
         let budget = Budget { bytes: budget.bytes.saturating_sub(kept), ..*budget };
-        let report = |member: Member<'_>| {
+        let mut reports = Vec::with_capacity(self.members.len());
+        for member in self.members {
             let checker = member.checker;
             let report = member.check(whole.as_ref(), &budget);
-            if self.ending.is_early() { early_end::proven(checker, report) } else { report }
-        };
-        let reports = self.members.into_iter().map(report).collect();
+            reports.push(if self.ending.is_early() { early_end::proven(checker, report) } else { report });
+        }
         (reports, whole.filter(|whole| whole.incomplete_reason.is_none()).map(|whole| whole.history))
     }
 }
 
-impl Member<'_> {
+impl<'c> Member<'c> {
+    fn start(checker: &'c dyn Checker) -> Member<'c> {
+        let online = old_methods::start(checker);
+        let ignores_operations = online.as_ref().is_some_and(|online| online.ignores_operations());
+        Member { checker, online, ignores_operations, failed: None }
+    }
+
     fn check(self, whole: Option<&SharedHistory>, budget: &Budget) -> Report {
         let checker = self.checker;
         let checked = match (self.failed, self.online, whole) {
@@ -134,7 +135,8 @@ impl SharedHistory {
                 "the history is too large: {events} events fill the {limit} MiB that it may take, which is \
                  two thirds of the memory budget (--memory-budget)"
             ));
-            (self.history, self.bytes) = (History::new(), 0);
+            self.history = History::new();
+            self.bytes = 0;
         } else if let Err(malformed) = self.history.push(entry.time, entry.event) {
             self.incomplete_reason = Some(malformed.to_string());
         }

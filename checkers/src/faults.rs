@@ -34,16 +34,17 @@ pub struct FaultSpan<'h> {
 /// Returns every fault of a history with its beginning and end, in the order in which their results were
 /// reported; those without a result come last.
 pub fn fault_spans(history: &History) -> Vec<FaultSpan<'_>> {
-    let orders = fault_requests(history);
-    let faults = (0..orders.len()).filter(|at| !orders[*at].fault.is_repair());
-    let mut spans: Vec<FaultSpan<'_>> = faults.map(|at| with_end(&orders[at], &orders[at + 1..])).collect();
+    let requests = fault_requests(history);
+    let faults = (0..requests.len()).filter(|at| !requests[*at].fault.is_repair());
+    let mut spans: Vec<FaultSpan<'_>> =
+        faults.map(|at| with_end(&requests[at], &requests[at + 1..])).collect();
     spans.sort_by_key(|span| span.result.map_or(usize::MAX, |(at, _)| at));
     spans
 }
 
 /// Returns the fault with its end, which is looked for in the `later` requests.
-fn with_end<'h>(order: &FaultSpan<'h>, later: &[FaultSpan<'h>]) -> FaultSpan<'h> {
-    let mut span = FaultSpan { remaining: parts(order.fault), ..order.clone() };
+fn with_end<'h>(request: &FaultSpan<'h>, later: &[FaultSpan<'h>]) -> FaultSpan<'h> {
+    let mut span = FaultSpan { remaining: parts(request.fault), ..request.clone() };
     span.ended = later.iter().find_map(|later| Some((later.requested_at, span.subtract(later)?)));
     span
 }
@@ -62,35 +63,30 @@ pub(crate) fn settled(history: &History, grace: Duration) -> Option<Time> {
 /// Returns every requested fault and repair with its result, in the order of the requests, and without their
 /// ends.
 pub(crate) fn fault_requests(history: &History) -> Vec<FaultSpan<'_>> {
-    let mut orders: Vec<FaultSpan<'_>> = Vec::new();
+    let mut requests: Vec<FaultSpan<'_>> = Vec::new();
+    // The indexes of the requests that lack a result.
     let mut open: Vec<usize> = Vec::new();
     for (index, entry) in history.entries().iter().enumerate() {
-        let order = |fault, result| FaultSpan {
-            fault,
-            requested_at: index,
-            result,
-            ended: None,
-            remaining: BTreeSet::new(),
-        };
         match &entry.event {
             Event::Inject(fault) => {
-                open.push(orders.len());
-                orders.push(order(fault.as_ref(), None));
+                open.push(requests.len());
+                requests.push(FaultSpan::requested(fault, index, None));
             }
             Event::Injected { fault, result } => {
-                // A fault of the user is skipped at once, while an equal one is still in progress.
+                // A custom fault is skipped at once, while an equal one is still in progress.
                 let is_last = Kind::of(fault).is_own() && matches!(**result, Injection::Skipped(_));
+                let mut equal = (0..open.len()).filter(|at| requests[open[*at]].fault == fault.as_ref());
+                let answered = if is_last { equal.next_back() } else { equal.next() };
                 let result = Some((index, result.as_ref()));
-                let is_equal = |at: &usize| orders[*at].fault == fault.as_ref();
-                match if is_last { open.iter().rposition(is_equal) } else { open.iter().position(is_equal) } {
-                    Some(at) => orders[open.remove(at)].result = result,
-                    None => orders.push(order(fault.as_ref(), result)),
+                match answered {
+                    Some(at) => requests[open.remove(at)].result = result,
+                    None => requests.push(FaultSpan::requested(fault, index, result)),
                 }
             }
             _ => {}
         }
     }
-    orders
+    requests
 }
 
 /// Returns the nodes and links that a fault affects.
@@ -132,6 +128,15 @@ fn stops_nodes(kind: &Kind) -> bool {
 }
 
 impl<'h> FaultSpan<'h> {
+    /// Returns a request whose end is not known.
+    fn requested(
+        fault: &'h Fault,
+        requested_at: usize,
+        result: Option<(usize, &'h Injection)>,
+    ) -> FaultSpan<'h> {
+        FaultSpan { fault, requested_at, result, ended: None, remaining: BTreeSet::new() }
+    }
+
     /// Returns whether the fault was certainly not injected.
     pub fn is_skipped(&self) -> bool {
         matches!(self.result, Some((_, Injection::Skipped(_))))
@@ -187,7 +192,7 @@ impl<'h> FaultSpan<'h> {
 
         let kind = Kind::of(self.fault);
         let (matters, everywhere) = match (Kind::repaired_by(later.fault), later.fault) {
-            (Some(repaired), _) => (repaired == kind || stops_nodes(&repaired) && stops_nodes(&kind), true),
+            (Some(repaired), _) => (repaired == kind || (stops_nodes(&repaired) && stops_nodes(&kind)), true),
             (_, Fault::Members { .. }) if kind == FaultKind::Members => (true, true),
             // A node that joins is started.
             (_, Fault::Start { .. } | Fault::Members { .. }) => (stops_nodes(&kind), false),

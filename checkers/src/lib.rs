@@ -44,14 +44,14 @@
 //!     *count - add
 //! });
 //!
-//! let (shared, log) = (AtomicU32::new(0), OperationLog::new());
+//! let shared = &AtomicU32::new(0);
+//! let log = &OperationLog::new();
 //! std::thread::scope(|scope| {
 //!     for add in 1..5 {
-//!         let (shared, log) = (&shared, &log);
 //!         scope.spawn(move || log.start(add).end(shared.fetch_add(add, SeqCst)));
 //!     }
 //! });
-//! let report = counter.report(&log);
+//! let report = counter.report(log);
 //! assert_eq!(report.verdict, Verdict::Valid, "{report}");
 //! ```
 //!
@@ -148,7 +148,7 @@ pub mod internal {
     /// If the catalogue has no such model.
     pub fn checker_of(model: &'static str) -> Box<dyn crate::Checker> {
         crate::catalog::lookup(model)
-            .and_then(|it| it.checker(None, true))
+            .and_then(|info| info.checker(None, true))
             .expect("the model is in the catalogue")
     }
 }

@@ -9,9 +9,11 @@ pub(crate) fn did_you_mean<'n>(name: &str, known: impl IntoIterator<Item = &'n s
     let name = normalize(name);
     let near = known.into_iter().map(|other| (distance(&name, other), other));
     // One edit for every three letters, so that short names do not match everything.
-    let near = near.filter(|(slips, other)| *slips <= other.len().min(name.len()).div_ceil(3).min(3));
-    near.min_by_key(|(slips, _)| *slips)
-        .map_or_else(String::new, |(_, other)| format!(" (did you mean {other:?}?)"))
+    let near = near.filter(|(edits, other)| *edits <= other.len().min(name.len()).div_ceil(3).min(3));
+    match near.min_by_key(|(edits, _)| *edits) {
+        Some((_, nearest)) => format!(" (did you mean {nearest:?}?)"),
+        None => String::new(),
+    }
 }
 
 #[cfg(test)]

@@ -19,14 +19,17 @@ pub(crate) fn each<T: Send>(threads: usize, work: impl Fn(usize) -> T + Sync) ->
     // Explanations built on these threads use the same names and numbers.
     let naming = naming::current();
     std::thread::scope(|scope| {
-        let other = |number| {
+        let mut others = Vec::new();
+        for number in 1..threads {
             let naming = naming.clone();
-            scope.spawn(move || naming::within(naming, || work(number)))
-        };
-        let others: Vec<_> = (1..threads).map(other).collect();
-        let others =
-            others.into_iter().map(|other| other.join().unwrap_or_else(|panic| resume_unwind(panic)));
-        std::iter::once(work(0)).chain(others).collect()
+            others.push(scope.spawn(move || naming::within(naming, || work(number))));
+        }
+
+        let mut results = vec![work(0)];
+        for other in others {
+            results.push(other.join().unwrap_or_else(|panic| resume_unwind(panic)));
+        }
+        results
     })
 }
 
@@ -49,7 +52,7 @@ pub(crate) fn parallel_map<T: Send, R: Send>(
     }
     let batch = (list.len() / (threads * BATCHES)).clamp(1, MAX_BATCH);
     let rest = Mutex::new(list.into_iter().enumerate());
-    let mut done: Vec<(usize, R)> = each(threads, |_| {
+    let by_thread = each(threads, |_| {
         let mut done = Vec::new();
         loop {
             let mut rest = rest.lock().unwrap_or_else(PoisonError::into_inner);
@@ -60,10 +63,8 @@ pub(crate) fn parallel_map<T: Send, R: Send>(
             }
             done.extend(mine.into_iter().map(|(place, one)| (place, work(one))));
         }
-    })
-    .into_iter()
-    .flatten()
-    .collect();
+    });
+    let mut done: Vec<(usize, R)> = by_thread.into_iter().flatten().collect();
     done.sort_unstable_by_key(|(place, _)| *place);
     done.into_iter().map(|(_, one)| one).collect()
 }

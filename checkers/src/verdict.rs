@@ -89,11 +89,12 @@ impl Report {
         valid: impl Into<String>,
     ) -> Report {
         if anomalies.is_empty() {
-            return unknown_reason.map_or_else(
-                || Report::valid(checker, valid),
-                |unknown_reason| Report::unknown(checker, unknown_reason),
-            );
+            return match unknown_reason {
+                Some(reason) => Report::unknown(checker, reason),
+                None => Report::valid(checker, valid),
+            };
         }
+
         let mut kinds: Vec<(&str, usize)> = Vec::new();
         for anomaly in &anomalies {
             match kinds.iter_mut().find(|(name, _)| *name == anomaly.name) {
@@ -156,7 +157,7 @@ impl fmt::Display for Report {
     /// Writes the verdict with its reason, and then the explanation of each anomaly on a line of its own.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.verdict, self.summary)?;
-        for anomaly in self.anomalies.iter() {
+        for anomaly in &self.anomalies {
             write!(f, "\n{}: {}", anomaly.name, anomaly.story)?;
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! Names that Knossos, Jepsen, Elle, elle-cli, Maelstrom and Porcupine use for the models of this catalogue.
 
-use super::{MODELS, ModelInfo};
+use super::{ModelInfo, find_model};
 use std::sync::OnceLock;
 
 /// The meaning of a name that other tools use.
@@ -76,14 +76,15 @@ pub(super) fn meaning(plain: &str) -> Option<Alias> {
 pub(super) fn with_default_level(model: &str, level: &str) -> Option<&'static ModelInfo> {
     static ALL: OnceLock<Vec<ModelInfo>> = OnceLock::new();
     let all = ALL.get_or_init(|| {
-        let entry = |(_, meaning): &(&str, Alias)| match meaning {
-            Level(model, level) => {
-                let entry = MODELS.iter().find(|entry| entry.name == *model)?;
-                Some(ModelInfo { default: Some(level), ..*entry })
+        let mut all = Vec::new();
+        for (_, meaning) in ALIASES {
+            if let Level(model, level) = meaning
+                && let Some(entry) = find_model(model)
+            {
+                all.push(ModelInfo { default: Some(level), ..*entry });
             }
-            _ => None,
-        };
-        ALIASES.iter().filter_map(entry).collect()
+        }
+        all
     });
     all.iter().find(|entry| entry.name == model && entry.default == Some(level))
 }

@@ -33,21 +33,24 @@ impl FilteredChecker {
 }
 
 impl EventFilter {
+    /// Returns the event, or [`LEFT_OUT`] in its place if it belongs to another checker.
     fn pass(&mut self, entry: &TimedEvent) -> TimedEvent {
-        let is_own = match &entry.event {
+        let is_included = match &entry.event {
             Event::Invoke { process, call, .. } => {
-                let is_own = self.calls.includes(call);
-                if !is_own {
+                let is_included = self.calls.includes(call);
+                if !is_included {
                     self.foreign.insert(*process);
-                    self.dropped += usize::from(self.calls.drops(call));
+                    if self.calls.drops(call) {
+                        self.dropped += 1;
+                    }
                 }
-                is_own
+                is_included
             }
             Event::Stamped { process, .. } => !self.foreign.contains(process),
             Event::Complete { process, .. } => !self.foreign.remove(process),
             _ => true,
         };
-        if is_own { entry.clone() } else { TimedEvent { time: entry.time, event: LEFT_OUT } }
+        if is_included { entry.clone() } else { TimedEvent { time: entry.time, event: LEFT_OUT } }
     }
 
     /// Makes a valid report unknown if reads were left out, because they may show an anomaly.
@@ -70,20 +73,19 @@ impl Checker for FilteredChecker {
 
     fn check(&self, history: &History, budget: &Budget) -> Report {
         let mut filter = self.filter();
-        let mut own = History::new();
+        let mut filtered = History::new();
         let mut bytes = 0;
         for entry in history.entries() {
             let entry = filter.pass(entry);
             bytes += weight(&entry.event);
-            if let Err(malformed) = own.push(entry.time, entry.event) {
+            if let Err(malformed) = filtered.push(entry.time, entry.event) {
                 return Report::unknown(self.name(), malformed.to_string());
             }
         }
-        own.set_id_info(history.id_info().clone());
+        filtered.set_id_info(history.id_info().clone());
         // The checker cannot use the memory that the copy takes.
-        filter.qualify(
-            self.checker.check(&own, &Budget { bytes: budget.bytes.saturating_sub(bytes), ..*budget }),
-        )
+        let budget = Budget { bytes: budget.bytes.saturating_sub(bytes), ..*budget };
+        filter.qualify(self.checker.check(&filtered, &budget))
     }
 
     fn supports_online(&self) -> bool {

@@ -80,8 +80,12 @@ impl Guess {
         self.appends += parts.appends;
         self.writes += parts.writes;
         self.logs += parts.logs;
-        self.txns += usize::from(parts.logs == 0);
-        self.mixed += usize::from(parts.appends > 0 && parts.writes > 0);
+        if parts.logs == 0 {
+            self.txns += 1;
+        }
+        if parts.appends > 0 && parts.writes > 0 {
+            self.mixed += 1;
+        }
     }
 
     /// Returns whether locks have leases. The model `lock` lets a lease end at any time; `leases` checks that
@@ -124,6 +128,10 @@ impl Guess {
         self.models().first().copied()
     }
 
+    fn has_any(&self, kinds: &[CallKind]) -> bool {
+        kinds.iter().any(|kind| self.calls.contains_key(kind))
+    }
+
     /// Returns the names of all models that apply, one for each kind of object. If there are several, check
     /// each with a checker from [`Guess::only`]; the history is valid only if all of them report so.
     pub fn models(&self) -> Vec<&'static str> {
@@ -131,42 +139,44 @@ impl Guess {
         if self.calls.is_empty() {
             return Vec::new();
         }
-        let any = |kinds: &[CallKind]| kinds.iter().any(|kind| self.calls.contains_key(kind));
-        let guarded = any(&[Guarded]);
-        let register = any(&[Read, Cas]) && !guarded;
-        let append = any(&[Append]);
-        let look = any(&[Elements]);
-        let write = any(&[Write]);
+
+        let guarded = self.has_any(&[Guarded]);
+        let register = self.has_any(&[Read, Cas]) && !guarded;
+        let append = self.has_any(&[Append]);
+        let write = self.has_any(&[Write]);
+        let watch = self.has_any(&[Watch]);
+        let whole_reads = self.calls.get(&Elements).copied().unwrap_or(0);
+        let has_set_calls = self.has_any(&[Add, Remove, Contains]);
         // A text is written like a register and read like a list.
-        let text = write && !register && !any(&[Add, Remove, Contains]) && (append || look);
+        let text = write && !register && !has_set_calls && (append || whole_reads > 0);
         let ordered = text && !append && self.several;
-        let set = any(&[Add, Remove, Contains]) || look && !append && !text;
+        let set = has_set_calls || (whole_reads > 0 && !append && !text);
         // The other models of sets know neither removals nor searches.
-        let is_exact_set = any(&[Remove, Contains]);
+        let is_exact_set = self.has_any(&[Remove, Contains]);
         // Rows are added like the elements of a set, and read with their revisions.
-        let rows = any(&[Add]) && any(&[Watch]) && !any(&[Remove, Contains, Elements, Write, Cas]);
-        let looks = self.calls.get(&Elements).copied().unwrap_or(0);
+        let rows = self.has_any(&[Add]) && watch && !self.has_any(&[Remove, Contains, Elements, Write, Cas]);
         let (lists, registers) = self.transactions();
+
         let present = [
-            ("log", self.logs > 0 || any(&[Assign])),
+            ("log", self.logs > 0 || self.has_any(&[Assign])),
             ("rw-register", registers),
             ("list-append", lists),
-            ("bank", any(&[Balances, Transfer])),
+            ("bank", self.has_any(&[Balances, Transfer])),
             ("guarded", guarded),
-            ("lock", any(&[Acquire, Release])),
-            ("queue", any(&[Enqueue, Dequeue, Drain])),
-            ("counter", any(&[Increment, Count])),
+            ("lock", self.has_any(&[Acquire, Release])),
+            ("queue", self.has_any(&[Enqueue, Dequeue, Drain])),
+            ("counter", self.has_any(&[Increment, Count])),
             ("insert-order", ordered),
             ("text", text && !ordered),
             ("list", append && !text),
             ("exact-set", is_exact_set),
-            ("set-full", set && !is_exact_set && looks > 1),
-            ("set", set && !is_exact_set && looks <= 1 && !rows),
-            ("unique-ids", any(&[NextId])),
+            ("set-full", set && !is_exact_set && whole_reads > 1),
+            ("set", set && !is_exact_set && whole_reads <= 1 && !rows),
+            ("unique-ids", self.has_any(&[NextId])),
             ("monotonic", rows),
-            ("watch", any(&[Watch]) && !rows),
-            ("election", any(&[Leader])),
-            ("register", register || write && !text && !guarded && !any(&[Watch])),
+            ("watch", watch && !rows),
+            ("election", self.has_any(&[Leader])),
+            ("register", register || (write && !text && !guarded && !watch)),
         ];
         let present: Vec<&str> = present.iter().filter(|(_, there)| *there).map(|(name, _)| *name).collect();
         if present.is_empty() { vec!["register"] } else { present }
@@ -193,9 +203,9 @@ impl Guess {
         let models = self.models();
         match models.iter().find(|other| **other == model) {
             Some(model) if models.len() > 1 => {
-                let both = |one, other| models.contains(&one) && models.contains(&other);
-                let apart = both("list-append", "rw-register");
-                let unclear = ["set", "set-full", "exact-set"].into_iter().any(|set| both("list", set));
+                let apart = models.contains(&"list-append") && models.contains(&"rw-register");
+                let has_set = ["set", "set-full", "exact-set"].iter().any(|set| models.contains(set));
+                let unclear = has_set && models.contains(&"list");
                 Box::new(FilteredChecker::new(
                     checker,
                     CallFilter { model, apart, unclear, all: models.clone() },

@@ -302,10 +302,7 @@ const fn without_real_time(
     about: &'static str,
     checker: fn(&str) -> BoxedChecker,
 ) -> ModelInfo {
-    let needs = RequiredInput::History;
-    let levels = all as fn() -> _;
-    let checker = MakeChecker::Plain(checker);
-    ModelInfo { name, about, timeless: true, needs, levels, default: None, linearizable: false, checker }
+    ModelInfo { timeless: true, ..timed(name, about, checker) }
 }
 
 /// A model of transactions with the isolation levels.
@@ -314,10 +311,12 @@ const fn transactional(
     about: &'static str,
     checker: fn(&str) -> BoxedChecker,
 ) -> ModelInfo {
-    let levels = || Level::all().iter().rev().map(|level| level.name()).collect();
-    let needs = RequiredInput::History;
-    let checker = MakeChecker::Plain(checker);
-    ModelInfo { name, about, timeless: true, needs, levels, default: None, linearizable: false, checker }
+    ModelInfo { levels: isolation_levels, ..without_real_time(name, about, checker) }
+}
+
+/// Returns the names of all isolation levels, the strongest first.
+fn isolation_levels() -> Vec<&'static str> {
+    Level::all().iter().rev().map(|level| level.name()).collect()
 }
 
 fn all() -> Vec<&'static str> {
@@ -339,6 +338,10 @@ fn needs_real_time(level: &str) -> bool {
     level.starts_with("strict-") || (level.starts_with("strong-") && !level.starts_with("strong-session-"))
 }
 
+fn find_model(name: &str) -> Option<&'static ModelInfo> {
+    MODELS.iter().find(|model| model.name == name)
+}
+
 /// Returns the model of this name, or of a name that Knossos, Jepsen, Elle, Maelstrom or Porcupine use for
 /// it. Upper and lower case are the same, and the colon of a keyword is ignored. Some of those names also
 /// change the default level: `reentrant-mutex` returns the model `lock` with the default level `reentrant`.
@@ -347,10 +350,11 @@ fn needs_real_time(level: &str) -> bool {
 /// If there is no such model. The error lists the models or proposes a better name.
 pub fn lookup(name: &str) -> Result<&'static ModelInfo, String> {
     let plain = normalize(name);
-    let find = |name: &str| MODELS.iter().find(|entry| entry.name == name);
+    if let Some(model) = find_model(&plain) {
+        return Ok(model);
+    }
     let found = match aliases::meaning(&plain) {
-        _ if find(&plain).is_some() => find(&plain),
-        Some(Alias::Model(model)) => find(model),
+        Some(Alias::Model(model)) => find_model(model),
         Some(Alias::Level(model, level)) => aliases::with_default_level(model, level),
         Some(Alias::Instead(advice)) => {
             return Err(format!("{name:?} is not a model such as register or list-append: {advice}"));
@@ -364,9 +368,9 @@ pub fn lookup(name: &str) -> Result<&'static ModelInfo, String> {
                  --expect {level}"
             );
         }
-        let known = || MODELS.iter().map(|entry| entry.name);
-        let hint = did_you_mean(name, known().chain(ALIASES.iter().map(|(name, _)| *name)));
-        format!("unknown model {name:?}{hint}; the models are: {}", known().collect::<Vec<_>>().join(", "))
+        let known: Vec<&str> = MODELS.iter().map(|model| model.name).collect();
+        let hint = did_you_mean(name, known.iter().copied().chain(ALIASES.iter().map(|(name, _)| *name)));
+        format!("unknown model {name:?}{hint}; the models are: {}", known.join(", "))
     })
 }
 
@@ -453,7 +457,10 @@ impl ModelInfo {
             ));
         }
         let levels = self.levels(has_time);
-        let level = level.map_or(Ok(levels[0]), |level| self.level(level, &levels))?;
+        let level = match level {
+            Some(level) => self.level(level, &levels)?,
+            None => levels[0],
+        };
         match &self.checker {
             MakeChecker::Plain(checker) => Ok(checker(level)),
             MakeChecker::ExtraInput(checker) => checker(level, beside),

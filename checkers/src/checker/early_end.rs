@@ -50,7 +50,7 @@ impl Ending {
 /// Returns whether a history is that of a run that was interrupted, failed, or was killed.
 pub fn ended_early(history: &History) -> bool {
     let mut ending = Ending::default();
-    for entry in history.entries().iter() {
+    for entry in history.entries() {
         ending.observe(&entry.event);
     }
     ending.is_early()
@@ -59,17 +59,20 @@ pub fn ended_early(history: &History) -> bool {
 /// Returns the report of a checker on a run that ended early, without the anomalies that the rest of the run
 /// might have cleared.
 pub(crate) fn proven(checker: &dyn Checker, report: Report) -> Report {
-    let needs_end = |name: &str| match old_methods::supports_online(checker) {
-        true => !old_methods::is_final(checker, name) && !UNWRITTEN.contains(&name),
-        false => OF_FINAL_STATE.contains(&name),
-    };
-    withhold(report, needs_end)
+    withhold(report, |name| {
+        if old_methods::supports_online(checker) {
+            !old_methods::is_final(checker, name) && !UNWRITTEN.contains(&name)
+        } else {
+            OF_FINAL_STATE.contains(&name)
+        }
+    })
 }
 
 /// Removes the anomalies with the names for which `needs_end` is true from the report on a run that ended
 /// early. If none is left, the verdict is unknown.
 pub fn withhold(report: Report, needs_end: impl Fn(&str) -> bool) -> Report {
-    if report.verdict != Verdict::Invalid || !report.anomalies.iter().any(|it| needs_end(&it.name)) {
+    if report.verdict != Verdict::Invalid || !report.anomalies.iter().any(|anomaly| needs_end(&anomaly.name))
+    {
         return report;
     }
 

@@ -47,19 +47,19 @@ pub(crate) fn ends_early(cause: impl std::fmt::Display) -> String {
 pub(crate) fn ambiguous_failure(outcome: &Outcome) -> Option<&str> {
     let Outcome::Fail(FailReason::Other(reason)) = outcome else { return None };
     let plain = crate::names::normalize(reason);
-    let has = |parts: &[&str]| parts.iter().any(|part| plain.contains(part));
-    if has(&UNCLEAR) && !has(&CERTAIN) { Some(reason) } else { None }
+    let is_unclear =
+        UNCLEAR.iter().any(|part| plain.contains(part)) && !CERTAIN.iter().any(|part| plain.contains(part));
+    if is_unclear { Some(reason) } else { None }
 }
 
 /// Returns the hint that an operation which was recorded as failed may have taken effect. `reason` is the
 /// result of [`ambiguous_failure`]. Begins with a space, and is empty if `reason` is `None`.
 pub(crate) fn misrecorded(reason: Option<&str>) -> String {
-    let hint = |reason| {
-        format!(
-            " An operation failed with the reason \"{reason}\", after which it may have taken effect: record an operation as :info (unknown) if its outcome is not known."
-        )
-    };
-    reason.map_or_else(String::new, hint)
+    let Some(reason) = reason else { return String::new() };
+    format!(
+        " An operation failed with the reason \"{reason}\", after which it may have taken effect: record an \
+         operation as :info (unknown) if its outcome is not known."
+    )
 }
 
 /// Returns the hint to use `--initial`, for a value that was read before any write had completed. Begins with

@@ -23,11 +23,14 @@ pub(crate) fn checked(keys: usize, ops: usize) -> String {
 
 /// Formats a list, without its middle if it is long.
 pub(crate) fn list(values: &[Value]) -> String {
-    let text = |values: &[Value]| values.iter().map(Value::to_string).collect::<Vec<_>>().join(" ");
     match values.len() {
-        0..=LISTED => format!("[{}]", text(values)),
-        n => format!("[{} … {}] ({n} elements)", text(&values[..2]), text(&values[n - 4..])),
+        0..=LISTED => format!("[{}]", joined(values)),
+        count => format!("[{} … {}] ({count} elements)", joined(&values[..2]), joined(&values[count - 4..])),
     }
+}
+
+fn joined(values: &[Value]) -> String {
+    values.iter().map(Value::to_string).collect::<Vec<_>>().join(" ")
 }
 
 /// Names an operation by its call and its result: `read of 5`. `object` is the object to name as well, or
@@ -73,18 +76,24 @@ pub(crate) fn operation(op: &Op<'_>, object: Option<&str>) -> String {
 /// Lists the micro-operations of a transaction, with their results if the transaction succeeded.
 pub(crate) fn list_mops(mops: &[Mop], outcome: &Outcome) -> String {
     let results = if let Outcome::Ok(Reply::Txn(results)) = outcome { &results[..] } else { &[] };
-    let part = |(place, mop): (usize, &Mop)| match results.get(place) {
+    let parts: Vec<String> =
+        mops.iter().enumerate().map(|(place, mop)| with_result(mop, results.get(place))).collect();
+    parts.join(", ")
+}
+
+/// Names a micro-operation, with its result if it has one.
+fn with_result(mop: &Mop, result: Option<&MopResult>) -> String {
+    match result {
         None | Some(MopResult::Done) => mop.to_string(),
         Some(MopResult::List(values)) => format!("{mop} {}", list(values)),
         Some(MopResult::Messages(all)) => {
-            let message =
-                |(key, offset, value): &(Key, u64, Value)| format!("{value} at offset {offset} of {key}");
-            format!("{mop} [{}]", all.iter().map(message).collect::<Vec<_>>().join(", "))
+            let messages =
+                all.iter().map(|(key, offset, value)| format!("{value} at offset {offset} of {key}"));
+            format!("{mop} [{}]", messages.collect::<Vec<_>>().join(", "))
         }
         Some(MopResult::Offset(Some(offset))) => format!("{mop} at offset {offset}"),
         Some(result) => format!("{mop} {result}"),
-    };
-    mops.iter().enumerate().map(part).collect::<Vec<_>>().join(", ")
+    }
 }
 
 /// Returns the message that a key is written twice, by the transactions that these events invoked.

@@ -109,6 +109,7 @@ fn draw_cycle(svg: &mut String, cycle: &[CycleStep], left: usize, width: usize) 
         );
         write_lines(svg, &lines, left + 16, y + 2 * LINE);
         y += height;
+
         let why = folded(&link.why, letters - 5);
         let from = y;
         let x = left + 20;
@@ -116,10 +117,11 @@ fn draw_cycle(svg: &mut String, cycle: &[CycleStep], left: usize, width: usize) 
         let gap = LINE * (why.len() + 1) + 12;
         let dashes =
             if matches!(link.kind, "process" | "realtime") { " stroke-dasharray=\"5 3\"" } else { "" };
-        let path = match place + 1 < cycle.len() {
-            true => format!("M{x},{from} V{}", from + gap),
+        let path = if place + 1 < cycle.len() {
+            format!("M{x},{from} V{}", from + gap)
+        } else {
             // Back to the first box, around all of them.
-            false => format!("M{x},{from} V{} H{} V{} H{left}", from + gap, left - 24, TOP + 14),
+            format!("M{x},{from} V{} H{} V{} H{left}", from + gap, left - 24, TOP + 14)
         };
         let _ = writeln!(
             svg,
@@ -163,10 +165,12 @@ pub(crate) fn write_lines(svg: &mut String, lines: &[String], x: usize, y: usize
 
 /// Returns the text, cut to the given number of letters.
 pub(crate) fn fitted(text: &str, letters: usize) -> String {
-    match text.chars().count() <= letters {
-        true => text.to_owned(),
-        false if letters < 2 => String::new(),
-        false => text.chars().take(letters - 1).chain(['…']).collect(),
+    if text.chars().count() <= letters {
+        text.to_owned()
+    } else if letters < 2 {
+        String::new()
+    } else {
+        text.chars().take(letters - 1).chain(['…']).collect()
     }
 }
 

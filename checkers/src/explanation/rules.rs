@@ -207,11 +207,12 @@ impl Anomaly {
 
 /// Returns the rule that anomalies of this name break.
 pub(crate) fn rule_of(name: &str) -> Option<&'static str> {
-    let applies = |(beginning, _): &&(&str, &str)| match *beginning {
+    let (_, rule) = RULES.iter().find(|(beginning, _)| match *beginning {
+        // Many other names begin with this word.
         "duplicate" => name == "duplicate",
         beginning => name.starts_with(beginning),
-    };
-    RULES.iter().find(applies).map(|(_, rule)| *rule)
+    })?;
+    Some(rule)
 }
 
 #[cfg(test)]

@@ -22,7 +22,11 @@ const COLUMN: usize = 150;
 const ROOM: usize = 1_100;
 /// The limits for the gap between two events, before it is widened for a label.
 const GAP: std::ops::RangeInclusive<usize> = 6..=14;
+/// The largest number of letters for which an operation of the anomaly is widened.
+const MAX_LABEL: usize = 60;
+/// The height of the row of a process.
 const ROW: usize = 34;
+/// The margins to the left of the rows and above them.
 const LEFT: usize = 60;
 const TOP: usize = 64;
 
@@ -54,7 +58,7 @@ impl Axis {
                 ended(op).map_or(events.len(), |end| events.partition_point(|at| *at < end)).max(from + 1);
             let lacks = (LETTER * letters + 4).saturating_sub(gaps[from..to].iter().sum());
             if LEFT + gaps.iter().sum::<usize>() + lacks <= room {
-                for gap in gaps[from..to].iter_mut() {
+                for gap in &mut gaps[from..to] {
                     *gap += lacks.div_ceil(to - from);
                 }
             }
@@ -83,8 +87,11 @@ impl Anomaly {
         processes.sort_unstable();
         processes.dedup();
         let named: Vec<&Op<'_>> = ops.iter().filter(|op| self.involves(op)).collect();
-        let words = |op: &Op<'_>| self.brief(op).chars().count() + "T10: ".len();
-        let wide: Vec<(&Op<'_>, usize)> = named.iter().map(|op| (*op, words(op).min(60))).collect();
+        let mut wide = Vec::new();
+        for op in &named {
+            let letters = self.brief(op).chars().count() + "T10: ".len();
+            wide.push((*op, letters.min(MAX_LABEL)));
+        }
         let axis = Axis::new(&ops, &wide);
 
         let mut below: Vec<String> = named.iter().enumerate().map(|(at, op)| listed(at, op)).collect();
@@ -93,8 +100,11 @@ impl Anomaly {
             below.push(String::new());
             below.extend(self.story.lines().map(str::to_owned));
         }
-        let blank = |line: &String| if line.is_empty() { vec![String::new()] } else { folded(line, COLUMN) };
-        let below: Vec<String> = below.iter().flat_map(blank).collect();
+        let below: Vec<String> = below
+            .iter()
+            .flat_map(|line| if line.is_empty() { vec![String::new()] } else { folded(line, COLUMN) })
+            .collect();
+
         let longest = below.iter().map(|line| line.chars().count()).max().unwrap_or(0);
         let width = axis.width.max(2 * 10 + LETTER * longest).max(480);
         let rows = TOP + ROW * processes.len();
@@ -121,7 +131,7 @@ impl Anomaly {
                 }
                 None => vec![short(op)],
             };
-            draw(&mut svg, op, &labels, number.is_some(), TOP + ROW * row + 5, (axis.x(op.invoked), to));
+            draw(&mut svg, op, &labels, number.is_some(), TOP + ROW * row + 5, axis.x(op.invoked), to);
         }
         write_lines(&mut svg, &below, 10, rows + 12 + 12);
         svg.push_str("</svg>\n");
@@ -133,12 +143,15 @@ impl Anomaly {
             || op.completed.is_some_and(|completed| self.events.binary_search(&completed).is_ok())
     }
 
+    /// Returns whether an operation is on another object than the anomaly, and is no part of the anomaly.
+    fn is_unrelated(&self, op: &Op<'_>) -> bool {
+        self.key.is_some() && !self.involves(op) && op.call.key().is_some_and(|key| Some(key) != self.key)
+    }
+
     /// Returns the operations of the anomaly, and some before and after them on the same object. For an
     /// anomaly without operations, such as a violated invariant of a protocol, returns those before it.
     fn ops_to_draw<'h>(&self, history: &'h History) -> Vec<Op<'h>> {
-        let other = |op: &Op<'_>| op.call.key().is_some() && op.call.key() != self.key;
-        let same = |op: &Op<'_>| self.key.is_none() || self.involves(op) || !other(op);
-        let ops: Vec<Op<'h>> = history.ops().filter(same).collect();
+        let ops: Vec<Op<'h>> = history.ops().filter(|op| !self.is_unrelated(op)).collect();
         let mut near = vec![false; ops.len()];
         for at in (0..ops.len()).filter(|at| self.involves(&ops[*at])) {
             let until = ops.len().min(at + AROUND + 1);
@@ -153,7 +166,9 @@ impl Anomaly {
             ops.into_iter().zip(near).filter(|(_, near)| *near).map(|(op, _)| op).collect();
         while drawn.len() > MAX_OPS {
             match drawn.iter().rposition(|op| !self.involves(op)) {
-                Some(at) => drop(drawn.remove(at)),
+                Some(at) => {
+                    drawn.remove(at);
+                }
                 None => drawn.truncate(MAX_OPS),
             }
         }
@@ -162,7 +177,7 @@ impl Anomaly {
 
     /// Names an operation, without the object if the title names it.
     fn brief(&self, op: &Op<'_>) -> String {
-        let object = op.call.key().filter(|_| self.key.is_none()).map(|key| key.to_string());
+        let object = if self.key.is_none() { op.call.key().map(|key| key.to_string()) } else { None };
         match op.call {
             Call::Txn { mops } => phrase::list_mops(mops, op.outcome),
             _ => phrase::operation(op, object.as_deref()),
@@ -180,7 +195,8 @@ fn times(svg: &mut String, history: &History, axis: &Axis, named: &[&Op<'_>]) {
     events.sort_unstable();
     let mut free = 0;
     for event in events {
-        let (x, Some(entry)) = (axis.x(event), history.entries().get(event)) else { continue };
+        let Some(entry) = history.entries().get(event) else { continue };
+        let x = axis.x(event);
         if x >= free {
             let time = entry.time.to_string();
             let _ = writeln!(svg, "<text x=\"{x}\" y=\"{}\" fill=\"#555\">{time}</text>", TOP - 6);
@@ -191,13 +207,14 @@ fn times(svg: &mut String, history: &History, axis: &Axis, named: &[&Op<'_>]) {
 
 /// Lists the faults that were active during these events.
 fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
-    let events = || drawn.iter().chain(named).copied();
-    let last = named.iter().copied().max().or_else(|| events().max());
-    let (Some(first), Some(last)) = (events().min(), last) else { return Vec::new() };
-    let mut force: BTreeMap<Kind, String> = BTreeMap::new();
+    let Some(&first) = drawn.iter().chain(named).min() else { return Vec::new() };
+    let last = named.iter().max().or(drawn.iter().max()).copied().unwrap_or(first);
+    let mut in_force: BTreeMap<Kind, String> = BTreeMap::new();
     let mut lines = Vec::new();
     // A fault is in force from its request on. Its evidence can come much later, even after the anomaly.
-    for request in fault_requests(history).iter().filter(|it| it.requested_at <= last && !it.is_skipped()) {
+    for request in
+        fault_requests(history).iter().filter(|request| request.requested_at <= last && !request.is_skipped())
+    {
         let fault = request.fault;
         let begin = request.requested_at;
         let line = format!("{}  {fault}", history.entries()[begin].time);
@@ -205,12 +222,12 @@ fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
         if begin >= first || is_pending_repair {
             lines.push(line);
         } else if fault.is_repair() {
-            force.remove(&Kind::of(fault));
+            in_force.remove(&Kind::of(fault));
         } else {
-            force.insert(Kind::of(fault), line);
+            in_force.insert(Kind::of(fault), line);
         }
     }
-    let mut lines: Vec<String> = force.into_values().chain(lines).collect();
+    let mut lines: Vec<String> = in_force.into_values().chain(lines).collect();
     let more = lines.len().saturating_sub(MAX_FAULTS);
     lines.truncate(MAX_FAULTS);
     if more > 0 {
@@ -232,7 +249,7 @@ fn short(op: &Op<'_>) -> String {
 }
 
 /// Draws an operation with the first of the labels that fits. A part of a label would not identify it.
-fn draw(svg: &mut String, op: &Op<'_>, labels: &[String], named: bool, y: usize, (from, to): (usize, usize)) {
+fn draw(svg: &mut String, op: &Op<'_>, labels: &[String], named: bool, y: usize, from: usize, to: usize) {
     let (fill, stroke) = match (named, op.outcome.is_fail()) {
         (true, _) => ("#ffd9d9", "#c00"),
         (false, true) => ("#f4f4f4", "#bbb"),
@@ -256,7 +273,7 @@ fn draw(svg: &mut String, op: &Op<'_>, labels: &[String], named: bool, y: usize,
 
 /// Returns the event by which the operation had certainly ended, or `None` if it may take effect later.
 fn ended(op: &Op<'_>) -> Option<usize> {
-    op.completed.filter(|_| !op.outcome.is_unknown())
+    if op.outcome.is_unknown() { None } else { op.completed }
 }
 
 /// Describes one operation of the anomaly, for the list below the picture.

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The fields that one kind of write has changed.
 #[derive(Debug, Default)]
 pub(super) struct Effects {
-    /// Those whose change a mask would hide.
+    /// The fields whose change a mask would hide.
     maskable: BTreeSet<String>,
-    /// Those whose change shows despite a mask, such as the length of a list, or a value that the write has
-    /// supplied.
+    /// The fields whose change shows despite a mask, such as the length of a list, or a value that the write
+    /// has supplied.
     unmaskable: BTreeSet<String>,
 }
 
@@ -36,7 +36,7 @@ impl Effects {
             if masks.contains(&difference.path) {
                 effects.unmaskable.insert(difference.path);
             } else if !difference.is_of_times() {
-                // It is a number in an answer that is no JSON.
+                // The difference is in a number in an answer that is no JSON.
                 effects.maskable.insert(difference.path);
             }
         }

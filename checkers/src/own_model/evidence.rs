@@ -9,6 +9,10 @@ use history::internal::{Fault, HOLD, Kind};
 use history::{Event, FaultKind, Injection, NodeId, Outcome, ProcessId};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The status with which a service refuses a request for the moment.
+const SERVICE_UNAVAILABLE: u16 = 503;
+
+/// What the events of a history have shown so far.
 #[derive(Debug, Default)]
 pub struct Evidence {
     pub outline: Outline,
@@ -18,13 +22,14 @@ pub struct Evidence {
     pub counts: BTreeMap<String, Count>,
     /// Grows with each change of a fault that can affect data.
     pub epoch: u32,
-    /// The epoch, the event and the kind of each such fault.
-    pub(super) faults: Vec<(u32, usize, String)>,
+    /// The faults that can affect data.
+    pub(super) faults: Vec<DataFault>,
     in_force: BTreeSet<Kind>,
-    /// Whether the fault of an [`Interruption`] lacks its result, and whether its repair does. They come in
-    /// any order.
-    awaits_results: [bool; 2],
-    /// The space for which that fault is meant.
+    /// Whether the fault of an [`Interruption`] lacks its result.
+    awaits_fault_result: bool,
+    /// Whether the repair of that fault lacks its result. The two results come in any order.
+    awaits_repair_result: bool,
+    /// The space for which the interruption is meant.
     interrupted: Option<String>,
     /// How the last request has ended, if it got no answer or only one such as 503.
     pub(super) last_silence: Option<String>,
@@ -37,8 +42,28 @@ pub struct Evidence {
     counts_kept: BTreeSet<(String, String)>,
     /// The spaces of each trial.
     trials: BTreeMap<u32, Vec<String>>,
-    open: BTreeMap<ProcessId, (Request, NodeId, usize)>,
+    /// The requests that have not completed.
+    open: BTreeMap<ProcessId, OpenRequest>,
+    /// The number of events so far.
     events: usize,
+}
+
+/// A fault that can affect data.
+#[derive(Debug)]
+pub(super) struct DataFault {
+    /// The epoch that the fault has begun.
+    pub epoch: u32,
+    /// The event that has requested the fault.
+    pub event: usize,
+    pub kind: String,
+}
+
+#[derive(Debug)]
+struct OpenRequest {
+    request: Request,
+    node: NodeId,
+    /// The event of the invocation.
+    event: usize,
 }
 
 /// How the requests of one operation have ended.
@@ -58,15 +83,17 @@ impl Evidence {
             Event::Invoke { process, node, call } => {
                 if let Some(request) = Request::of(call) {
                     self.begin(&request);
-                    self.open.insert(*process, (request, *node, self.events));
+                    self.open.insert(*process, OpenRequest { request, node: *node, event: self.events });
                 } else if let Some(outline) = Outline::of(call) {
                     self.outline = outline;
-                } else if Interruption::of(call).is_some_and(|it| it != Interruption::Repair) {
-                    (self.awaits_results, self.interrupted) = ([true; 2], None);
+                } else if Interruption::of(call).is_some_and(|step| step != Interruption::Repair) {
+                    self.awaits_fault_result = true;
+                    self.awaits_repair_result = true;
+                    self.interrupted = None;
                 }
             }
             Event::Complete { process, outcome } => {
-                if let Some((request, node, event)) = self.open.remove(process) {
+                if let Some(OpenRequest { request, node, event }) = self.open.remove(process) {
                     self.complete(request, node, event, outcome);
                 }
             }
@@ -83,7 +110,7 @@ impl Evidence {
     }
 
     pub fn is_interrupting(&self) -> bool {
-        self.awaits_results.contains(&true)
+        self.awaits_fault_result || self.awaits_repair_result
     }
 
     fn is_interruption(&self, fault: &history::Fault) -> bool {
@@ -91,10 +118,14 @@ impl Evidence {
     }
 
     fn follow_interruption(&mut self, fault: &history::Fault, result: &Injection) {
-        self.awaits_results[usize::from(fault.is_repair())] = false;
-        if !fault.is_repair()
-            && let Injection::Installed(history::Evidence(hit)) | Injection::Doubtful(hit) = result
-            && let Some(space) = self.interrupted.as_ref().and_then(|it| self.spaces.get_mut(it))
+        if fault.is_repair() {
+            self.awaits_repair_result = false;
+            return;
+        }
+        self.awaits_fault_result = false;
+        if let Injection::Installed(history::Evidence(hit)) | Injection::Doubtful(hit) = result
+            && let Some(name) = &self.interrupted
+            && let Some(space) = self.spaces.get_mut(name)
         {
             space.failure = Some(hit.clone());
         }
@@ -103,18 +134,25 @@ impl Evidence {
     /// Returns whether a fault only makes the system slower. It widens the windows of races, and spoils
     /// nothing.
     fn is_delay(fault: &Fault) -> bool {
-        matches!(fault, Fault::Open(it) if it.kind.name() == HOLD || it.variant.as_deref() == Some("delay-reply"))
+        let Fault::Open(open) = fault else { return false };
+        open.kind.name() == HOLD || open.variant.as_deref() == Some("delay-reply")
     }
 
     fn change_faults(&mut self, fault: &history::Fault) {
-        let own = Kind::of(fault);
-        let kind = if own == FaultKind::Crash { FaultKind::Kill.into() } else { own.clone() };
+        let requested = Kind::of(fault);
+        let kind = if requested == FaultKind::Crash { FaultKind::Kill.into() } else { requested.clone() };
         if fault.is_repair() {
-            self.epoch += u32::from(self.in_force.remove(&kind));
+            if self.in_force.remove(&kind) {
+                self.epoch += 1;
+            }
         } else if !Evidence::is_delay(&fault.clone().into()) {
             self.epoch += 1;
             self.in_force.insert(kind);
-            self.faults.push((self.epoch, self.events, own.to_string()));
+            self.faults.push(DataFault {
+                epoch: self.epoch,
+                event: self.events,
+                kind: requested.to_string(),
+            });
         }
     }
 
@@ -131,23 +169,31 @@ impl Evidence {
             Space::new(name, *trial, self.epoch)
         });
         if *is_interrupted {
-            (space.is_interrupted, self.interrupted) = (true, Some(name.clone()));
+            space.is_interrupted = true;
+            self.interrupted = Some(name.clone());
         }
         space.is_subject |= *role == Role::Subject;
-        space.has_overlapped |= self.open.values().any(|(it, ..)| it.space == *name);
+        space.has_overlapped |= self.open.values().any(|open| open.request.space == *name);
     }
 
     fn complete(&mut self, request: Request, node: NodeId, event: usize, outcome: &Outcome) {
         // A service may refuse one request of a pair with 503, because the other has its lock.
-        let is_refusal =
-            |it: &Answer| request.is_interrupted || request.role == Role::Subject && it.status == 503;
-        let answer = Answer::of(outcome).or_else(|| Answer::of_any_status(outcome).filter(is_refusal));
+        let answer = Answer::of(outcome).or_else(|| {
+            Answer::of_any_status(outcome).filter(|answer| {
+                request.is_interrupted
+                    || (request.role == Role::Subject && answer.status == SERVICE_UNAVAILABLE)
+            })
+        });
         let is_calm = self.is_calm();
         let count = self.counts.entry(request.step.operation.clone()).or_default();
-        count.drawn += u32::from(request.is_drawn);
+        if request.is_drawn {
+            count.drawn += 1;
+        }
         match &answer {
             Some(answer) if answer.is_success() => {
-                count.accepted += u32::from(request.is_drawn);
+                if request.is_drawn {
+                    count.accepted += 1;
+                }
                 count.has_succeeded = true;
             }
             Some(Answer { status, body, .. }) => count.last_refusal = format!("status {status} {body}"),
@@ -162,10 +208,18 @@ impl Evidence {
         let Request { step, role, space: name, .. } = request;
         let write = answer.map(|answer| Write { step, node, answer, event });
         let Some(space) = self.spaces.get_mut(&name) else {
-            return self.logins.extend(write.filter(|_| role == Role::Login).map(|it| (it.step.id, it)));
+            if role == Role::Login
+                && let Some(login) = write
+            {
+                self.logins.insert(login.step.id, login);
+            }
+            return;
         };
-        match (role, write.filter(|_| is_calm)) {
-            (Role::Login, login) => space.logins.extend(login),
+        // An answer under a fault counts as no answer.
+        let write = if is_calm { write } else { None };
+        match (role, write) {
+            (Role::Login, Some(login)) => space.logins.push(login),
+            (Role::Login, None) => {}
             (Role::Read { of, wait, is_at_rest }, Some(mut read)) => {
                 read.answer =
                     Answer { body: space.with_symbols(&read.answer.body), cookie: None, ..read.answer };
@@ -185,8 +239,11 @@ impl Evidence {
             (Role::Read { .. }, None) => space.reading.clear(),
             (_, Some(write)) if space.epoch == self.epoch => {
                 let last_look = std::mem::take(&mut space.looks).pop();
-                let was_refused = space.setup.last().is_some_and(|it| !it.answer.is_success());
-                space.before = last_look.or(space.before.take().filter(|_| was_refused));
+                let was_refused = space.setup.last().is_some_and(|last| !last.answer.is_success());
+                // A refused write has changed nothing, so the look before it is still current.
+                if last_look.is_some() || !was_refused {
+                    space.before = last_look;
+                }
                 if role == Role::Setup {
                     space.note_ids(
                         &write.step.id.to_string(),
@@ -205,15 +262,19 @@ impl Evidence {
         let space = &self.spaces[name];
         if wait >= Wait::Settled {
             self.learn(name);
-        } else if let Some(write) =
-            space.setup.last().filter(|it| it.answer.is_success() && space.before.is_some())
+        } else if let Some(write) = space.setup.last()
+            && write.answer.is_success()
+            && space.before.is_some()
         {
-            let is_count = |it: &Difference| {
-                let name = it.path.rsplit('.').next().unwrap_or_default();
-                it.is_step() && !it.values[0].iter().any(|value| space.has_supplied(name, value))
-            };
-            let counts = self.last_differences(space).into_iter().filter(is_count);
-            self.counts_kept.extend(counts.map(|it| (write.step.operation.clone(), it.path)));
+            for difference in self.last_differences(space) {
+                let field = difference.path.rsplit('.').next().unwrap_or_default();
+                let is_count = difference.is_step()
+                    && !difference.values[0].iter().any(|value| space.has_supplied(field, value));
+                if is_count {
+                    self.counts_kept.insert((write.step.operation.clone(), difference.path));
+                }
+            }
+
             let changes = self.last_changes(space);
             self.changes.entry(write.step.operation.clone()).or_default().extend(changes);
 
@@ -228,23 +289,26 @@ impl Evidence {
     }
 
     pub(super) fn last_differences(&self, space: &Space) -> Vec<Difference> {
-        let looks = space.before.as_ref().zip(space.looks.last());
-        looks.map(|(before, after)| self.compare((space, after), (space, before))).unwrap_or_default()
+        let (Some(before), Some(after)) = (&space.before, space.looks.last()) else {
+            return Vec::new();
+        };
+        self.compare((space, after), (space, before))
     }
 
     /// Returns the reads and the fields that differ between the looks before and after the last write of a
     /// space.
     pub fn last_changes(&self, space: &Space) -> BTreeSet<(String, String)> {
-        let Some((before, after)) = space.before.as_ref().zip(space.looks.last()) else {
+        let (Some(before), Some(after)) = (&space.before, space.looks.last()) else {
             return BTreeSet::new();
         };
         let differences = self.last_differences(space).into_iter();
-        let changed = differences.map(|it| (after.reads[it.read].step.operation.clone(), it.path));
+        let changed = differences
+            .map(|difference| (after.reads[difference.read].step.operation.clone(), difference.path));
 
         // A write that creates an object makes its reads possible.
         let new =
-            after.reads.iter().filter(|it| before.reads.iter().all(|old| old.step.text != it.step.text));
-        let new = new.map(|it| (it.step.operation.clone(), format!("{} ", it.step.operation)));
+            after.reads.iter().filter(|read| before.reads.iter().all(|old| old.step.text != read.step.text));
+        let new = new.map(|read| (read.step.operation.clone(), format!("{} ", read.step.operation)));
         changed.chain(new).filter(|(_, path)| !self.noise.is_volatile(path)).collect()
     }
 
@@ -256,12 +320,12 @@ impl Evidence {
     /// Returns the other spaces of a trial that are no subjects.
     pub(super) fn serial_spaces<'e>(&'e self, space: &'e Space) -> impl Iterator<Item = &'e Space> {
         let others = self.trials[&space.trial].iter().filter(|name| **name != space.name);
-        others.map(|name| &self.spaces[name]).filter(|it| !it.is_subject)
+        others.map(|name| &self.spaces[name]).filter(|other| !other.is_subject)
     }
 
-    /// Returns those of them that have had the same setup, and were read.
+    /// Returns the serial spaces that have had the same setup as `space`, and were read.
     pub(super) fn twins<'e>(&'e self, space: &'e Space) -> impl Iterator<Item = &'e Space> {
         self.serial_spaces(space)
-            .filter(|it| are_alike(&it.setup, &space.setup) && it.look_after(Wait::None).is_some())
+            .filter(|other| are_alike(&other.setup, &space.setup) && other.look_after(Wait::None).is_some())
     }
 }

@@ -13,9 +13,13 @@ const LONGEST_VALUE: usize = 160;
 
 const CONTENT_TYPE: &str = "Content-Type";
 
+/// Returns the beginning of a text, on one line.
 pub fn excerpt(text: &str) -> String {
     let line = text.split_whitespace().take(LONGEST_VALUE).collect::<Vec<_>>().join(" ");
-    line.char_indices().nth(LONGEST_VALUE).map_or(line.clone(), |(end, _)| format!("{}…", &line[..end]))
+    match line.char_indices().nth(LONGEST_VALUE) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line,
+    }
 }
 
 fn shown(values: &[String]) -> String {
@@ -23,7 +27,7 @@ fn shown(values: &[String]) -> String {
 }
 
 pub fn name_of_pair(subject: &Space, Difference { path, .. }: &Difference) -> String {
-    let mut operations: Vec<_> = subject.pair.iter().map(|it| &*it.step.operation).collect();
+    let mut operations: Vec<_> = subject.pair.iter().map(|write| &*write.step.operation).collect();
     operations.sort_unstable();
     match (&operations[..], path.trim_end()) {
         ([one], field) if subject.is_interrupted => format!("not all or nothing: {one} in {field}"),
@@ -33,19 +37,26 @@ pub fn name_of_pair(subject: &Space, Difference { path, .. }: &Difference) -> St
     }
 }
 
-/// The nearest of the `orders` is the first.
+/// Returns whether two differences are in the same field of the same read.
+fn is_same_field(one: &Difference, other: &Difference) -> bool {
+    one.read == other.read && one.path == other.path
+}
+
+/// Explains that no serial order explains a subject. The first of the `orders` is the nearest.
 pub fn of_pair(
     evidence: &Evidence,
     name: String,
-    (subject, look): (&Space, &Look),
+    subject: &Space,
+    look: &Look,
     orders: &[Order<'_>],
 ) -> Anomaly {
     // Each order is shown with a field that rules it out.
     let mut fields: Vec<&Difference> = Vec::new();
-    let is_same = |a: &Difference, b: &Difference| (a.read, &a.path) == (b.read, &b.path);
     for Order { differences, .. } in orders {
-        if !differences.iter().any(|it| fields.iter().any(|other| is_same(it, other))) {
-            fields.extend(differences.first());
+        let is_shown =
+            differences.iter().any(|difference| fields.iter().any(|field| is_same_field(difference, field)));
+        if !is_shown && let Some(first) = differences.first() {
+            fields.push(first);
         }
     }
 
@@ -57,8 +68,10 @@ pub fn of_pair(
         let _ =
             write!(story, "\n{}\n    {:12} {}", heading(look, field), "observed", shown(&field.values[0]));
         for Order { places, differences, .. } in orders {
-            let values =
-                differences.iter().find(|it| is_same(it, field)).map_or(&field.values[0], |it| &it.values[1]);
+            let values = match differences.iter().find(|difference| is_same_field(difference, field)) {
+                Some(difference) => &difference.values[1],
+                None => &field.values[0],
+            };
             let label = match places[..] {
                 [] => "no request",
                 [0] => "only A",
@@ -72,21 +85,24 @@ pub fn of_pair(
     Anomaly::new(&name, None, story, events(subject, look, &fields))
 }
 
+/// Explains that a later look at a space differs from the first, although nothing was written in between.
 pub fn at_rest(evidence: &Evidence, space: &Space, look: &Look, differences: &[Difference]) -> Anomaly {
-    let faults: Vec<_> =
-        evidence.faults.iter().filter(|it| (space.epoch + 1..=look.epoch).contains(&it.0)).collect();
-    let mut kinds: Vec<_> = faults.iter().map(|it| &*it.2).collect();
+    let epochs = space.epoch + 1..=look.epoch;
+    let faults: Vec<_> = evidence.faults.iter().filter(|fault| epochs.contains(&fault.epoch)).collect();
+    let mut kinds: Vec<_> = faults.iter().map(|fault| fault.kind.as_str()).collect();
     kinds.dedup();
-    let (name, when) = match look.epoch == space.epoch {
-        true => ("replicas differ", String::new()),
-        false if kinds.is_empty() => ("changed at rest", ", after an exit".to_owned()),
-        false => ("changed at rest", format!(", after {}", kinds.join(", "))),
+    let (name, when) = if look.epoch == space.epoch {
+        ("replicas differ", String::new())
+    } else if kinds.is_empty() {
+        ("changed at rest", ", after an exit".to_owned())
+    } else {
+        ("changed at rest", format!(", after {}", kinds.join(", ")))
     };
 
     let fields: Vec<_> = differences.iter().take(SHOWN_FIELDS).collect();
     let mut story = script(evidence, space, look, &fields);
     for field in &fields {
-        let [later, first] = field.values.each_ref().map(|it| shown(it));
+        let [later, first] = field.values.each_ref().map(|values| shown(values));
         let home = space.looks[0].node;
         let _ = write!(
             story,
@@ -95,7 +111,7 @@ pub fn at_rest(evidence: &Evidence, space: &Space, look: &Look, differences: &[D
             look.node
         );
     }
-    let events = events(space, look, &fields).into_iter().chain(faults.iter().map(|it| it.1));
+    let events = events(space, look, &fields).into_iter().chain(faults.iter().map(|fault| fault.event));
     Anomaly::new(&format!("{name} in {}", differences[0].path.trim_end()), None, story, events)
 }
 
@@ -108,14 +124,15 @@ fn heading(look: &Look, field: &Difference) -> String {
 }
 
 fn events(space: &Space, look: &Look, fields: &[&Difference]) -> Vec<usize> {
-    space.writes().chain(fields.iter().map(|it| &look.reads[it.read])).map(|it| it.event).collect()
+    let reads = fields.iter().map(|field| &look.reads[field.read]);
+    space.writes().chain(reads).map(|request| request.event).collect()
 }
 
 /// Returns the commands that repeat a space, and read these fields.
 fn script(evidence: &Evidence, space: &Space, look: &Look, fields: &[&Difference]) -> String {
-    let mut reads: Vec<_> = fields.iter().map(|it| &look.reads[it.read]).collect();
-    reads.dedup_by_key(|it| it.event);
-    let texts = space.writes().chain(reads.iter().copied()).map(|it| &*it.step.text);
+    let mut reads: Vec<_> = fields.iter().map(|field| &look.reads[field.read]).collect();
+    reads.dedup_by_key(|read| read.event);
+    let texts = space.writes().chain(reads.iter().copied()).map(|request| &*request.step.text);
     let texts: String = texts.chain(evidence.outline.headers.values().map(String::as_str)).collect();
 
     let mut lines = vec![
@@ -155,17 +172,19 @@ fn script(evidence: &Evidence, space: &Space, look: &Look, fields: &[&Difference
 
 /// Returns the shell function `call`, which adds what all requests have in common.
 fn function(evidence: &Evidence, space: &Space, look: &Look) -> String {
-    if look.reads.iter().all(|it| Sent::of(&it.step.text).target().is_none()) {
+    if look.reads.iter().all(|read| Sent::of(&read.step.text).target().is_none()) {
         return r#"call() { redis-cli -u "redis://$node" "$@"; }"#.to_owned();
     }
 
-    let has_cookies = evidence.logins.values().chain(&space.setup).any(|it| it.answer.cookie.is_some());
+    let has_cookies = evidence.logins.values().chain(&space.setup).any(|write| write.answer.cookie.is_some());
     let mut options = if has_cookies { " -b cookies -c cookies" } else { "" }.to_owned();
     let mut kind = "application/json";
     for (name, value) in &evidence.outline.headers {
-        match name.eq_ignore_ascii_case(CONTENT_TYPE) {
-            true => kind = value,
-            false => options.extend([" -H ", &quoted(&format!("{name}: {value}"))]),
+        if name.eq_ignore_ascii_case(CONTENT_TYPE) {
+            kind = value;
+        } else {
+            options.push_str(" -H ");
+            options.push_str(&quoted(&format!("{name}: {value}")));
         }
     }
     format!(
@@ -176,11 +195,13 @@ fn function(evidence: &Evidence, space: &Space, look: &Look) -> String {
 
 fn command(write: &Write) -> String {
     let sent = Sent::of(&write.step.text);
-    let mut line = format!("call {}", Vec::from_iter(sent.line.split(' ').map(quoted)).join(" "));
+    let words: Vec<String> = sent.line.split(' ').map(quoted).collect();
+    let mut line = format!("call {}", words.join(" "));
     for (name, value) in sent.headers {
-        line = match name.eq_ignore_ascii_case(CONTENT_TYPE) {
-            true => format!("type={} {line}", quoted(&value)),
-            false => format!("{line} -H {}", quoted(&format!("{name}: {value}"))),
+        line = if name.eq_ignore_ascii_case(CONTENT_TYPE) {
+            format!("type={} {line}", quoted(&value))
+        } else {
+            format!("{line} -H {}", quoted(&format!("{name}: {value}")))
         };
     }
     if !sent.body.is_empty() {
@@ -191,36 +212,47 @@ fn command(write: &Write) -> String {
 
 /// Returns a text as one word of a shell, in which only its symbols are expanded.
 fn quoted(text: &str) -> String {
-    let is_plain =
-        |text: &str, more: &str| text.chars().all(|it| it.is_ascii_alphanumeric() || more.contains(it));
-    let expansion = |name: &str| match name.split_once('/') {
-        None if is_plain(name, "") => Some(format!("${{{name}}}")),
+    if !text.is_empty() && is_plain(text, "-+_./") {
+        return text.to_owned();
+    }
+
+    let without_symbols = replace_symbols(text, |name| expansion(name).map(|_| String::new()));
+    if without_symbols.is_some_and(|rest| is_plain(&rest, " -+_.,:;/?&=%@{}")) {
+        return format!("\"{}\"", replace_symbols(text, expansion).unwrap_or_default());
+    }
+
+    // Single quotes expand nothing, so they are closed around each symbol.
+    let escaped = text.replace('\'', r"'\''").replace('\n', r"'$'\n''").replace('\r', r"'$'\r''");
+    let expanded = replace_symbols(&escaped, |name| match expansion(name) {
+        Some(expansion) => Some(format!("'\"{expansion}\"'")),
+        None => Some(format!("${{{name}}}")),
+    });
+    format!("'{}'", expanded.unwrap_or_default())
+}
+
+/// Returns whether a text has only ASCII letters, digits and the `allowed` characters.
+fn is_plain(text: &str, allowed: &str) -> bool {
+    text.chars().all(|character| character.is_ascii_alphanumeric() || allowed.contains(character))
+}
+
+/// Returns the shell expression for a symbol: a variable, or a field in the answer to an earlier step.
+fn expansion(symbol: &str) -> Option<String> {
+    match symbol.split_once('/') {
+        None if is_plain(symbol, "") => Some(format!("${{{symbol}}}")),
         Some((step, pointer)) if is_plain(step, "") && is_plain(pointer, "_-/") => {
-            let part = |it: &str| match it.parse::<usize>() {
-                Ok(place) => format!(".[{place}]"),
-                Err(_) if it.contains('-') => format!(".\"{it}\""),
-                Err(_) => format!(".{it}"),
-            };
-            Some(format!(
-                "$(jq -r '{}' <<<\"$r{step}\")",
-                Vec::from_iter(pointer.split('/').map(part)).join("|")
-            ))
+            let filters: Vec<String> = pointer.split('/').map(jq_filter).collect();
+            Some(format!("$(jq -r '{}' <<<\"$r{step}\")", filters.join("|")))
         }
         _ => None,
-    };
+    }
+}
 
-    let literal = replace_symbols(text, |name| expansion(name).map(|_| String::new()));
-    match literal {
-        _ if !text.is_empty() && is_plain(text, "-+_./") => text.to_owned(),
-        Some(rest) if is_plain(&rest, " -+_.,:;/?&=%@{}") => {
-            format!("\"{}\"", replace_symbols(text, expansion).unwrap_or_default())
-        }
-        _ => {
-            let escaped = text.replace('\'', r"'\''").replace('\n', r"'$'\n''").replace('\r', r"'$'\r''");
-            let expanded =
-                |name: &str| Some(expansion(name).map_or(format!("${{{name}}}"), |it| format!("'\"{it}\"'")));
-            format!("'{}'", replace_symbols(&escaped, expanded).unwrap_or_default())
-        }
+/// Returns the jq filter that selects one segment of a JSON pointer.
+fn jq_filter(segment: &str) -> String {
+    match segment.parse::<usize>() {
+        Ok(index) => format!(".[{index}]"),
+        Err(_) if segment.contains('-') => format!(".\"{segment}\""),
+        Err(_) => format!(".{segment}"),
     }
 }
 

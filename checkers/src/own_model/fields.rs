@@ -15,10 +15,11 @@ use std::sync::LazyLock;
 /// The number of characters at the end of the name of a space that count the spaces of a run.
 const SERIAL_DIGITS: usize = 5;
 
+/// A field that has different values in two looks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
     pub path: String,
-    /// The place of the read in the first look.
+    /// The index of the read in the first look.
     pub read: usize,
     /// The sorted values in each look.
     pub values: [Vec<String>; 2],
@@ -35,7 +36,7 @@ impl Difference {
         let [one, other] = self
             .values
             .each_ref()
-            .map(|all| all.iter().map(|it| it.parse::<i32>().map(i64::from)).sum::<Result<i64, _>>());
+            .map(|all| all.iter().map(|value| value.parse::<i32>().map(i64::from)).sum::<Result<i64, _>>());
         self.values[0].len() == self.values[1].len()
             && matches!((one, other), (Ok(one), Ok(other)) if one.abs_diff(other) == 1)
     }
@@ -49,11 +50,18 @@ pub struct Comparison<'c> {
     pub ignored: &'c [String],
     /// The spaces of the two looks. Between different ones, times do not count.
     pub spaces: [&'c Space; 2],
-    /// Elements of lists do not count if they name another of these.
+    /// All spaces. Elements of lists do not count if they name another space.
     pub all: &'c BTreeMap<String, Space>,
 }
 
+/// The values of each field, by its path.
 type Values = BTreeMap<String, Vec<String>>;
+
+fn sorted_values(fields: &Values, path: &str) -> Vec<String> {
+    let mut values = fields.get(path).cloned().unwrap_or_default();
+    values.sort();
+    values
+}
 
 /// Returns whether a key of an object is data, and not the name of a field.
 pub fn is_generated(key: &str) -> bool {
@@ -108,14 +116,14 @@ impl Comparison<'_> {
     /// Returns the differences in the reads that both looks have, the shortest path first.
     pub fn of(&self, one: &Look, other: &Look) -> Vec<Difference> {
         let mut all = Vec::new();
-        for (read, own) in one.reads.iter().enumerate() {
-            let counterpart = other.reads.iter().find(|it| it.step.text == own.step.text);
-            if let Some(other) = counterpart.filter(|it| it.answer != own.answer) {
-                all.extend(self.of_reads([own, other]).into_iter().map(|(path, values)| Difference {
-                    path,
-                    read,
-                    values,
-                }));
+        for (index, read) in one.reads.iter().enumerate() {
+            let counterpart = other.reads.iter().find(|candidate| candidate.step.text == read.step.text);
+            if let Some(counterpart) = counterpart
+                && counterpart.answer != read.answer
+            {
+                for (path, values) in self.of_reads([read, counterpart]) {
+                    all.push(Difference { path, read: index, values });
+                }
             }
         }
         all.sort_by(|a, b| (a.path.len(), &a.path).cmp(&(b.path.len(), &b.path)));
@@ -138,7 +146,7 @@ impl Comparison<'_> {
     fn of_reads(&self, reads: [&Read; 2]) -> Vec<(String, [Vec<String>; 2])> {
         let mut root = format!("{} ", reads[0].step.operation);
         if reads[0].answer.status != reads[1].answer.status {
-            return vec![(root, reads.map(|it| vec![format!("status {}", it.answer.status)]))];
+            return vec![(root, reads.map(|read| vec![format!("status {}", read.answer.status)]))];
         }
         if !reads[0].answer.is_success() {
             return Vec::new();
@@ -154,50 +162,43 @@ impl Comparison<'_> {
             self.walk(&body, &mut root, &mut values);
             values.unwrap_or_default()
         });
-        let sorted = |path: &String, side: usize| {
-            let mut all = values[side].get(path).cloned().unwrap_or_default();
-            all.sort();
-            all
-        };
-        let paths = values.iter().flat_map(Values::keys).collect::<BTreeSet<_>>().into_iter();
-        let mut differences = Vec::from_iter(paths.map(|it| (it.clone(), [sorted(it, 0), sorted(it, 1)])));
-        differences.retain(|(_, [one, other])| one != other);
+        let paths: BTreeSet<&String> = values.iter().flat_map(Values::keys).collect();
+        let mut differences = Vec::new();
+        for path in paths {
+            let one = sorted_values(&values[0], path);
+            let other = sorted_values(&values[1], path);
+            if one != other {
+                differences.push((path.clone(), [one, other]));
+            }
+        }
         if differences.is_empty() {
             // The same values belong to different elements.
-            differences.push((root + ".(whole)", reads.map(|it| vec![it.answer.body.clone()])));
+            differences.push((root + ".(whole)", reads.map(|read| vec![read.answer.body.clone()])));
         }
         differences
     }
 
     /// Returns a hash of all that counts in a value, and adds its fields to `values` if these are wanted.
     fn walk(&self, value: &Json, path: &mut String, values: &mut Option<Values>) -> u64 {
-        let length = path.len();
         let is_masked_answer = path.ends_with(' ') && self.masks.contains(path);
+        // A sum does not depend on the order of the parts.
         let mut sum = 0_u64;
-        let mut add = |parts: [&str; 2], part: &Json| {
-            path.extend(parts);
-            let is_it =
-                |end: &String| path.strip_suffix(end).is_some_and(|it| it.is_empty() || it.ends_with('.'));
-            if !self.ignored.iter().any(is_it) {
-                sum = sum.wrapping_add(hash((parts, self.walk(part, path, values))));
-            }
-            path.truncate(length);
-        };
-
         let text = match value {
             Json::Array(elements) => {
-                let own: Vec<_> = elements.iter().filter(|it| !self.is_foreign(it)).collect();
-                for element in &own {
-                    add(["[]", ""], element);
+                let mut length = 0_usize;
+                for element in elements.iter().filter(|element| !self.is_foreign(element)) {
+                    sum = sum.wrapping_add(self.walk_part(["[]", ""], element, path, values));
+                    length += 1;
                 }
-                format!("a list of {}", own.len())
+                format!("a list of {length}")
             }
             Json::Object(fields) => {
                 for (key, field) in fields {
                     if !is_generated(key) && !self.names_other_space(key) {
-                        add([".", key], field);
+                        sum = sum.wrapping_add(self.walk_part([".", key], field, path, values));
                     } else if !self.is_foreign(field) && !self.names_other_space(key) {
-                        add(["[]", ""], &serde_json::json!({"key": key, "value": field}));
+                        let entry = serde_json::json!({"key": key, "value": field});
+                        sum = sum.wrapping_add(self.walk_part(["[]", ""], &entry, path, values));
                     }
                 }
                 "an object".to_owned()
@@ -206,7 +207,8 @@ impl Comparison<'_> {
             Json::String(whole) if is_masked_answer => {
                 for (label, numbers) in labelled_numbers(whole) {
                     for number in numbers {
-                        add([".", label], &Json::from(number));
+                        sum =
+                            sum.wrapping_add(self.walk_part([".", label], &Json::from(number), path, values));
                     }
                 }
                 self.leaf(value, path)
@@ -221,42 +223,72 @@ impl Comparison<'_> {
         hashed
     }
 
+    /// Walks a part of a value, which has the path of that value followed by `suffix`. Returns the hash of
+    /// the part, or 0 if the part is ignored.
+    fn walk_part(
+        &self,
+        suffix: [&str; 2],
+        part: &Json,
+        path: &mut String,
+        values: &mut Option<Values>,
+    ) -> u64 {
+        let length = path.len();
+        path.extend(suffix);
+        let hashed = if self.is_ignored(path) { 0 } else { hash((suffix, self.walk(part, path, values))) };
+        path.truncate(length);
+        hashed
+    }
+
+    fn is_ignored(&self, path: &str) -> bool {
+        self.ignored
+            .iter()
+            .any(|end| path.strip_suffix(end).is_some_and(|start| start.is_empty() || start.ends_with('.')))
+    }
+
+    /// Returns the text by which a value without parts is compared. Noise is replaced by a placeholder.
     fn leaf(&self, leaf: &Json, path: &str) -> String {
         let text = leaf.as_str().map_or_else(|| leaf.to_string(), str::to_owned);
-        let field = path.rsplit_once('.').map_or("", |it| it.1.trim_end_matches("[]"));
+        let field = path.rsplit_once('.').map_or("", |(_, field)| field.trim_end_matches("[]"));
         let is_time = self.spaces[0].name != self.spaces[1].name && is_time(&text);
         let is_noise = !leaf.is_null() && (is_time || self.masks.contains(path));
 
-        match () {
-            () if !is_noise || self.spaces.iter().any(|it| it.has_supplied(field, &text)) => text,
-            // A random number may look like a time.
-            () if is_time && !self.masks.contains(path) => "(a time)".to_owned(),
+        if !is_noise || self.spaces.iter().any(|space| space.has_supplied(field, &text)) {
+            text
+        } else if is_time && !self.masks.contains(path) {
+            // The mask comes first, because a random number may look like a time.
+            "(a time)".to_owned()
+        } else if path.ends_with(' ') {
             // An answer that is no JSON keeps the values of requests in it.
-            () if path.ends_with(' ') => {
-                format!("(masked) {:?}", ["a", "b"].map(|it| text.matches(&format!("{SPACE}{it}")).count()))
-            }
-            () => "(masked)".to_owned(),
+            let counts = ["a", "b"].map(|suffix| text.matches(&format!("{SPACE}{suffix}")).count());
+            format!("(masked) {counts:?}")
+        } else {
+            "(masked)".to_owned()
         }
     }
 
     /// Returns whether an element of a list belongs to another space.
     fn is_foreign(&self, element: &Json) -> bool {
-        has_text(element, &|it| self.names_other_space(it)) && !has_text(element, &|it| it.contains(SPACE))
+        has_text(element, &|text| self.names_other_space(text))
+            && !has_text(element, &|text| text.contains(SPACE))
     }
 
     fn names_other_space(&self, text: &str) -> bool {
-        let own = &self.spaces[0].name;
-        let shared = own.get(..own.len().saturating_sub(SERIAL_DIGITS)).unwrap_or(own);
-        let is_name = |(at, _)| text.get(at..at + own.len()).is_some_and(|it| self.all.contains_key(it));
-        text.len() >= own.len() && text.match_indices(shared).any(is_name)
+        let name = &self.spaces[0].name;
+        let prefix = name.get(..name.len().saturating_sub(SERIAL_DIGITS)).unwrap_or(name);
+        if text.len() < name.len() {
+            return false;
+        }
+        let mut candidates = text.match_indices(prefix).filter_map(|(at, _)| text.get(at..at + name.len()));
+        candidates.any(|candidate| self.all.contains_key(candidate))
     }
 }
 
-fn has_text(value: &Json, is_it: &dyn Fn(&str) -> bool) -> bool {
+/// Returns whether a value contains a string that satisfies `is_wanted`.
+fn has_text(value: &Json, is_wanted: &dyn Fn(&str) -> bool) -> bool {
     match value {
-        Json::String(text) => is_it(text),
-        Json::Array(elements) => elements.iter().any(|it| has_text(it, is_it)),
-        Json::Object(fields) => fields.values().any(|it| has_text(it, is_it)),
+        Json::String(text) => is_wanted(text),
+        Json::Array(elements) => elements.iter().any(|element| has_text(element, is_wanted)),
+        Json::Object(fields) => fields.values().any(|field| has_text(field, is_wanted)),
         _ => false,
     }
 }

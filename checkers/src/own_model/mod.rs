@@ -30,12 +30,14 @@ use history::NodeId;
 
 /// What is known about one space.
 pub enum Assessment {
-    /// Its reads are explained.
+    /// The reads of the space are explained.
     Agrees,
-    /// A fault, a timeout or noise leaves it without a result.
+    /// A fault, a timeout or noise leaves the space without a result.
     Undecided,
-    /// These requests are missing. If it differs so far, this is the name that its anomaly would have.
+    /// These requests are missing. If the space differs so far, the text is the name that its anomaly would
+    /// have.
     Open(Vec<Need>, Option<String>),
+    /// The difference is confirmed.
     Differs(crate::Anomaly),
 }
 

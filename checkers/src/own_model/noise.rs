@@ -6,6 +6,7 @@ use super::space::{Look, are_alike};
 use super::{Evidence, Space, Wait};
 use std::collections::BTreeSet;
 
+/// The fields that differ although they should not.
 #[derive(Debug, Default)]
 pub struct Noise {
     /// The fields with other values in equal executions, such as generated ids.
@@ -15,7 +16,8 @@ pub struct Noise {
     pub unsteady: BTreeSet<String>,
     /// The fields that change without a write, such as a remaining time.
     pub volatile: BTreeSet<String>,
-    /// The last names of those that are numbers. A count that all spaces share shows in many reads.
+    /// The last names of the volatile fields that are numbers. A count that all spaces share shows in many
+    /// reads.
     pub counters: BTreeSet<String>,
 }
 
@@ -48,26 +50,30 @@ impl Noise {
 
 impl Evidence {
     /// Compares looks of two spaces, or of one. One space must also keep its ids and times.
-    pub(super) fn compare(&self, one: (&Space, &Look), other: (&Space, &Look)) -> Vec<Difference> {
-        let masks = if one.0.name == other.0.name { &self.noise.volatile } else { &self.noise.masks };
-        let spaces = [one.0, other.0];
-        Comparison { masks, ignored: &self.outline.ignore, spaces, all: &self.spaces }.of(one.1, other.1)
+    pub(super) fn compare(
+        &self,
+        (space, look): (&Space, &Look),
+        (other_space, other_look): (&Space, &Look),
+    ) -> Vec<Difference> {
+        let masks = if space.name == other_space.name { &self.noise.volatile } else { &self.noise.masks };
+        let spaces = [space, other_space];
+        Comparison { masks, ignored: &self.outline.ignore, spaces, all: &self.spaces }.of(look, other_look)
     }
 
     /// Learns from a new settled look of a space.
     pub(super) fn learn(&mut self, name: &str) {
         let space = &self.spaces[name];
-        let mut settled = space.calm_looks().filter(|it| it.wait >= Wait::Settled);
+        let mut settled = space.calm_looks().filter(|look| look.wait >= Wait::Settled);
         if let (Some(first), Some(last)) = (settled.next(), settled.next_back()) {
-            let changes = self.compare((space, first), (space, last));
-            let is_count = |it: &&Difference| {
-                it.values[0].len() == it.values[1].len()
-                    && it.values.iter().flatten().all(|it| it.parse::<f64>().is_ok())
-            };
-            let names =
-                changes.iter().filter(is_count).filter_map(|it| Some(it.path.rsplit_once('.')?.1.to_owned()));
-            self.noise.counters.extend(names);
-            return self.noise.volatile.extend(changes.into_iter().map(|it| it.path));
+            for Difference { path, values, .. } in self.compare((space, first), (space, last)) {
+                let is_count = values[0].len() == values[1].len()
+                    && values.iter().flatten().all(|value| value.parse::<f64>().is_ok());
+                if is_count && let Some((_, name)) = path.rsplit_once('.') {
+                    self.noise.counters.insert(name.to_owned());
+                }
+                self.noise.volatile.insert(path);
+            }
+            return;
         }
 
         // The mask of a whole answer uncovers the numbers in it, which may need masks too.
@@ -85,9 +91,15 @@ impl Evidence {
     /// Compares a serial space with another one that has had the same writes.
     fn differences_from_equal(&self, name: &str) -> Vec<Difference> {
         let space = &self.spaces[name];
-        let mut equal = self.twins(space).filter(|it| !space.is_subject && are_alike(&it.pair, &space.pair));
-        let other = equal.find_map(|it| Some((it, it.look_after(Wait::Settled)?)));
-        let looks = space.look_after(Wait::Settled).zip(other);
-        looks.map(|(own, other)| self.compare((space, own), other)).unwrap_or_default()
+        if space.is_subject {
+            return Vec::new();
+        }
+        let Some(look) = space.look_after(Wait::Settled) else { return Vec::new() };
+        for twin in self.twins(space).filter(|twin| are_alike(&twin.pair, &space.pair)) {
+            if let Some(twin_look) = twin.look_after(Wait::Settled) {
+                return self.compare((space, look), (twin, twin_look));
+            }
+        }
+        Vec::new()
     }
 }

@@ -1,8 +1,8 @@
 //! Decides whether a serial order of its requests explains the reads of a subject.
 //!
 //! Only the state counts. A service may refuse a request because of the other one, or acknowledge two
-//! deletions. A refused request may have had no effect, or that which it has in a serial order. A subject
-//! with a single refused request must show no effect, or its whole effect if the database has failed
+//! deletions. A refused request may have had no effect, or the effect that it has in a serial order. A
+//! subject with a single refused request must show no effect, or its whole effect if the database has failed
 //! meanwhile.
 
 use super::fields::Difference;
@@ -17,6 +17,7 @@ const MAX_SPACES: usize = 30;
 
 /// A serial order of the pair, and what its twins show.
 pub(super) struct Order<'e> {
+    /// The indices of the requests in the pair, in the order in which they are sent.
     pub places: Vec<usize>,
     twins: Vec<&'e Space>,
     /// Where the subject differs from the nearest twin.
@@ -25,14 +26,20 @@ pub(super) struct Order<'e> {
 
 /// Returns the orders that may explain a subject, as places in its pair.
 fn orders(subject: &Space) -> Vec<Vec<usize>> {
-    let is_refused = |place: usize| !subject.pair[place].answer.is_success();
     let mut all = match subject.pair.len() {
         2 => vec![vec![0, 1], vec![1, 0], vec![0], vec![1]],
         1 if subject.is_interrupted => vec![vec![0]],
         _ => Vec::new(),
     };
     all.push(Vec::new());
-    all.retain(|order| (0..subject.pair.len()).all(|place| order.contains(&place) || is_refused(place)));
+    // An order may leave out only refused requests.
+    all.retain(|order| {
+        subject
+            .pair
+            .iter()
+            .enumerate()
+            .all(|(place, write)| order.contains(&place) || !write.answer.is_success())
+    });
 
     let mut seen = BTreeSet::new();
     all.retain(|order| {
@@ -41,32 +48,34 @@ fn orders(subject: &Space) -> Vec<Vec<usize>> {
     all
 }
 
+/// Returns whether a twin has sent the requests of a subject in the order `places`.
+fn has_order(twin: &Space, subject: &Space, places: &[usize]) -> bool {
+    let sent = twin.pair.iter().map(|write| &write.step.text);
+    sent.eq(places.iter().map(|place| &subject.pair[*place].step.text))
+}
+
+/// Compares a subject with the twins of each serial order.
 pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
     let Some(look) = subject.look_after(Wait::None) else { return Assessment::Undecided };
     let mut tried = Vec::new();
     let mut missing = None;
     for places in orders(subject) {
-        let has_order = |twin: &&Space| {
-            twin.pair
-                .iter()
-                .map(|it| &it.step.text)
-                .eq(places.iter().map(|place| &subject.pair[*place].step.text))
-        };
-        // After a fault, a twin can get no settled look any more.
-        let is_usable =
-            |twin: &&Space| twin.epoch == evidence.epoch || twin.look_after(Wait::Settled).is_some();
-        let mut twins = Vec::from_iter(evidence.twins(subject).filter(has_order));
+        let mut twins: Vec<&Space> =
+            evidence.twins(subject).filter(|twin| has_order(twin, subject, &places)).collect();
         let mut nearest = Vec::new();
-        for other in twins.iter().flat_map(|twin| twin.calm_looks().rev().map(move |it| (*twin, it))) {
-            let mut differences = evidence.compare((subject, look), other);
-            if differences.is_empty() {
-                return Assessment::Agrees;
+        for &twin in &twins {
+            for twin_look in twin.calm_looks().rev() {
+                let mut differences = evidence.compare((subject, look), (twin, twin_look));
+                if differences.is_empty() {
+                    return Assessment::Agrees;
+                }
+                differences.retain(|difference| !evidence.noise.may_explain(difference));
+                nearest.push(differences);
             }
-            differences.retain(|it| !evidence.noise.may_explain(it));
-            nearest.push(differences);
         }
 
-        twins.retain(|it| is_usable(it));
+        // After a fault, a twin can get no settled look any more.
+        twins.retain(|twin| twin.epoch == evidence.epoch || twin.look_after(Wait::Settled).is_some());
         match nearest.into_iter().min_by_key(Vec::len) {
             Some(differences) => tried.push(Order { places, twins, differences }),
             None => missing = missing.or(Some(places)),
@@ -81,32 +90,36 @@ pub fn assess(evidence: &Evidence, subject: &Space) -> Assessment {
         return Assessment::Open(vec![Need::Twin(places)], None);
     }
 
-    tried.sort_by_key(|it| it.differences.len());
-    let Some(first) = tried.first().and_then(|it| it.differences.first()) else {
+    tried.sort_by_key(|order| order.differences.len());
+    let Some(first) = tried.first().and_then(|order| order.differences.first()) else {
         return Assessment::Undecided;
     };
     let name = explanation::name_of_pair(subject, first);
-    match confirmation(subject, &tried, look.node) {
-        needs if needs.is_empty() => {
-            Assessment::Differs(explanation::of_pair(evidence, name, (subject, look), &tried))
-        }
-        needs => Assessment::Open(needs, Some(name)),
+    let needs = confirmation(subject, &tried, look.node);
+    if needs.is_empty() {
+        Assessment::Differs(explanation::of_pair(evidence, name, subject, look, &tried))
+    } else {
+        Assessment::Open(needs, Some(name))
     }
 }
 
 /// Returns the next requests that could clear a subject, the cheapest first. The nearest order is the first.
 fn confirmation(subject: &Space, orders: &[Order<'_>], node: history::NodeId) -> Vec<Need> {
-    let twins = orders.iter().flat_map(|it| &it.twins);
-    let mut needs: Vec<_> = twins.filter_map(|it| it.missing_look(Wait::Settled, node)).collect();
+    let twins = orders.iter().flat_map(|order| &order.twins);
+    let mut needs: Vec<_> = twins.filter_map(|twin| twin.missing_look(Wait::Settled, node)).collect();
     if needs.is_empty() && subject.look_after(Wait::Settled).is_some() {
         if orders[0].twins.len() < 2 {
             needs.push(Need::Twin(orders[0].places.clone()));
         } else {
-            needs.extend(
-                orders.iter().flat_map(|it| (it.twins.len()..TWINS).map(|_| Need::Twin(it.places.clone()))),
-            );
+            for order in orders {
+                for _ in order.twins.len()..TWINS {
+                    needs.push(Need::Twin(order.places.clone()));
+                }
+            }
         }
     }
-    needs.extend(subject.missing_look(Wait::Again, node));
+    if let Some(look) = subject.missing_look(Wait::Again, node) {
+        needs.push(look);
+    }
     needs
 }

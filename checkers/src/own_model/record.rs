@@ -54,25 +54,23 @@ pub enum Wait {
     Long,
 }
 
+/// What a request is for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// It belongs to no space.
+    /// The request belongs to no space.
     #[default]
     Other,
-    /// Its answer serves all spaces.
+    /// The answer serves all spaces.
     Login,
-    /// It comes before the pair.
+    /// The request comes before the pair.
     Setup,
-    /// It is of the pair of a subject, or of a twin.
+    /// The request belongs to the pair of a subject.
     Subject,
+    /// The request belongs to the pair of a twin.
     Twin,
-    /// It is one of the `of` reads of a look, whose steps count from 0.
-    Read {
-        of: u32,
-        wait: Wait,
-        is_at_rest: bool,
-    },
+    /// The request is one of the `of` reads of a look, whose steps count from 0.
+    Read { of: u32, wait: Wait, is_at_rest: bool },
 }
 
 /// What a driver sends.
@@ -99,7 +97,7 @@ pub struct Request {
     /// Whether the step was just generated, and is no repetition.
     #[serde(default, rename = "was-drawn", skip_serializing_if = "std::ops::Not::not")]
     pub is_drawn: bool,
-    /// Whether an [`Interruption`] waits for it.
+    /// Whether an [`Interruption`] waits for this request.
     #[serde(default, rename = "is-interrupted", skip_serializing_if = "std::ops::Not::not")]
     pub is_interrupted: bool,
 }
@@ -109,8 +107,9 @@ pub struct Request {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Interruption {
-    /// The write with this number is lost, or its reply.
+    /// The write with this number is lost.
     Lose(u32),
+    /// The reply to the write with this number is lost.
     LoseReply(u32),
     Repair,
 }
@@ -126,7 +125,7 @@ impl Interruption {
     }
 }
 
-/// The driver of Redis uses the statuses 200 and 400 too.
+/// The answer to a request. The driver of Redis uses the statuses 200 and 400 too.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Answer {
@@ -152,14 +151,15 @@ impl Request {
     }
 
     pub fn of(call: &Call) -> Option<Request> {
-        serde_json::from_str(&call.own_text()?.1).ok()
+        let (_, arguments) = call.own_text()?;
+        serde_json::from_str(&arguments).ok()
     }
 }
 
 impl Answer {
     /// Returns `None` if the system has not answered, or only that it is overloaded or unreachable.
     pub fn of(outcome: &Outcome) -> Option<Answer> {
-        Answer::of_any_status(outcome).filter(|it| !matches!(it.status, 429 | 502..=504))
+        Answer::of_any_status(outcome).filter(|answer| !matches!(answer.status, 429 | 502..=504))
     }
 
     pub fn of_any_status(outcome: &Outcome) -> Option<Answer> {
@@ -181,18 +181,16 @@ impl Sent {
     /// Splits the text of a step.
     pub fn of(text: &str) -> Sent {
         let mut words = text.splitn(3, ' ');
-        let (Some(method), Some(path)) = (words.next(), words.next().filter(|it| it.starts_with('/'))) else {
+        let (Some(method), Some(path)) = (words.next(), words.next().filter(|word| word.starts_with('/')))
+        else {
             return Sent { line: text.to_owned(), ..Sent::default() };
         };
 
         let mut body = words.next().unwrap_or_default();
         let mut headers = BTreeMap::new();
-        let is_name = |name: &str| {
-            name.starts_with(char::is_uppercase)
-                && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-')
-        };
         while let (word, rest) = body.split_once(' ').unwrap_or((body, ""))
-            && let Some((name, value)) = word.split_once(':').filter(|(name, _)| is_name(name))
+            && let Some((name, value)) = word.split_once(':')
+            && is_header_name(name)
         {
             headers.insert(name.to_owned(), value.to_owned());
             body = rest;
@@ -206,7 +204,13 @@ impl Sent {
     }
 }
 
-/// Replaces each `${NAME}` by what `value` returns for the name; `None` if it returns that for one.
+fn is_header_name(name: &str) -> bool {
+    name.starts_with(char::is_uppercase)
+        && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '-')
+}
+
+/// Replaces each `${NAME}` by what `value` returns for the name. Returns `None` if `value` does for some
+/// name.
 pub fn replace_symbols(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> Option<String> {
     let mut replaced = String::new();
     let mut rest = text;

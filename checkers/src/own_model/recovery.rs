@@ -41,9 +41,11 @@ impl<'e> Repetition<'e> {
     /// Returns whether the write at this place has succeeded in at least two earlier spaces, and failed in
     /// none. A write of a name that all spaces share succeeds only once.
     fn had_succeeded(&self, place: usize) -> bool {
-        let has_success =
-            |space: &&Space| space.setup.get(place).is_some_and(|write| write.answer.is_success());
-        self.earlier.len() > 1 && self.earlier.iter().all(has_success)
+        self.earlier.len() > 1
+            && self
+                .earlier
+                .iter()
+                .all(|space| space.setup.get(place).is_some_and(|write| write.answer.is_success()))
     }
 }
 
@@ -83,18 +85,19 @@ pub(super) fn assess(evidence: &Evidence, of_process: &BTreeSet<String>) -> Resu
     }
 
     let count = repetitions.iter().filter(|repetition| repetition.agrees(evidence, of_process)).count();
-    if let Some(failure) = &evidence.last_silence
-        && count == 0
-    {
-        return Err(format!(
-            "after the last fault, requests end with {}; see the nodes' logs",
-            excerpt(failure)
+    if count > 0 {
+        return Ok(format!(
+            "{count} of {} repeated experiments gave their earlier results",
+            repetitions.len()
         ));
     }
-    match count {
-        0 if repetitions.is_empty() => Err("no write was repeated after the last fault; raise --time-limit".to_owned()),
-        0 => Err("after the last fault, new writes do not leave the data that they left before; see the nodes' logs"
-            .to_owned()),
-        count => Ok(format!("{count} of {} repeated experiments gave their earlier results", repetitions.len())),
+    if let Some(failure) = &evidence.last_silence {
+        let failure = excerpt(failure);
+        return Err(format!("after the last fault, requests end with {failure}; see the nodes' logs"));
     }
+    if repetitions.is_empty() {
+        return Err("no write was repeated after the last fault; raise --time-limit".to_owned());
+    }
+    Err("after the last fault, new writes do not leave the data that they left before; see the nodes' logs"
+        .to_owned())
 }

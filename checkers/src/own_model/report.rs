@@ -26,14 +26,16 @@ const FEWEST: usize = 10;
 /// Checks the history of a workload that tests a system against itself.
 pub struct OwnModel;
 
+/// The results of one kind of comparison.
 #[derive(Default)]
 struct Tally {
     /// The smallest anomaly of each name.
     anomalies: BTreeMap<String, Anomaly>,
     /// The number of unconfirmed differences of each name.
     suspected: BTreeMap<String, usize>,
-    /// The number of other comparisons with a result, and without one.
+    /// The number of other comparisons with a result.
     decided: usize,
+    /// The number of other comparisons without a result.
     undecided: usize,
 }
 
@@ -51,7 +53,11 @@ impl Tally {
             Assessment::Open(_, Some(name)) => *self.suspected.entry(name).or_default() += 1,
             Assessment::Differs(anomaly) => {
                 self.decided += 1;
-                if self.anomalies.get(&anomaly.name).is_none_or(|it| it.events.len() > anomaly.events.len()) {
+                if self
+                    .anomalies
+                    .get(&anomaly.name)
+                    .is_none_or(|known| known.events.len() > anomaly.events.len())
+                {
                     self.anomalies.insert(anomaly.name.clone(), anomaly);
                 }
             }
@@ -70,18 +76,24 @@ impl Checker for OwnModel {
             evidence.observe(&entry.event);
         }
 
-        let [mut concurrent, mut serial, mut interrupted, mut at_rest] = [(); 4].map(|()| Tally::default());
-        for subject in evidence.spaces.values().filter(|it| it.is_subject) {
+        let mut concurrent = Tally::default();
+        let mut serial = Tally::default();
+        let mut interrupted = Tally::default();
+        let mut at_rest = Tally::default();
+        for subject in evidence.spaces.values().filter(|space| space.is_subject) {
             let is_single = subject.pair.len() < 2;
             let assessment = pairs::assess(&evidence, subject);
-            let is_idle = !is_single && subject.pair.iter().all(|it| !it.answer.is_success());
+            let is_idle = !is_single && subject.pair.iter().all(|write| !write.answer.is_success());
             if subject.is_interrupted {
                 if subject.failure.is_some() {
                     interrupted.count(assessment);
                 }
             } else if !is_idle || matches!(assessment, Assessment::Differs(_)) {
-                if subject.has_overlapped || is_single { &mut concurrent } else { &mut serial }
-                    .count(assessment);
+                if subject.has_overlapped || is_single {
+                    concurrent.count(assessment);
+                } else {
+                    serial.count(assessment);
+                }
             }
         }
         let mut rest = rest::assess_all(&evidence);
@@ -89,36 +101,49 @@ impl Checker for OwnModel {
             at_rest.count(assessment);
         }
 
-        let tallies = [&concurrent, &serial, &interrupted, &at_rest];
-        let counted = tallies.iter().zip([
-            ("concurrent pair", ""),
-            ("serial pair", ""),
-            ("request", " with a database error"),
-            ("comparison", " at rest"),
-        ]);
-        let counted = counted.filter(|(it, _)| it.decided > 0).map(|(it, (noun, rest))| {
-            format!("{} {noun}{}{rest}", it.decided, if it.decided == 1 { "" } else { "s" })
-        });
-        let summary = Vec::from_iter(counted).join(", ");
-        let unconfirmed = || tallies.iter().flat_map(|it| it.unconfirmed());
-        let decided = tallies.iter().map(|it| it.decided).sum();
-        let undecided = tallies.iter().map(|it| it.undecided).chain(unconfirmed().map(|it| *it.1)).sum();
+        let mut counted = Vec::new();
+        for (count, noun, qualifier) in [
+            (concurrent.decided, "concurrent pair", ""),
+            (serial.decided, "serial pair", ""),
+            (interrupted.decided, "request", " with a database error"),
+            (at_rest.decided, "comparison", " at rest"),
+        ] {
+            if count > 0 {
+                let plural = if count == 1 { "" } else { "s" };
+                counted.push(format!("{count} {noun}{plural}{qualifier}"));
+            }
+        }
+        let summary = counted.join(", ");
+
+        let mut decided = 0;
+        let mut undecided = 0;
+        let mut suspected = Vec::new();
+        for tally in [&concurrent, &serial, &interrupted, &at_rest] {
+            decided += tally.decided;
+            undecided += tally.undecided;
+            for (name, count) in tally.unconfirmed() {
+                undecided += count;
+                suspected.push(format!("{name}; a fault or the end came before its confirmation"));
+            }
+        }
+
         let doubt = match serial.anomalies.keys().next() {
             Some(name) => Some(format!(
                 "a serial pair gives the false alarm {name:?}; add its field to `ignore`, or exclude the operation"
             )),
-            None if interrupted.decided == 0 && evidence.spaces.values().any(|it| it.is_interrupted) => Some(
-                "no request with a database error has a result; check `database`, and that it has no TLS"
-                    .to_owned(),
-            ),
+            None if interrupted.decided == 0
+                && evidence.spaces.values().any(|space| space.is_interrupted) =>
+            {
+                Some(
+                    "no request with a database error has a result; check `database`, and that it has no TLS"
+                        .to_owned(),
+                )
+            }
             None => why_too_little(&evidence, decided, undecided),
         };
 
-        let suspected = Vec::from_iter(
-            unconfirmed().map(|(name, _)| format!("{name}; a fault or the end came before its confirmation")),
-        );
         let anomalies =
-            [concurrent, interrupted, at_rest].into_iter().flat_map(|it| it.anomalies.into_values());
+            [concurrent, interrupted, at_rest].into_iter().flat_map(|tally| tally.anomalies.into_values());
         let mut report = Report::conclude(NAME, anomalies.collect(), doubt, format!("{summary} agree"));
         if let [first, _, ..] = &report.anomalies[..] {
             report.summary = format!("{} anomalies, such as {}", report.anomalies.len(), first.name);
@@ -132,7 +157,7 @@ impl Checker for OwnModel {
 }
 
 fn with_measures_of_faults(mut report: Report, evidence: &Evidence, rest: &AtRest) -> Report {
-    let kinds: BTreeSet<&String> = evidence.faults.iter().map(|(_, _, kind)| kind).collect();
+    let kinds: BTreeSet<&String> = evidence.faults.iter().map(|fault| &fault.kind).collect();
     if kinds.is_empty() {
         return report;
     }
@@ -149,30 +174,32 @@ fn with_measures_of_faults(mut report: Report, evidence: &Evidence, rest: &AtRes
     }
 }
 
+/// Returns the measures that [`REMARKS`] names.
 fn remarks(
     evidence: &Evidence,
     tested: &str,
     of_process: &BTreeSet<String>,
     suspected: Vec<String>,
 ) -> Vec<(String, String)> {
-    let [drawn, accepted] =
-        evidence.counts.values().fold([0, 0], |[a, b], it| [a + it.drawn, b + it.accepted]);
+    let drawn: u32 = evidence.counts.values().map(|count| count.drawn).sum();
+    let accepted: u32 = evidence.counts.values().map(|count| count.accepted).sum();
     let writes =
         if drawn > 0 { format!("; {accepted} of {drawn} generated writes succeeded") } else { String::new() };
     let noise = &evidence.noise;
-    let counters: String = noise.counters.iter().flat_map(|it| [", .", it]).collect();
+    let counters: String = noise.counters.iter().flat_map(|counter| [", .", counter]).collect();
+    let mut masked = vec![format!("in all reads: times, the order of lists{counters}")];
+    masked.extend(by_read(&(&(&noise.masks | &noise.volatile) | of_process)));
+    let ignore = &evidence.outline.ignore;
+    let ignored = if ignore.is_empty() { Vec::new() } else { vec![ignore.join(", ")] };
+
     let remarks = [
         vec![format!("{tested}{writes}").trim_start_matches("; ").to_owned()],
         failing(evidence),
         left_out(&evidence.outline.skipped),
         unobserved(evidence),
-        [
-            vec![format!("in all reads: times, the order of lists{counters}")],
-            by_read(&(&(&noise.masks | &noise.volatile) | of_process)),
-        ]
-        .concat(),
+        masked,
         by_read(&noise.unsteady),
-        evidence.outline.ignore.chunks(usize::MAX).map(|all| all.join(", ")).collect(),
+        ignored,
         suspected,
     ];
     let named = REMARKS.into_iter().zip(remarks);
@@ -205,9 +232,7 @@ fn why_too_little(evidence: &Evidence, decided: usize, undecided: usize) -> Opti
 
 fn why_too_few_writes(evidence: &Evidence) -> Option<String> {
     let Outline { writes, skipped, .. } = &evidence.outline;
-    let is_tested =
-        |write: &&String| has_succeeded(evidence, write) && why_unobserved(evidence, write).is_none();
-    let tested = writes.iter().filter(is_tested).count();
+    let tested = writes.iter().filter(|write| is_tested(evidence, write)).count();
 
     // Redis has hundreds of commands, some of which Tribunal must not send, and a run draws only some of the
     // others.
@@ -222,10 +247,15 @@ fn why_too_few_writes(evidence: &Evidence) -> Option<String> {
     // Two creations do not meet in one object, so they leave most races untested.
     let mut updates = writes.iter().filter(|write| write.replace("{space}", "").contains('{')).peekable();
     let first = updates.peek().copied()?;
-    if updates.any(|write| is_tested(&write)) {
+    if updates.any(|write| is_tested(evidence, write)) {
         return None;
     }
     Some(format!("no write to an existing object, such as {first}, has succeeded and changed a read"))
+}
+
+/// Returns whether a write has succeeded and changed a read.
+fn is_tested(evidence: &Evidence, write: &str) -> bool {
+    has_succeeded(evidence, write) && why_unobserved(evidence, write).is_none()
 }
 
 fn has_succeeded(evidence: &Evidence, operation: &str) -> bool {
@@ -244,15 +274,13 @@ fn failing(Evidence { outline, counts, .. }: &Evidence) -> Vec<String> {
     failed.collect()
 }
 
+/// Returns a line for each reason to skip operations, with the names of these operations.
 fn left_out(skipped: &BTreeMap<String, String>) -> Vec<String> {
-    let names =
-        |why| skipped.iter().filter(|it| it.1 == why).map(|it| &**it.0).collect::<Vec<_>>().join(", ");
-    skipped
-        .values()
-        .collect::<BTreeSet<_>>()
-        .into_iter()
-        .map(|why| format!("{}: {why}", names(why)))
-        .collect()
+    let mut by_reason = BTreeMap::<&str, Vec<&str>>::new();
+    for (name, why) in skipped {
+        by_reason.entry(why).or_default().push(name);
+    }
+    by_reason.into_iter().map(|(why, names)| format!("{}: {why}", names.join(", "))).collect()
 }
 
 /// Describes the writes whose effects are not compared.
@@ -274,7 +302,7 @@ fn why_unobserved(evidence: &Evidence, write: &str) -> Option<&'static str> {
 /// Returns a line for each read, with its fields among these paths.
 fn by_read(paths: &BTreeSet<String>) -> Vec<String> {
     let mut reads = BTreeMap::<&str, Vec<&str>>::new();
-    for (read, field) in paths.iter().filter_map(|it| it.rsplit_once(' ')) {
+    for (read, field) in paths.iter().filter_map(|path| path.rsplit_once(' ')) {
         reads.entry(read).or_default().push(if field.is_empty() { "(the answer)" } else { field });
     }
     reads.into_iter().map(|(read, fields)| format!("{read}: {}", fields.join(" "))).collect()

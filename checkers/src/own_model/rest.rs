@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// differences from them.
 fn later_looks<'e>(evidence: &Evidence, space: &'e Space) -> Vec<(&'e Look, Vec<Difference>)> {
     let Some(first) = space.look_after(Wait::Again) else { return Vec::new() };
-    let mut last: BTreeMap<_, _> = space.looks.iter().map(|it| ((it.epoch, it.node), it)).collect();
+    let mut last: BTreeMap<_, _> = space.looks.iter().map(|look| ((look.epoch, look.node), look)).collect();
     last.remove(&(first.epoch, first.node));
 
     let compared = last.into_values().map(|look| {
@@ -28,22 +28,23 @@ fn later_looks<'e>(evidence: &Evidence, space: &'e Space) -> Vec<(&'e Look, Vec<
 /// Returns the looks that a space lacks, before any fault or after the last one.
 pub fn needs(evidence: &Evidence, space: &Space, nodes: &[NodeId]) -> Vec<Need> {
     let is_before = space.epoch == evidence.epoch && !space.is_spoiled;
-    let home = space.looks.first().map(|it| it.node).or(nodes.first().copied());
-    if let Some(need) = home.and_then(|it| space.missing_look(Wait::Again, it)) {
+    let home = space.looks.first().map(|look| look.node).or(nodes.first().copied());
+    if let Some(need) = home.and_then(|node| space.missing_look(Wait::Again, node)) {
         return if is_before { vec![need] } else { Vec::new() };
     }
 
     let later = later_looks(evidence, space);
-    let need = |node: &NodeId| {
-        let wait = match later.iter().find(|(it, _)| (it.epoch, it.node) == (evidence.epoch, *node)) {
-            None if is_before && Some(*node) == home => return None,
+    let mut needs = Vec::new();
+    for &node in nodes {
+        let wait = match later.iter().find(|(look, _)| look.epoch == evidence.epoch && look.node == node) {
+            None if is_before && Some(node) == home => continue,
             None => Wait::Settled,
-            Some((look, differences)) if differences.is_empty() || look.wait == Wait::Long => return None,
+            Some((look, differences)) if differences.is_empty() || look.wait == Wait::Long => continue,
             Some(_) => Wait::Long,
         };
-        Some(Need::Look { space: space.name.clone(), node: *node, wait })
-    };
-    nodes.iter().filter_map(need).collect()
+        needs.push(Need::Look { space: space.name.clone(), node, wait });
+    }
+    needs
 }
 
 /// Returns whether a space may yet be compared across a fault for the first time.
@@ -137,9 +138,9 @@ impl AtRest {
         if !has_write || !first_reads.any(|read| read.answer.is_success()) {
             return;
         }
-        let between =
-            evidence.faults.iter().filter(|(epoch, ..)| (space.epoch + 1..=look.epoch).contains(epoch));
-        for kind in between.map(|(_, _, kind)| kind).collect::<BTreeSet<_>>() {
+        let epochs = space.epoch + 1..=look.epoch;
+        let between = evidence.faults.iter().filter(|fault| epochs.contains(&fault.epoch));
+        for kind in between.map(|fault| &fault.kind).collect::<BTreeSet<_>>() {
             *self.across.entry(kind.clone()).or_default() += 1;
         }
     }

@@ -7,6 +7,7 @@ use serde_json::Value as Json;
 /// Shorter ids also occur as other values, so they are masked instead of renamed.
 const SHORTEST_ID: usize = 12;
 
+/// The requests that were sent in one name space, and their answers.
 #[derive(Debug, Default)]
 pub struct Space {
     pub name: String,
@@ -19,15 +20,17 @@ pub struct Space {
     /// Whether both requests of the pair were open at one time.
     pub has_overlapped: bool,
     pub is_at_rest: bool,
-    /// Whether its one request was to meet a failure of the database, and the evidence if it has.
+    /// Whether the only request of the pair was to meet a failure of the database.
     pub is_interrupted: bool,
+    /// The evidence that the request has met such a failure.
     pub failure: Option<String>,
     /// Whether a write has met a fault, or has no answer.
     pub is_spoiled: bool,
     /// The number of changes of faults before its first request.
     pub(super) epoch: u32,
-    /// The looks since its last write, and the last one before that.
+    /// The looks since the last write.
     pub(super) looks: Vec<Look>,
+    /// The last look before that write.
     pub(super) before: Option<Look>,
     /// The reads of the look in progress.
     pub(super) reading: Vec<Read>,
@@ -35,16 +38,17 @@ pub struct Space {
     ids: Vec<(String, String)>,
 }
 
+/// A request with its answer.
 #[derive(Debug, Clone)]
 pub struct Write {
     pub step: Step,
     pub node: NodeId,
     pub answer: Answer,
-    /// The place of its call in the history.
+    /// The index of the invocation in the history.
     pub event: usize,
 }
 
-/// Its answer has symbols in place of the space and its ids.
+/// A read. Its answer has symbols in place of the space and its ids.
 pub(super) type Read = Write;
 
 /// All reads of a space at one time.
@@ -65,7 +69,7 @@ impl Space {
         self.setup.iter().chain(&self.pair)
     }
 
-    /// Returns whether it is compared at rest, and was read for that before any fault came.
+    /// Returns whether the space is compared at rest, and was read for that before any fault came.
     pub fn is_kept(&self) -> bool {
         self.is_at_rest && self.look_after(Wait::Settled).is_some()
     }
@@ -81,18 +85,18 @@ impl Space {
     pub(super) fn calm_looks(&self) -> impl DoubleEndedIterator<Item = &Look> {
         self.looks
             .iter()
-            .filter(|it| !self.is_spoiled && it.epoch == self.epoch && it.node == self.looks[0].node)
+            .filter(|look| !self.is_spoiled && look.epoch == self.epoch && look.node == self.looks[0].node)
     }
 
-    /// Returns the last of these, if it has waited so long.
+    /// Returns the last calm look that has waited at least so long.
     pub(super) fn look_after(&self, wait: Wait) -> Option<&Look> {
-        self.calm_looks().rfind(|it| it.wait >= wait)
+        self.calm_looks().rfind(|look| look.wait >= wait)
     }
 
-    /// Returns the next look that it lacks, up to one that waits so long.
+    /// Returns the next look that the space lacks, up to one that waits so long.
     pub(super) fn missing_look(&self, up_to: Wait, node: NodeId) -> Option<Need> {
         let mut waits = [Wait::Settled, Wait::Again].into_iter();
-        let wait = waits.find(|it| *it <= up_to && self.look_after(*it).is_none())?;
+        let wait = waits.find(|wait| *wait <= up_to && self.look_after(*wait).is_none())?;
         Some(Need::Look { space: self.name.clone(), node, wait })
     }
 
@@ -122,11 +126,10 @@ impl Space {
 
     /// Returns whether a request has had this value as a whole word or number, under any name.
     pub(super) fn has_mentioned(&self, value: &str) -> bool {
-        let is_part = |character: char| character.is_alphanumeric() || character == '.';
         self.writes().any(|write| {
             let text = &write.step.text;
             text.match_indices(value).any(|(start, _)| {
-                !text[..start].ends_with(is_part) && !text[start + value.len()..].starts_with(is_part)
+                !text[..start].ends_with(is_in_token) && !text[start + value.len()..].starts_with(is_in_token)
             })
         })
     }
@@ -134,26 +137,39 @@ impl Space {
     /// Returns whether a request has had this value. A number counts only with the name of its field, since
     /// ids are numbers too.
     pub(super) fn has_supplied(&self, field: &str, value: &str) -> bool {
-        let is_part = |it: char| it.is_alphanumeric() || "${}".contains(it);
-        let is_word = value.contains(char::is_alphabetic) && !["true", "false"].contains(&value);
-        let has = |text: &str| {
-            text.match_indices(value).any(|(at, _)| {
-                let before = &text[..at];
-                let after = &text[at + value.len()..];
-                let name = before.trim_end_matches(['"', ':', '=', ' ']).strip_suffix(field);
-                let is_named = !field.is_empty() && name.is_some_and(|it| it.ends_with(['"', '?', '&', ' ']));
-                !before.ends_with(is_part)
-                    && !after.starts_with(char::is_alphanumeric)
-                    && (is_word || is_named)
-            })
-        };
-        !value.is_empty() && self.writes().any(|it| has(&it.step.text))
+        if value.is_empty() {
+            return false;
+        }
+        self.writes().any(|write| supplies(&write.step.text, field, value))
     }
+}
+
+/// Returns whether a character can be part of a word or of a decimal number.
+fn is_in_token(character: char) -> bool {
+    character.is_alphanumeric() || character == '.'
+}
+
+/// Returns whether the text of a request has `value` as a whole word, or as the value of `field`.
+fn supplies(text: &str, field: &str, value: &str) -> bool {
+    let is_word = value.contains(char::is_alphabetic) && !["true", "false"].contains(&value);
+    text.match_indices(value).any(|(at, _)| {
+        let before = &text[..at];
+        let after = &text[at + value.len()..];
+        let is_whole = !before
+            .ends_with(|character: char| character.is_alphanumeric() || "${}".contains(character))
+            && !after.starts_with(char::is_alphanumeric);
+        let before_name = before.trim_end_matches(['"', ':', '=', ' ']).strip_suffix(field);
+        let is_named =
+            !field.is_empty() && before_name.is_some_and(|start| start.ends_with(['"', '?', '&', ' ']));
+        is_whole && (is_word || is_named)
+    })
 }
 
 /// Returns whether two lists have the same requests with the same statuses.
 pub(super) fn are_alike(one: &[Write], other: &[Write]) -> bool {
-    let is_alike =
-        |(a, b): (&Write, &Write)| a.step.text == b.step.text && a.answer.status == b.answer.status;
-    one.len() == other.len() && one.iter().zip(other).all(is_alike)
+    one.len() == other.len()
+        && one
+            .iter()
+            .zip(other)
+            .all(|(a, b)| a.step.text == b.step.text && a.answer.status == b.answer.status)
 }

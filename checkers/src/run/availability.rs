@@ -42,6 +42,14 @@ impl Outage {
     fn length(self) -> Duration {
         self.to.since(self.from)
     }
+
+    /// Replaces this outage by the one from `from` to `to`, if that is longer.
+    fn keep_longer(&mut self, from: Time, to: Time) {
+        let other = Outage { from, to };
+        if to > from && other.length() > self.length() {
+            *self = other;
+        }
+    }
 }
 
 impl<'h> MeasuredRun<'h> {
@@ -53,14 +61,16 @@ impl<'h> MeasuredRun<'h> {
             _ => false,
         });
         let end = later.or(history.entries().last()).map_or(begin, |entry| entry.time);
-        let change = |(index, entry): (usize, &'h history::TimedEvent)| match &entry.event {
+
+        let mut changes = Vec::new();
+        for (index, entry) in history.entries().iter().enumerate() {
             // A doubtful fault may be in force.
-            Event::Injected { fault, result } if !matches!(**result, Injection::Skipped(_)) => {
-                Some(FaultChange { index, time: entry.time, fault })
+            if let Event::Injected { fault, result } = &entry.event
+                && !matches!(**result, Injection::Skipped(_))
+            {
+                changes.push(FaultChange { index, time: entry.time, fault });
             }
-            _ => None,
-        };
-        let changes = history.entries().iter().enumerate().filter_map(change).collect();
+        }
         Some(MeasuredRun { history, changes, begin, end })
     }
 
@@ -70,51 +80,51 @@ impl<'h> MeasuredRun<'h> {
 
     /// Returns every successful operation with the index of its completion.
     fn successes(&self) -> impl Iterator<Item = (Op<'h>, usize)> {
-        let ok = |op: Op<'h>| op.completed.filter(|_| op.outcome.is_ok()).map(|at| (op, at));
-        self.history.ops().filter_map(ok)
+        self.history.ops().filter(|op| op.outcome.is_ok()).filter_map(|op| Some((op, op.completed?)))
     }
 
     fn longest_outage(&self) -> Outage {
         let mut longest = Outage { from: self.begin, to: self.begin };
-        let mut consider = |since: Option<Time>, to: Time| {
-            let outage = Outage { from: since.unwrap_or(to).max(self.begin), to };
-            if to > outage.from && outage.length() > longest.length() {
-                longest = outage;
-            }
-        };
-
-        let mut since = None;
+        // Since when a client has been waiting, without any success in between.
+        let mut waiting_since: Option<Time> = None;
         let mut open = 0usize;
         for entry in self.history.entries().iter().take_while(|entry| entry.time <= self.end) {
             match &entry.event {
-                Event::Invoke { .. } => (since, open) = (since.or(Some(entry.time)), open + 1),
+                Event::Invoke { .. } => {
+                    waiting_since.get_or_insert(entry.time);
+                    open += 1;
+                }
                 Event::Complete { outcome, .. } => {
                     open = open.saturating_sub(1);
                     if outcome.is_ok() {
-                        consider(since, entry.time);
-                        since = (open > 0).then_some(entry.time);
+                        if let Some(since) = waiting_since {
+                            longest.keep_longer(since.max(self.begin), entry.time);
+                        }
+                        waiting_since = if open > 0 { Some(entry.time) } else { None };
                     }
                 }
                 _ => {}
             }
         }
-        consider(since, self.end);
+        if let Some(since) = waiting_since {
+            longest.keep_longer(since.max(self.begin), self.end);
+        }
         longest
     }
 
     /// Lists the faults that were in force at some instant of the gap.
     fn faults_during(&self, gap: Outage) -> String {
         let spans = fault_spans(self.history);
-        let begun = |reported: usize| self.time(reported) <= gap.to;
         let active = spans.iter().filter(|span| {
             let over = span.ended.is_some_and(|(_, repaired)| self.time(repaired) <= gap.from);
-            !span.is_skipped() && span.result.is_some_and(|(reported, _)| begun(reported)) && !over
+            let begun = span.result.is_some_and(|(reported, _)| self.time(reported) <= gap.to);
+            !span.is_skipped() && begun && !over
         });
         let active: BTreeSet<String> = active.map(|span| span.fault.brief()).collect();
-        match active.is_empty() {
-            true => "no active faults".to_owned(),
-            false => format!("active faults: {}", active.into_iter().collect::<Vec<_>>().join(", ")),
+        if active.is_empty() {
+            return "no active faults".to_owned();
         }
+        format!("active faults: {}", active.into_iter().collect::<Vec<_>>().join(", "))
     }
 
     /// Returns the recovery time of each change: until the first success of a call made after it; `None` if
@@ -129,10 +139,10 @@ impl<'h> MeasuredRun<'h> {
         for at in (1..first.len()).rev() {
             first[at - 1] = first[at - 1].min(first[at]);
         }
-        let recovery = |(change, at): (&FaultChange<'_>, &usize)| {
-            if *at != usize::MAX { Some(self.time(*at).since(change.time)) } else { None }
-        };
-        self.changes.iter().zip(&first[1..]).map(recovery).collect()
+        let successes = self.changes.iter().zip(&first[1..]);
+        successes
+            .map(|(change, &at)| if at == usize::MAX { None } else { Some(self.time(at).since(change.time)) })
+            .collect()
     }
 
     /// Returns the latencies of successful calls by kind of call, ascending.
@@ -176,7 +186,10 @@ fn format_recoveries(recoveries: &[Option<Duration>]) -> String {
 }
 
 fn measure_outcomes(report: Report, record: &MeasuredRun<'_>) -> Report {
-    let [mut ok, mut fail, mut unknown, mut main] = [0usize; 4];
+    let mut ok = 0_usize;
+    let mut fail = 0_usize;
+    let mut unknown = 0_usize;
+    let mut ok_in_main = 0_usize;
     for op in record.history.ops() {
         match op.outcome {
             Outcome::Ok(_) => ok += 1,
@@ -184,17 +197,19 @@ fn measure_outcomes(report: Report, record: &MeasuredRun<'_>) -> Report {
             Outcome::Unknown(_) => unknown += 1,
         }
         let in_main = op.completed.is_some_and(|at| record.time(at) <= record.end);
-        main += usize::from(op.outcome.is_ok() && in_main);
+        if op.outcome.is_ok() && in_main {
+            ok_in_main += 1;
+        }
     }
-    let all = (ok + fail + unknown).max(1) as f64;
-    let share = |count: usize| format!("{count} ({:.1} %)", 100.0 * count as f64 / all);
+
     let seconds = record.end.since(record.begin).as_secs_f64();
-    let rate = if seconds > 0.0 { main as f64 / seconds } else { 0.0 };
+    let rate = if seconds > 0.0 { ok_in_main as f64 / seconds } else { 0.0 };
+    let mut report = report.measure("successes a second in the main phase", format!("{rate:.1}"));
+    let all = (ok + fail + unknown).max(1) as f64;
+    for (name, count) in [("ok", ok), ("fail", fail), ("unknown", unknown)] {
+        report = report.measure(name, format!("{count} ({:.1} %)", 100.0 * count as f64 / all));
+    }
     report
-        .measure("successes a second in the main phase", format!("{rate:.1}"))
-        .measure("ok", share(ok))
-        .measure("fail", share(fail))
-        .measure("unknown", share(unknown))
 }
 
 fn measure_recoveries(mut report: Report, record: &MeasuredRun<'_>) -> Report {

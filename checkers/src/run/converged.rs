@@ -46,6 +46,12 @@ struct FinalRead {
     state: State,
 }
 
+impl FinalRead {
+    fn began(&self, history: &History) -> Time {
+        history.entries()[self.invoked].time
+    }
+}
+
 /// The state that a read returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum State {
@@ -97,11 +103,13 @@ impl Checker for Converged {
             };
             read_count += reads.len();
             let mut object = ObjectCheck { key: *key, ops, anomalies: &mut anomalies };
-            let is_late = |read: &&FinalRead| history.entries()[read.invoked].time >= settled_at;
             let alike = reads.iter().all(|read| read.state == first.state);
-            agreed += usize::from(alike);
-            let settled: Vec<&FinalRead> =
-                if alike { reads.iter().collect() } else { reads.iter().filter(is_late).collect() };
+            let mut settled: Vec<&FinalRead> = reads.iter().collect();
+            if alike {
+                agreed += 1;
+            } else {
+                settled.retain(|read| read.began(history) >= settled_at);
+            }
             if settled.is_empty() {
                 unknown_reasons.push(hints::ends_early(format!(
                     "the nodes differ about {key}, and the run ended before they had to agree"
@@ -112,7 +120,7 @@ impl Checker for Converged {
             for read in settled {
                 let received = match missing {
                     Some(_) => Received::Unknown,
-                    None if is_late(&read) => Received::All,
+                    None if read.began(history) >= settled_at => Received::All,
                     None => Received::OwnChanges,
                 };
                 if object.check(read, received) {
@@ -193,8 +201,9 @@ impl ObjectCheck<'_, '_> {
                 format!("In the end {key} is {a} on {one} and {b} on {two}.")
             }
             (State::Set(a), State::Set(b)) => {
-                let (a, b) = (only_in(a, b), only_in(b, a));
-                format!("In the end {key} contains {a} only on {one}, and {b} only on {two}.")
+                let only_one = only_in(a, b);
+                let only_two = only_in(b, a);
+                format!("In the end {key} contains {only_one} only on {one}, and {only_two} only on {two}.")
             }
             _ => format!("In the end {key} is a counter on {one} or on {two}, and a set on the other."),
         };
@@ -208,12 +217,14 @@ impl ObjectCheck<'_, '_> {
     /// show when it was missed.
     fn missed_change(&self, one: &State, other: &State) -> Option<&Op<'_>> {
         let (State::Set(one), State::Set(other)) = (one, other) else { return None };
-        let differs = |it: &&Value| one.binary_search(it).is_ok() != other.binary_search(it).is_ok();
-        let element = one.iter().chain(other).find(differs)?;
+        let element = one
+            .iter()
+            .chain(other)
+            .find(|value| one.binary_search(value).is_ok() != other.binary_search(value).is_ok())?;
         self.ops.iter().rfind(|op| {
-            let is_its =
+            let changes_element =
                 matches!(op.call, Call::Add { value, .. } | Call::Remove { value, .. } if value == element);
-            is_its && !op.outcome.is_fail()
+            changes_element && !op.outcome.is_fail()
         })
     }
 
@@ -309,35 +320,44 @@ const LOST: &str = "lost element";
 /// The most elements that the explanation of a difference names.
 const LISTED: usize = 8;
 
+/// Returns whether a removal may have changed the set. One that found no such element changed nothing.
+fn may_have_removed(remove: &Op<'_>) -> bool {
+    !remove.outcome.is_fail() && *remove.outcome != Outcome::Ok(Reply::Is(false))
+}
+
+fn succeeded_before(op: &Op<'_>, event: usize) -> bool {
+    op.outcome.is_ok() && op.completed.is_some_and(|at| at < event)
+}
+
 impl Element<'_> {
     /// Returns the name of the anomaly if the element was `found` although it must be absent, or the reverse.
     fn anomaly(&self, found: bool, read: &FinalRead) -> Option<&'static str> {
-        let adds = || self.adds.iter().filter(|add| !add.outcome.is_fail() && add.invoked < read.completed);
-        // A removal that found no such element changed nothing.
-        let idle =
-            |remove: &&Op<'_>| remove.outcome.is_fail() || *remove.outcome == Outcome::Ok(Reply::Is(false));
-        let removes =
-            || self.removes.iter().filter(|remove| !idle(remove) && remove.invoked < read.completed);
-        let over =
-            |op: &Op<'_>, before: usize| op.outcome.is_ok() && op.completed.is_some_and(|at| at < before);
+        let mut adds = self.adds.iter().filter(|add| !add.outcome.is_fail() && add.invoked < read.completed);
+        let mut removes =
+            self.removes.iter().filter(|remove| may_have_removed(remove) && remove.invoked < read.completed);
         if !found {
             // If all removals ended before some acknowledged addition, then also before the last one.
-            let last = adds().rfind(|add| over(add, read.invoked))?;
-            return if removes().all(|remove| over(remove, last.invoked)) { Some(LOST) } else { None };
+            let last = adds.rfind(|add| succeeded_before(add, read.invoked))?;
+            return if removes.all(|remove| succeeded_before(remove, last.invoked)) {
+                Some(LOST)
+            } else {
+                None
+            };
         }
-        let acknowledged =
-            |remove: &Op<'_>| *remove.outcome == Outcome::Ok(Reply::Is(true)) && over(remove, read.invoked);
-        match adds().count() {
+
+        let is_removed = removes.any(|remove| {
+            *remove.outcome == Outcome::Ok(Reply::Is(true)) && succeeded_before(remove, read.invoked)
+        });
+        match adds.count() {
             0 => Some("aborted read"),
-            1 if removes().any(acknowledged) => Some("removed element"),
+            1 if is_removed => Some("removed element"),
             _ => None,
         }
     }
 
     fn summary(&self) -> String {
-        let count = |ops: &[Op<'_>]| ops.iter().filter(|op| op.outcome.is_ok()).count();
-        let adds = count(&self.adds);
-        let removes = count(&self.removes);
+        let adds = self.adds.iter().filter(|op| op.outcome.is_ok()).count();
+        let removes = self.removes.iter().filter(|op| op.outcome.is_ok()).count();
         format!("Additions acknowledged: {adds}, removals: {removes}.")
     }
 

@@ -4,8 +4,8 @@
 //! returns *unknown* for each of these reasons:
 //!
 //! * The run never began, or was interrupted: the rest might have shown a violation.
-//! * Fewer than [`FEWEST`] calls succeeded in the main phase. Ten is not many: this rejects a cluster that
-//!   hardly served, and does not prescribe a load, which is among the measures.
+//! * Fewer than [`MIN_SUCCESSES`] calls succeeded in the main phase. Ten is not many: this rejects a cluster
+//!   that hardly served, and does not prescribe a load, which is among the measures.
 //! * Some kind of call that the workload makes never succeeded, so it was not tested.
 //! * A planned fault was never installed with evidence, so the system was not tested under that fault.
 //!   Skipped and doubtful attempts do not count.
@@ -50,14 +50,43 @@ const NOT_RECOVERED: &str = " (the system did not recover: see the nodes' logs, 
 
 const ENDED_EARLY: &str = "the run ended early (let it finish)";
 
+/// The number of characters of a failure that a report shows.
+const FAILURE_LENGTH: usize = 200;
+
 /// Describes how most of the `selected` operations that did not succeed ended; `None` if all succeeded.
 pub(super) fn commonest_failure(history: &History, selected: impl Fn(&Call) -> bool) -> Option<String> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for op in history.ops().filter(|op| !op.outcome.is_ok() && selected(op.call)) {
-        *counts.entry(op.outcome.to_string().chars().take(200).collect()).or_default() += 1;
+        *counts.entry(op.outcome.to_string().chars().take(FAILURE_LENGTH).collect()).or_default() += 1;
     }
     let (failure, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
     Some(format!("{count} ended with {failure:?}"))
+}
+
+/// Says what to do if too few operations succeeded, of this kind or of any kind. Begins with a space.
+fn remedy(history: &History, kind: Option<CallKind>) -> String {
+    match commonest_failure(history, |call| kind.is_none_or(|kind| kind == call.kind())) {
+        Some(failure) => {
+            format!(" ({failure}: see the nodes' logs, and try `tribunal doctor` with the system)")
+        }
+        None => " (raise --time-limit or --rate)".to_owned(),
+    }
+}
+
+/// Returns the name of a custom operation.
+fn custom_name(call: &Call) -> Option<String> {
+    match CallName::of(call) {
+        CallName::Own(name) => Some(name),
+        _ => None,
+    }
+}
+
+/// The number of faults of one kind with each result.
+#[derive(Default)]
+struct FaultCounts {
+    installed: usize,
+    skipped: usize,
+    doubtful: usize,
 }
 
 /// What the events of a run cover.
@@ -69,8 +98,7 @@ struct Summary {
     kinds: BTreeSet<CallKind>,
     /// For each key of the final phase, whether an operation on it succeeded there.
     final_keys: BTreeMap<history::Key, bool>,
-    /// The number of faults by kind: installed, skipped, doubtful.
-    faults: BTreeMap<Kind, [usize; 3]>,
+    faults: BTreeMap<Kind, FaultCounts>,
     /// The last reason why a fault of the kind was skipped or doubtful.
     reasons: BTreeMap<Kind, String>,
     nodes: BTreeSet<NodeId>,
@@ -90,7 +118,9 @@ impl Summary {
         for (index, entry) in history.entries().iter().enumerate() {
             match &entry.event {
                 Event::Phase(phase) => phases.push((index, *phase)),
-                Event::Invoke { node, .. } => drop(summary.nodes.insert(*node)),
+                Event::Invoke { node, .. } => {
+                    summary.nodes.insert(*node);
+                }
                 Event::Injected { fault, result } => summary.injected(fault, result),
                 Event::Died { node, .. } => {
                     summary.nodes.insert(*node);
@@ -104,23 +134,26 @@ impl Summary {
                 | Event::Violated(_) => {}
             }
         }
+
         let spans = fault_spans(history);
-        let ends = |fault: &Fault| {
-            matches!(fault, Fault::Kill { .. } | Fault::Terminate { .. } | Fault::Crash { .. })
-        };
-        let stopped = spans.iter().filter(|span| span.is_installed() && ends(span.fault));
+        let stopped = spans.iter().filter(|span| {
+            span.is_installed()
+                && matches!(span.fault, Fault::Kill { .. } | Fault::Terminate { .. } | Fault::Crash { .. })
+        });
         summary.stopped = stopped.flat_map(FaultSpan::unrepaired_nodes).collect();
         summary.phases = phases.iter().map(|(_, phase)| *phase).collect();
-        let phase_at = |index| {
-            let before = phases.partition_point(|(began, _)| *began <= index);
-            before.checked_sub(1).map(|at| phases[at].1)
-        };
+
         for op in history.ops() {
             if op.outcome.is_ok() {
                 summary.kinds.insert(op.call.kind());
             }
-            let Some(phase) = phase_at(op.invoked) else { continue };
-            *summary.ok.entry(phase).or_default() += usize::from(op.outcome.is_ok());
+            let begun = phases.partition_point(|(began, _)| *began <= op.invoked);
+            let Some(&(_, phase)) = phases[..begun].last() else { continue };
+            // A phase with operations gets an entry, even if none of them succeeded.
+            let successes = summary.ok.entry(phase).or_default();
+            if op.outcome.is_ok() {
+                *successes += 1;
+            }
             if phase == Phase::Final
                 && let Some(key) = op.call.key()
             {
@@ -146,7 +179,7 @@ impl Summary {
             self.nodes.extend(nodes);
         }
         let made = matches!(result, Injection::Installed(_));
-        if let (true, Fault::Members { join, leave }) = (made, fault) {
+        if made && let Fault::Members { join, leave } = fault {
             self.nodes.extend(join);
             self.nodes.retain(|node| !leave.contains(node));
         }
@@ -154,12 +187,12 @@ impl Summary {
         // The faults of the user have a checker of their own.
         let kind = Kind::of(fault);
         if !fault.is_repair() && !kind.is_own() {
-            let place = match result {
-                Injection::Installed(_) => 0,
-                Injection::Skipped(_) => 1,
-                Injection::Doubtful(_) => 2,
-            };
-            self.faults.entry(kind.clone()).or_default()[place] += 1;
+            let counts = self.faults.entry(kind.clone()).or_default();
+            match result {
+                Injection::Installed(_) => counts.installed += 1,
+                Injection::Skipped(_) => counts.skipped += 1,
+                Injection::Doubtful(_) => counts.doubtful += 1,
+            }
             if !made {
                 self.reasons.insert(kind, result.to_string());
             }
@@ -176,6 +209,10 @@ impl Summary {
 
     fn is_down(&self, node: NodeId) -> bool {
         self.exited.contains_key(&node) || self.stopped.contains(&node)
+    }
+
+    fn installed_faults(&self) -> usize {
+        self.faults.values().map(|counts| counts.installed).sum()
     }
 
     fn count(&self, phase: Phase) -> usize {
@@ -195,26 +232,23 @@ impl Coverage {
             unknown_reasons
                 .push(format!("all {} nodes were down and were not started again", summary.nodes.len()));
         }
-        let remedy = |kind: Option<CallKind>| match commonest_failure(history, |call| {
-            kind.is_none_or(|kind| kind == call.kind())
-        }) {
-            Some(failure) => {
-                format!(" ({failure}: see the nodes' logs, and try `tribunal doctor` with the system)")
-            }
-            None => " (raise --time-limit or --rate)".to_owned(),
-        };
         match summary.count(Phase::Main) {
-            0 => unknown_reasons.push(format!("nothing succeeded in the main phase{}", remedy(None))),
+            0 => {
+                unknown_reasons.push(format!("nothing succeeded in the main phase{}", remedy(history, None)))
+            }
             few if few < MIN_SUCCESSES => unknown_reasons.push(format!(
                 "only {few} {} succeeded in the main phase; at least {MIN_SUCCESSES} are needed{}",
                 if few == 1 { "call" } else { "calls" },
-                remedy(None)
+                remedy(history, None)
             )),
             _ => {}
         }
         for kind in self.calls.iter().filter(|kind| !summary.kinds.contains(kind)) {
-            let remedy =
-                if summary.count(Phase::Main) < MIN_SUCCESSES { String::new() } else { remedy(Some(*kind)) };
+            let remedy = if summary.count(Phase::Main) < MIN_SUCCESSES {
+                String::new()
+            } else {
+                remedy(history, Some(*kind))
+            };
             unknown_reasons.push(format!("no {kind} operation succeeded{remedy}"));
         }
         self.check_faults(summary, &mut unknown_reasons);
@@ -224,7 +258,8 @@ impl Coverage {
 
     fn check_faults(&self, summary: &Summary, unknown_reasons: &mut Vec<String>) {
         let planned = self.planned.iter().copied().map(Kind::Basic);
-        for kind in planned.filter(|kind| summary.faults.get(kind).is_none_or(|made| made[0] == 0)) {
+        for kind in planned.filter(|kind| summary.faults.get(kind).is_none_or(|counts| counts.installed == 0))
+        {
             let never = "it was never attempted; a longer --time-limit leaves time for more faults";
             let why = summary.reasons.get(&kind).map_or(never.to_owned(), |why| {
                 format!(
@@ -274,8 +309,8 @@ impl Checker for FaultCoverage {
         if !summary.phases.contains(&Phase::Done) {
             reasons.push(ENDED_EARLY.to_owned());
         }
-        let made: usize = summary.faults.values().map(|made| made[0]).sum();
-        let reasons = if !reasons.is_empty() { Some(reasons.join("; ")) } else { None };
+        let made = summary.installed_faults();
+        let reasons = if reasons.is_empty() { None } else { Some(reasons.join("; ")) };
         let faults = if made == 1 { "fault" } else { "faults" };
         Report::conclude(self.name(), Vec::new(), reasons, format!("{made} {faults}"))
     }
@@ -292,13 +327,12 @@ impl Checker for EachSucceeds {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let name = |call: &Call| if let CallName::Own(name) = CallName::of(call) { Some(name) } else { None };
         let mut successes: BTreeMap<String, usize> = self.0.iter().map(|name| (name.clone(), 0)).collect();
-        for name in history.ops().filter(|op| op.outcome.is_ok()).filter_map(|op| name(op.call)) {
+        for name in history.ops().filter(|op| op.outcome.is_ok()).filter_map(|op| custom_name(op.call)) {
             *successes.entry(name).or_default() += 1;
         }
         let reason = successes.iter().find(|(_, count)| **count == 0).map(|(missing, _)| {
-            let failure = commonest_failure(history, |call| name(call).as_ref() == Some(missing));
+            let failure = commonest_failure(history, |call| custom_name(call).as_ref() == Some(missing));
             format!(
                 "no {missing} succeeded ({})",
                 failure.as_deref().unwrap_or("raise --time-limit or its weight")
@@ -318,26 +352,29 @@ impl Checker for Coverage {
     fn check(&self, history: &History, _: &Budget) -> Report {
         let summary = Summary::of(history);
         let mut unknown_reasons = self.unknown_reasons(history, &summary);
-        unknown_reasons.extend(quiet_failures::unknown_reason(history));
+        if let Some(reason) = quiet_failures::unknown_reason(history) {
+            unknown_reasons.push(reason);
+        }
+
         let main = summary.count(Phase::Main);
         let last = summary.count(Phase::Final);
-        let mut report = match unknown_reasons.is_empty() {
-            true => {
-                let made: usize = summary.faults.values().map(|made| made[0]).sum();
-                let faults = if made == 1 { "fault" } else { "faults" };
-                let successes = if last == 1 { "success" } else { "successes" };
-                Report::valid(
-                    self.name(),
-                    format!("{main} successes in the main phase, {made} {faults}, {last} final {successes}"),
-                )
-            }
-            false => Report::unknown(self.name(), unknown_reasons.join("; ")),
+        let mut report = if unknown_reasons.is_empty() {
+            let made = summary.installed_faults();
+            let faults = if made == 1 { "fault" } else { "faults" };
+            let successes = if last == 1 { "success" } else { "successes" };
+            Report::valid(
+                self.name(),
+                format!("{main} successes in the main phase, {made} {faults}, {last} final {successes}"),
+            )
+        } else {
+            Report::unknown(self.name(), unknown_reasons.join("; "))
         };
         report =
             report.measure("successes in the main phase", main).measure("successes in the final phase", last);
-        for (kind, [made, skipped, doubtful]) in &summary.faults {
+        for (kind, FaultCounts { installed, skipped, doubtful }) in &summary.faults {
             let name = format!("{kind} faults");
-            report = report.measure(&name, format!("{made} made, {skipped} skipped, {doubtful} doubtful"));
+            report =
+                report.measure(&name, format!("{installed} made, {skipped} skipped, {doubtful} doubtful"));
         }
         report
     }

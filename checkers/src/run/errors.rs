@@ -19,6 +19,21 @@ const MAX_GROUPS: usize = 20;
 /// The number of characters of a message that count.
 const MAX_LENGTH: usize = 200;
 
+/// What the errors of one group have in common.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ErrorKind {
+    call: CallName,
+    /// `fail` or `unknown`.
+    outcome: &'static str,
+    message: String,
+}
+
+struct Occurrences {
+    count: usize,
+    /// The event of the first error.
+    first: usize,
+}
+
 impl Checker for Errors {
     fn name(&self) -> &'static str {
         "errors"
@@ -27,14 +42,15 @@ impl Checker for Errors {
     fn check(&self, history: &History, _: &Budget) -> Report {
         let mut calls = 0;
         let mut all = 0;
-        let mut groups: BTreeMap<(CallName, &str, String), (usize, usize)> = BTreeMap::new();
+        let mut groups: BTreeMap<ErrorKind, Occurrences> = BTreeMap::new();
         for op in history.ops() {
             calls += 1;
-            let Some((outcome, error)) = unrecognised(&op) else { continue };
+            let Some(kind) = unrecognised(&op) else { continue };
             all += 1;
             let first = op.completed.unwrap_or(op.invoked);
-            groups.entry((CallName::of(op.call), outcome, error)).or_insert((0, first)).0 += 1;
+            groups.entry(kind).or_insert(Occurrences { count: 0, first }).count += 1;
         }
+
         let report = match (calls, all) {
             (0, _) => Report::unknown(
                 self.name(),
@@ -47,25 +63,27 @@ impl Checker for Errors {
                 Report::valid(self.name(), summary)
             }
         };
+
         let mut groups: Vec<_> = groups.into_iter().collect();
-        groups.sort_by_key(|(_, (count, first))| (std::cmp::Reverse(*count), *first));
-        let report = report.measure("kinds of errors", groups.len());
-        groups.iter().take(MAX_GROUPS).fold(report, |report, ((kind, outcome, error), (count, first))| {
-            report.measure(
-                &format!("{kind} {outcome}: {error}"),
-                format!("{count} ×, first at event {}", EventNumber(*first)),
-            )
-        })
+        groups.sort_by_key(|(_, group)| (std::cmp::Reverse(group.count), group.first));
+        let mut report = report.measure("kinds of errors", groups.len());
+        for (ErrorKind { call, outcome, message }, group) in groups.iter().take(MAX_GROUPS) {
+            let value = format!("{} ×, first at event {}", group.count, EventNumber(group.first));
+            report = report.measure(&format!("{call} {outcome}: {message}"), value);
+        }
+        report
     }
 }
 
-fn unrecognised(op: &Op<'_>) -> Option<(&'static str, String)> {
+/// Returns the error of an operation, if the client did not recognise it.
+fn unrecognised(op: &Op<'_>) -> Option<ErrorKind> {
     let unfinished = Unfinished::of(op.outcome);
-    match unfinished.as_ref().map_or(op.outcome, |unfinished| &unfinished.outcome) {
-        Outcome::Unknown(UnknownReason::Other(error)) => Some(("unknown", without_numbers(error))),
-        Outcome::Fail(FailReason::Other(error)) => Some(("fail", without_numbers(error))),
-        _ => None,
-    }
+    let (outcome, error) = match unfinished.as_ref().map_or(op.outcome, |unfinished| &unfinished.outcome) {
+        Outcome::Unknown(UnknownReason::Other(error)) => ("unknown", error),
+        Outcome::Fail(FailReason::Other(error)) => ("fail", error),
+        _ => return None,
+    };
+    Some(ErrorKind { call: CallName::of(op.call), outcome, message: without_numbers(error) })
 }
 
 /// Returns the message with each number replaced by `#`.

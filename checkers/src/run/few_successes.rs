@@ -30,11 +30,15 @@ impl OutcomeCount {
     /// Counts one more operation.
     pub fn count(&mut self, outcome: &Outcome) {
         self.all += 1;
-        self.ok += usize::from(outcome.is_ok());
-        self.answered += usize::from(!outcome.is_unknown() && !is_unanswered(outcome));
+        if outcome.is_ok() {
+            self.ok += 1;
+        }
+        if !outcome.is_unknown() && !is_unanswered(outcome) {
+            self.answered += 1;
+        }
     }
 
-    /// Returns whether one has succeeded.
+    /// Returns whether an operation has succeeded.
     pub fn has_success(self) -> bool {
         self.ok > 0
     }

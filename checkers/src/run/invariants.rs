@@ -5,7 +5,7 @@
 
 use crate::checker::SelectiveChecker;
 use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
-use history::{Event, History, TimedEvent};
+use history::{Event, History};
 
 /// Reports an anomaly for every [`Event::Violated`]: a violation of a protocol's invariant that the simulator
 /// recorded.
@@ -18,16 +18,13 @@ impl Checker for Invariants {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let anomaly = |(index, entry): (usize, &TimedEvent)| match &entry.event {
-            Event::Violated(violation) => {
-                let what = sentence(&violation.story);
-                let source = &violation.source;
-                let explanation = format!("{}: {what} This violates {source}.", entry.time);
-                Some(Anomaly::new(&violation.property, None, explanation, [index]))
-            }
-            _ => None,
-        };
-        let anomalies: Vec<Anomaly> = history.entries().iter().enumerate().filter_map(anomaly).collect();
+        let mut anomalies = Vec::new();
+        for (index, entry) in history.entries().iter().enumerate() {
+            let Event::Violated(violation) = &entry.event else { continue };
+            let what = sentence(&violation.story);
+            let explanation = format!("{}: {what} This violates {}.", entry.time, violation.source);
+            anomalies.push(Anomaly::new(&violation.property, None, explanation, [index]));
+        }
         match anomalies.first() {
             None => Report::valid(self.name(), "no invariant was violated"),
             Some(first) => Report::invalid(self.name(), format!("{} was violated", first.name), anomalies),

@@ -38,8 +38,8 @@ impl LogPattern {
     /// Returns whether a line matches as it is, or as a terminal shows it: users write patterns for what they
     /// see.
     fn forbids(&self, line: &str) -> bool {
-        let is_match = |line: &str| self.pattern.is_match(line.as_bytes());
-        is_match(line) || line.contains('\x1b') && is_match(&plain(line))
+        self.pattern.is_match(line.as_bytes())
+            || (line.contains('\x1b') && self.pattern.is_match(plain(line).as_bytes()))
     }
 }
 
@@ -62,7 +62,11 @@ impl Checker for LogPattern {
         for (node, log) in &self.logs {
             let Some(log) = log else {
                 let has_part = self.logs.iter().any(|(other, log)| other == node && log.is_some());
-                if has_part { &mut shortened } else { &mut missing }.push(node.to_string());
+                if has_part {
+                    shortened.push(node.to_string());
+                } else {
+                    missing.push(node.to_string());
+                }
                 continue;
             };
             let lines: Vec<&str> = log.lines().collect();
@@ -79,24 +83,21 @@ impl Checker for LogPattern {
                 }
             }
         }
-        let unknown_reason = match (self.logs.is_empty(), missing.as_slice()) {
-            (true, _) => {
-                Some("there are no logs; give a log file, or a run with nodes/*/node.log".to_owned())
-            }
-            (false, []) if !shortened.is_empty() => Some(format!(
-                "the log of {} became too large and was shortened, so a forbidden line may be lost; let the node log less",
+
+        let unknown_reason = if self.logs.is_empty() {
+            Some("there are no logs; give a log file, or a run with nodes/*/node.log".to_owned())
+        } else if !missing.is_empty() {
+            Some(format!("the log of {} is missing; restore its node.log", missing.join(", ")))
+        } else if !shortened.is_empty() {
+            Some(format!(
+                "the log of {} became too large and was shortened, so a forbidden line may be lost; let the \
+                 node log less",
                 shortened.join(", ")
-            )),
-            (false, []) => {
-                if read == 0 {
-                    Some("the logs are empty; let the nodes log to their standard output".to_owned())
-                } else {
-                    None
-                }
-            }
-            (false, missing) => {
-                Some(format!("the log of {} is missing; restore its node.log", missing.join(", ")))
-            }
+            ))
+        } else if read == 0 {
+            Some("the logs are empty; let the nodes log to their standard output".to_owned())
+        } else {
+            None
         };
         let summary = format!("none of {read} lines of {} logs matches {}", self.logs.len(), self.pattern);
         Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("forbidden lines", hits)
@@ -109,7 +110,8 @@ const OF_LOG: &str = " of the log of ";
 /// Returns the forbidden line from the explanation of its anomaly. Users' known findings contain it.
 #[doc(hidden)]
 pub fn forbidden_line(explanation: &str) -> Option<&str> {
-    let number: usize = explanation.strip_prefix("Line ")?.split_once(OF_LOG)?.0.parse().ok()?;
+    let (number, _) = explanation.strip_prefix("Line ")?.split_once(OF_LOG)?;
+    let number: usize = number.parse().ok()?;
     explanation.lines().nth(number.min(CONTEXT + 1))
 }
 

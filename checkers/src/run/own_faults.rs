@@ -17,12 +17,13 @@ impl Checker for OwnFaultCoverage {
         let spans = fault_spans(history);
         let mut counts = Vec::new();
         for name in &self.0 {
-            let mut attempts = spans.iter().filter(|span| span.fault.label() == name);
+            let attempts = spans.iter().filter(|span| span.fault.label() == name);
             let installed = attempts.clone().filter(|span| span.is_installed()).count();
             if installed == 0 {
-                let never = "it was never attempted, or did not end; raise --time-limit".to_owned();
-                let why = attempts.rfind(|span| span.result.is_some()).and_then(|span| span.result);
-                let why = why.map_or(never, |(_, result)| result.to_string());
+                let why = match attempts.rev().find_map(|span| span.result) {
+                    Some((_, last_result)) => last_result.to_string(),
+                    None => "it was never attempted, or did not end; raise --time-limit".to_owned(),
+                };
                 let summary = format!("{name} was planned, but never confirmed to be in force ({why})");
                 return Report::unknown(self.name(), summary);
             }

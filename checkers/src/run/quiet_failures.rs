@@ -4,7 +4,7 @@
 //! little.
 
 use crate::faults::{fault_requests, fault_spans};
-use history::{Event, FailReason, History, Op, Outcome, Phase, Time, UnknownReason};
+use history::{Event, FailReason, History, Outcome, Phase, Time, UnknownReason};
 use std::time::Duration;
 
 /// How long a system may take to recover after a fault.
@@ -19,36 +19,24 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
     let begin = history.began(Phase::Main)?;
     let end = entries.iter().find(|entry| matches!(entry.event, Event::Phase(phase) if phase > Phase::Main));
     let end = end.map_or(Time::NEVER, |entry| entry.time);
-    let mut faults: Vec<(Time, Time)> = fault_spans(history)
-        .iter()
-        .filter(|span| !span.is_skipped())
-        .map(|span| {
-            // A node that detects a corrupted log stays down for the rest of the run.
-            let end = if span.is_rot() { Time::NEVER } else { span.effects_end(history) + RECOVERY };
-            (entries[span.requested_at].time, end)
-        })
-        .chain(in_progress(history))
-        .collect();
-    faults.sort_unstable();
-    // The latest end of all faults up to each one, so that a search by time is enough.
-    let mut latest = Time::ZERO;
-    for (_, over) in &mut faults {
-        latest = latest.max(*over);
-        *over = latest;
-    }
-    let is_quiet = |op: &Op<'_>| {
+    let disturbances = disturbances(history);
+
+    let mut quiet = 0;
+    let mut unanswered = 0_usize;
+    for op in history.ops() {
         // A fault during the call may be what prevents its answer.
         let from = entries[op.invoked].time;
         let to = op.completed.map_or(Time::NEVER, |at| entries[at].time);
-        let before = faults.partition_point(|(ordered, _)| *ordered <= to);
-        (begin..end).contains(&from) && before.checked_sub(1).is_none_or(|last| faults[last].1 < from)
-    };
-    let mut quiet = 0;
-    let mut unanswered = 0;
-    for op in history.ops().filter(is_quiet) {
-        quiet += 1;
-        unanswered += usize::from(is_unanswered(op.outcome));
+        let begun = disturbances.partition_point(|disturbance| disturbance.begin <= to);
+        let is_disturbed = disturbances[..begun].last().is_some_and(|disturbance| disturbance.end >= from);
+        if (begin..end).contains(&from) && !is_disturbed {
+            quiet += 1;
+            if is_unanswered(op.outcome) {
+                unanswered += 1;
+            }
+        }
     }
+
     if quiet >= MIN_OPERATIONS && 2 * unanswered > quiet {
         Some(format!(
             "{unanswered} of {quiet} operations had no answer although no fault was active (raise --timeout or lower --rate)"
@@ -58,13 +46,37 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
     }
 }
 
-/// Returns when requests were in progress, with the time to recover. A repair reports at once that no node is
-/// down if an earlier start or repair is still waiting for that node.
-fn in_progress(history: &History) -> impl Iterator<Item = (Time, Time)> {
-    let time = |event: usize| history.entries()[event].time;
-    fault_requests(history).into_iter().filter(|request| !request.is_skipped()).map(move |request| {
-        (time(request.requested_at), request.result.map_or(Time::NEVER, |(at, _)| time(at) + RECOVERY))
-    })
+/// A time in which a fault may keep the system from answering.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Disturbance {
+    begin: Time,
+    end: Time,
+}
+
+/// Returns the disturbances, sorted. Each has the latest end of all up to it, so that a search by time is
+/// enough.
+fn disturbances(history: &History) -> Vec<Disturbance> {
+    let entries = history.entries();
+    let mut all = Vec::new();
+    for span in fault_spans(history).iter().filter(|span| !span.is_skipped()) {
+        // A node that detects a corrupted log stays down for the rest of the run.
+        let end = if span.is_rot() { Time::NEVER } else { span.effects_end(history) + RECOVERY };
+        all.push(Disturbance { begin: entries[span.requested_at].time, end });
+    }
+    // Requests in progress count too: a repair reports at once that no node is down if an earlier start or
+    // repair is still waiting for that node.
+    for request in fault_requests(history).iter().filter(|request| !request.is_skipped()) {
+        let end = request.result.map_or(Time::NEVER, |(at, _)| entries[at].time + RECOVERY);
+        all.push(Disturbance { begin: entries[request.requested_at].time, end });
+    }
+
+    all.sort_unstable();
+    let mut latest = Time::ZERO;
+    for disturbance in &mut all {
+        latest = latest.max(disturbance.end);
+        disturbance.end = latest;
+    }
+    all
 }
 
 pub(super) fn is_unanswered(outcome: &Outcome) -> bool {

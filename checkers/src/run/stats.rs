@@ -4,8 +4,8 @@
 //! returns invalid then, although its description says unknown; this one returns unknown.
 
 use crate::{Budget, Checker, Report};
-use history::History;
 use history::internal::CallName;
+use history::{History, Outcome};
 use std::collections::BTreeMap;
 
 /// Counts calls by kind and outcome. Returns unknown if some kind of call never succeeded, and never invalid.
@@ -29,30 +29,30 @@ impl Checker for Stats {
         for op in history.ops() {
             let count = counts.entry(CallName::of(op.call)).or_default();
             match op.outcome {
-                outcome if outcome.is_ok() => count.ok += 1,
-                outcome if outcome.is_fail() => count.fail += 1,
-                _ => count.unknown += 1,
+                Outcome::Ok(_) => count.ok += 1,
+                Outcome::Fail(_) => count.fail += 1,
+                Outcome::Unknown(_) => count.unknown += 1,
             }
         }
+
         let never = counts.iter().filter(|(_, count)| count.ok == 0).map(|(kind, _)| kind.to_string());
         let never: Vec<String> = never.collect();
         let calls: usize = counts.values().map(|count| count.ok + count.fail + count.unknown).sum();
-        let report = match (calls, never.is_empty()) {
-            (0, _) => Report::unknown(
+        let mut report = if calls == 0 {
+            Report::unknown(
                 self.name(),
                 "the history contains no calls; record one with operations of clients",
-            ),
-            (_, false) => Report::unknown(
-                self.name(),
-                format!("no call succeeded of: {}; --model errors shows why", never.join(", ")),
-            ),
-            (_, true) => {
-                Report::valid(self.name(), format!("{calls} calls, at least one success of every kind"))
-            }
+            )
+        } else if never.is_empty() {
+            Report::valid(self.name(), format!("{calls} calls, at least one success of every kind"))
+        } else {
+            let why = format!("no call succeeded of: {}; --model errors shows why", never.join(", "));
+            Report::unknown(self.name(), why)
         };
-        counts.iter().fold(report, |report, (kind, Count { ok, fail, unknown })| {
-            report.measure(&kind.to_string(), format!("{ok} ok, {fail} fail, {unknown} unknown"))
-        })
+        for (kind, Count { ok, fail, unknown }) in &counts {
+            report = report.measure(&kind.to_string(), format!("{ok} ok, {fail} fail, {unknown} unknown"));
+        }
+        report
     }
 }
 

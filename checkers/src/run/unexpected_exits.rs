@@ -100,7 +100,7 @@ impl Checker for UnexpectedExits {
 
         let mut injected = BTreeMap::new();
         let mut rejected = BTreeMap::new();
-        let mut own = Vec::new();
+        let mut crashes = Vec::new();
         let mut other = Vec::new();
         let injections = Injections::of(history);
         for exit in exits {
@@ -112,31 +112,33 @@ impl Checker for UnexpectedExits {
                     }
                 }
                 Some(Explanation::Perhaps(cause)) => other.push((exit, format!("because of {cause}"))),
-                None if is_crash(&exit) => own.push(exit),
+                None if is_crash(&exit) => crashes.push(exit),
                 None => other.push((exit, "for a reason outside the program".to_owned())),
             }
         }
 
-        let anomaly = |exit| anomaly(exit, &injections, history);
-        let report = match (own.first(), other.first()) {
+        let report = match (crashes.first(), other.first()) {
             (Some(first), _) => {
                 let summary = format!("{} exited unexpectedly: {}", first.node, first.how);
-                Report::invalid(self.name(), summary, own.iter().map(anomaly).collect())
+                let anomalies = crashes.iter().map(|exit| anomaly(exit, &injections, history)).collect();
+                Report::invalid(self.name(), summary, anomalies)
             }
             (None, Some((Exit { node, time, how, .. }, why))) => {
                 Report::unknown(self.name(), format!("{node} exited at {time}, perhaps {why}: {how}"))
             }
             (None, None) => Report::valid(self.name(), valid_summary(&rejected)),
         };
-        let report = report.measure("unexpected exits", own.len() + other.len());
-        injected.into_iter().fold(report, |report, (cause, count)| report.measure(cause, count))
+        let mut report = report.measure("unexpected exits", crashes.len() + other.len());
+        for (cause, count) in injected {
+            report = report.measure(cause, count);
+        }
+        report
     }
 
     fn online(&self) -> Option<Box<dyn OnlineChecker + '_>> {
-        let matters = |event: &Event| {
+        Some(Box::new(SelectiveChecker::new(self, |event| {
             !matches!(event, Event::Invoke { .. } | Event::Stamped { .. } | Event::Complete { .. })
-        };
-        Some(Box::new(SelectiveChecker::new(self, matters)))
+        })))
     }
 }
 

@@ -9,9 +9,10 @@
 //! // Snapshot isolation allows write skew, so this history is not serializable.
 //! let shape = Shape { txns: 2_000, objects: Objects::Lists, database: Database::Snapshot, planted: false };
 //! let history = simulate(shape, 7);
-//! let verdict = |model| ListAppend::new(model).check(&history, &Budget::default()).verdict;
-//! assert_eq!(verdict(Isolation::Serializable), Verdict::Invalid);
-//! assert_eq!(verdict(Isolation::SnapshotIsolation), Verdict::Valid);
+//! let budget = Budget::default();
+//! assert_eq!(ListAppend::new(Isolation::Serializable).check(&history, &budget).verdict, Verdict::Invalid);
+//! let report = ListAppend::new(Isolation::SnapshotIsolation).check(&history, &budget);
+//! assert_eq!(report.verdict, Verdict::Valid);
 //! ```
 
 pub mod objects;

@@ -132,9 +132,10 @@ impl SimulatedObject {
         let element = Value(rng.below(shape.elements.max(1)) as i64);
         match shape.kind {
             Kind::Fifo | Kind::Stack | Kind::PriorityQueue if looks => {
-                match shape.drains && rng.permille(200) {
-                    true => Call::Drain { key },
-                    false => Call::Dequeue { key },
+                if shape.drains && rng.permille(200) {
+                    Call::Drain { key }
+                } else {
+                    Call::Dequeue { key }
                 }
             }
             // Priorities come in no particular order.
@@ -152,7 +153,7 @@ impl SimulatedObject {
             Kind::SignedCounter => Call::Increment { key, by: rng.below(5) as i64 - 2 },
             Kind::Lock | Kind::Leased if self.holder == Some(process) => Call::Release { key },
             Kind::Lock => Call::Acquire { key, lease_ms: None },
-            Kind::Leased => Call::Acquire { key, lease_ms: rng.permille(500).then_some(1) },
+            Kind::Leased => Call::Acquire { key, lease_ms: if rng.permille(500) { Some(1) } else { None } },
         }
     }
 

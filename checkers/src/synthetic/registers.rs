@@ -86,7 +86,9 @@ pub fn generate<'l>(shape: Shape, stale: Option<[i64; 2]>, seed: u64, listener: 
         match std::mem::replace(client, Client::Idle) {
             Client::Idle if invoked == shape.ops => {}
             Client::Idle => {
-                if let Some(values) = stale.filter(|_| invoked == shape.ops / 10 * 9) {
+                if invoked == shape.ops / 10 * 9
+                    && let Some(values) = stale
+                {
                     simulation.read_stale(values);
                 }
                 let rotate = shape.rotate.saturating_mul(shape.keys as usize);
@@ -119,9 +121,12 @@ impl RegisterSimulation<'_> {
         let key = Key(0);
         let process = ProcessId(u32::MAX - 1);
         let [first, second] = values.map(Value);
-        let write = |value| (Call::Write { key, value }, Reply::Done);
-        let read = (Call::Read { key }, Reply::Read(Some(first)));
-        for (call, reply) in [write(first), write(second), read] {
+        let operations = [
+            (Call::Write { key, value: first }, Reply::Done),
+            (Call::Write { key, value: second }, Reply::Done),
+            (Call::Read { key }, Reply::Read(Some(first))),
+        ];
+        for (call, reply) in operations {
             self.events.push(Event::Invoke { process, node: NodeId(1), call });
             self.events.push(Event::Complete { process, outcome: Outcome::Ok(reply) });
         }

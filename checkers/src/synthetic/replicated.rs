@@ -66,6 +66,7 @@ pub fn simulate(txns: u64, objects: Objects, lag: Lag, seed: u64) -> History {
         horizons: vec![0; CLIENTS as usize],
     };
     collect(|listener| {
+        // The emitter needs a listener that lives as long as its reference.
         let mut forward = |entry| listener(entry);
         let mut events = EventEmitter::new(&mut forward);
         for now in 0..txns {

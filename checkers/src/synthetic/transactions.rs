@@ -177,44 +177,45 @@ impl DatabaseSimulation<'_> {
                 return Outcome::Fail(FailReason::Aborted);
             }
         }
-        let mut own: FxHashMap<Key, Vec<Value>> = FxHashMap::default();
+        let mut pending: FxHashMap<Key, Vec<Value>> = FxHashMap::default();
         let mut results = Vec::with_capacity(mops.len());
         for mop in mops {
             match mop {
                 Mop::Append { key, value } => {
-                    own.entry(*key).or_default().push(*value);
+                    pending.entry(*key).or_default().push(*value);
                     results.push(MopResult::Done);
                 }
                 Mop::Read { key } => {
-                    let seen = self.seen(*key, lengths[key], own.contains_key(key));
+                    let seen = self.seen(*key, lengths[key], pending.contains_key(key));
                     let list = self.lists.get(key).map_or(&[][..], |list| &list[..seen]);
-                    results.push(self.read_result(list, own.get(key).map_or(&[], Vec::as_slice)));
+                    results.push(self.read_result(list, pending.get(key).map_or(&[], Vec::as_slice)));
                 }
                 _ => {}
             }
         }
-        for (key, values) in own {
+        for (key, values) in pending {
             self.lists.entry(key).or_default().extend(values);
         }
         Outcome::Ok(Reply::Txn(results))
     }
 
-    /// Returns how many elements of a list a read returns.
-    fn seen(&mut self, key: Key, began: usize, own: bool) -> usize {
+    /// Returns how many elements of a list a read returns. `began` is the length of the list when the
+    /// transaction began.
+    fn seen(&mut self, key: Key, began: usize, has_appended: bool) -> usize {
         let now = self.length(key);
         match self.shape.database {
             Database::Strict => now,
             Database::Snapshot => began,
-            Database::Stale(_) if own => now,
+            Database::Stale(_) if has_appended => now,
             Database::Stale(by) => now - self.rng.below(by + 1).min(now as u64) as usize,
         }
     }
 
-    /// Returns the result of a read of these values followed by the transaction's own.
-    fn read_result(&self, these: &[Value], those: &[Value]) -> MopResult {
+    /// Returns the result of a read of the `committed` values, followed by the transaction's `pending` ones.
+    fn read_result(&self, committed: &[Value], pending: &[Value]) -> MopResult {
         match self.shape.objects {
-            Objects::Lists => MopResult::List([these, those].concat()),
-            Objects::Registers => MopResult::Value(those.last().or(these.last()).copied()),
+            Objects::Lists => MopResult::List([committed, pending].concat()),
+            Objects::Registers => MopResult::Value(pending.last().or(committed.last()).copied()),
         }
     }
 
@@ -224,9 +225,8 @@ impl DatabaseSimulation<'_> {
         let third = ProcessId(u32::MAX - 1);
         let key = PLANTED;
         let read = Mop::Read { key };
-        let change = |value| vec![read.clone(), Mop::Append { key, value: Value(value) }];
-        self.invoke(one, change(1));
-        self.invoke(other, change(2));
+        self.invoke(one, vec![read.clone(), Mop::Append { key, value: Value(1) }]);
+        self.invoke(other, vec![read.clone(), Mop::Append { key, value: Value(2) }]);
         for process in [one, other] {
             let outcome = Outcome::Ok(Reply::Txn(vec![self.read_result(&[], &[]), MopResult::Done]));
             self.events.push(Event::Complete { process, outcome });

@@ -172,7 +172,11 @@ impl Database {
     }
 
     fn parts(&mut self, mops: &[Mop], applies: bool, error: i64, rng: &mut Rng) -> Vec<MopResult> {
-        let got = |mop: &Mop| match mop {
+        mops.iter().map(|mop| self.part(mop, applies, error, rng)).collect()
+    }
+
+    fn part(&mut self, mop: &Mop, applies: bool, error: i64, rng: &mut Rng) -> MopResult {
+        match mop {
             Mop::Send { value, .. } => {
                 let offset = (self.log.len() as u64 + 1).saturating_sub(error as u64);
                 if applies {
@@ -194,11 +198,11 @@ impl Database {
             }
             Mop::Read { key } => {
                 let held = self.registers.get(&key.0).copied();
-                MopResult::Value(held.filter(|_| !rng.permille(150)))
+                let is_missed = held.is_some() && rng.permille(150);
+                MopResult::Value(if is_missed { None } else { held })
             }
             Mop::Append { .. } => MopResult::Done,
-        };
-        mops.iter().map(got).collect()
+        }
     }
 }
 

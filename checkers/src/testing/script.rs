@@ -15,10 +15,6 @@ use std::collections::BTreeMap;
 pub fn script(text: &str) -> History {
     let mut history = History::new();
     let mut open = BTreeMap::new();
-    let mut push = |event| {
-        let time = Time(history.len() as u64 * 1_000_000);
-        history.push(time, event).unwrap_or_else(|malformed| panic!("{text}: {malformed}"));
-    };
     for line in text.split([';', '\n']).map(str::trim).filter(|line| !line.is_empty()) {
         let (process, rest) = line.split_once(' ').unwrap_or_else(|| panic!("{line:?} has no call"));
         let (process, node) = process.split_once('#').unwrap_or((process, "1"));
@@ -26,24 +22,44 @@ pub fn script(text: &str) -> History {
         let process = ProcessId(name.bytes().fold(0, |sum, byte| sum * 26 + u32::from(byte - b'A')));
         if rest == ")" {
             let outcome = open.remove(&process).unwrap_or_else(|| panic!("{line:?} completes no open call"));
-            push(Event::Complete { process, outcome });
+            push(&mut history, text, Event::Complete { process, outcome });
             continue;
         }
         let (rest, stays_open) = rest.strip_suffix('(').map_or((rest, false), |rest| (rest.trim(), true));
         let (call, outcome) = call(Key(key.parse().unwrap()), rest);
-        push(Event::Invoke { process, node: NodeId(node.parse().unwrap()), call });
+        push(&mut history, text, Event::Invoke { process, node: NodeId(node.parse().unwrap()), call });
         if stays_open {
             open.insert(process, outcome);
         } else {
-            push(Event::Complete { process, outcome });
+            push(&mut history, text, Event::Complete { process, outcome });
         }
     }
     history
 }
 
+/// Adds an event of the script `text`, a millisecond after the last event.
+fn push(history: &mut History, text: &str, event: Event) {
+    let time = Time(history.len() as u64 * 1_000_000);
+    history.push(time, event).unwrap_or_else(|malformed| panic!("{text}: {malformed}"));
+}
+
+fn number<T: std::str::FromStr>(word: &str) -> T {
+    word.parse().unwrap_or_else(|_| panic!("{word:?} is no number"))
+}
+
 fn numbers<T: std::str::FromStr>(text: &str) -> Vec<T> {
-    let number = |word: &str| word.parse().unwrap_or_else(|_| panic!("{word:?} is no number"));
     text.trim_matches(['[', ']']).split_whitespace().map(number).collect()
+}
+
+fn key(text: &str) -> Key {
+    Key(text.parse().unwrap_or_else(|_| panic!("{text:?} is no key")))
+}
+
+/// Parses `3@2=7`: the log, the offset and the value of a message.
+fn message(text: &str) -> (Key, u64, Value) {
+    let (place, value) = text.split_once('=').unwrap();
+    let (log, offset) = place.split_once('@').unwrap();
+    (key(log), offset.parse().unwrap(), Value(value.parse().unwrap()))
 }
 
 fn pairs(text: &str) -> Vec<(u64, i64)> {
@@ -55,34 +71,34 @@ fn pairs(text: &str) -> Vec<(u64, i64)> {
 }
 
 fn call(key: Key, text: &str) -> (Call, Outcome) {
-    let (what, result) = match text.rfind('[').filter(|_| !text.starts_with("txn")) {
-        Some(at) => (text[..at].trim(), &text[at..]),
-        None => text.rsplit_once(' ').unwrap_or((text, "ok")),
+    let (what, result) = match text.rfind('[') {
+        Some(at) if !text.starts_with("txn") => (text[..at].trim(), &text[at..]),
+        _ => text.rsplit_once(' ').unwrap_or((text, "ok")),
     };
     let words: Vec<&str> = what.split_whitespace().collect();
-    let number = |place: usize| words[place].parse::<i64>().unwrap_or_else(|_| panic!("{text:?}"));
-    let value = || Value(number(1));
     let call = match words[0] {
-        "add" => Call::Add { key, value: value() },
-        "remove" => Call::Remove { key, value: value() },
+        "add" => Call::Add { key, value: Value(number(words[1])) },
+        "remove" => Call::Remove { key, value: Value(number(words[1])) },
         "elements" => Call::Elements { key },
-        "inc" => Call::Increment { key, by: number(1) },
+        "inc" => Call::Increment { key, by: number(words[1]) },
         "count" => Call::Count { key },
-        "enq" => Call::Enqueue { key, value: value() },
+        "enq" => Call::Enqueue { key, value: Value(number(words[1])) },
         "deq" => Call::Dequeue { key },
         "drain" => Call::Drain { key },
         "id" => Call::NextId { key },
-        "transfer" => {
-            Call::Transfer { from: Key(number(1) as u64), to: Key(number(2) as u64), amount: number(3) }
-        }
+        "transfer" => Call::Transfer {
+            from: Key(number(words[1])),
+            to: Key(number(words[2])),
+            amount: number(words[3]),
+        },
         "balances" => Call::Balances,
-        "insert" => Call::Cas { key, expected: None, new: value() },
-        "write" => Call::Write { key, value: value() },
+        "insert" => Call::Cas { key, expected: None, new: Value(number(words[1])) },
+        "write" => Call::Write { key, value: Value(number(words[1])) },
         // A number is the lease in milliseconds.
         "acquire" => Call::Acquire { key, lease_ms: words.get(1).and_then(|lease| lease.parse().ok()) },
         "release" => Call::Release { key },
         "leader" => Call::Leader,
-        "watch" => Call::Watch { key, after: number(1) as u64 },
+        "watch" => Call::Watch { key, after: number(words[1]) },
         "assign" => Call::Assign { keys: numbers(&what[6..]).into_iter().map(Key).collect(), shared: false },
         "subscribe" => {
             Call::Assign { keys: numbers(&what[9..]).into_iter().map(Key).collect(), shared: true }
@@ -122,13 +138,12 @@ fn outcome(call: &Call, result: &str) -> Outcome {
 /// if its outcome is unknown.
 fn transaction(text: &str) -> (Call, Outcome) {
     let mut mops = Vec::new();
-    let mut gots = Vec::new();
+    let mut results = Vec::new();
     let mut end = None;
-    let key = |text: &str| Key(text.parse().unwrap_or_else(|_| panic!("{text:?} is no key")));
     for word in text.split_whitespace() {
         let (kind, rest) = word.split_at(1);
         let (left, right) = rest.split_once('=').unwrap_or((rest, ""));
-        let (mop, got) = match kind {
+        let (mop, result) = match kind {
             "!" => return (Call::Txn { mops }, Outcome::Fail(FailReason::Aborted)),
             "?" => {
                 end = Some(Outcome::Unknown(UnknownReason::Timeout));
@@ -143,20 +158,13 @@ fn transaction(text: &str) -> (Call, Outcome) {
                 (mop, MopResult::Offset(offset.parse().ok()))
             }
             "p" => {
-                let message = |text: &str| {
-                    let (place, value) = text.split_once('=').unwrap();
-                    let (log, offset) = place.split_once('@').unwrap();
-                    (key(log), offset.parse().unwrap(), Value(value.parse().unwrap()))
-                };
-                (
-                    Mop::Poll,
-                    MopResult::Messages(rest.split(',').filter(|m| !m.is_empty()).map(message).collect()),
-                )
+                let messages = rest.split(',').filter(|text| !text.is_empty()).map(message);
+                (Mop::Poll, MopResult::Messages(messages.collect()))
             }
             other => panic!("{other:?} is no part of a transaction"),
         };
         mops.push(mop);
-        gots.push(got);
+        results.push(result);
     }
-    (Call::Txn { mops }, end.unwrap_or(Outcome::Ok(Reply::Txn(gots))))
+    (Call::Txn { mops }, end.unwrap_or(Outcome::Ok(Reply::Txn(results))))
 }

@@ -107,39 +107,46 @@ impl<'h> Injections<'h> {
         let process = self.process(exit);
         let explanations =
             [self.by_disk(exit, &process), self.by_damage(exit, &process), self.by_limit(exit)];
-        explanations.into_iter().flatten().min_by_key(|it| matches!(it, Explanation::Perhaps(_)))
+        explanations
+            .into_iter()
+            .flatten()
+            .min_by_key(|explanation| matches!(explanation, Explanation::Perhaps(_)))
     }
 
     /// Returns what a power cut before an exit has taken from its node, and whether the node has run well
-    /// since. Of several, it is the first with losses from which the node has not recovered, or else the
-    /// last.
+    /// since. Of several power cuts, returns the first with losses from which the node has not recovered, or
+    /// else the last.
     pub fn power_cut_before(&self, exit: &Exit<'_>) -> Option<(Losses<'h>, bool)> {
         let reported = self.before(exit).iter().filter(|request| is_reported_before(request, exit.index));
         let mut cuts = reported.filter_map(|request| Losses::of(request, exit.node));
         let last = cuts.next_back()?;
 
         let recovery = self.last_recovery(exit);
-        let has_recovered = |cut: &Losses<'h>| Some(cut.requested_at) < recovery;
-        let cut = cuts.find(|cut| cut.files.is_some() && !has_recovered(cut)).unwrap_or(last);
-        Some((cut, has_recovered(&cut)))
+        let cut = cuts.find(|cut| cut.files.is_some() && Some(cut.requested_at) >= recovery).unwrap_or(last);
+        let has_recovered = Some(cut.requested_at) < recovery;
+        Some((cut, has_recovered))
     }
 
     /// Returns the last request before an exit that has started its node for longer than a moment.
     fn last_recovery(&self, exit: &Exit<'_>) -> Option<usize> {
-        let starts = |fault: &Fault| match fault {
-            Fault::Start { nodes } => nodes.contains(&exit.node),
-            _ => matches!(Kind::repaired_by(fault), Some(Kind::Basic(FaultKind::Crash | FaultKind::Kill))),
-        };
-        let has_lasted = |start: &FaultSpan<'h>| {
-            let kills =
-                self.before(exit).iter().filter(|it| stops(it.fault, exit.node)).map(|it| it.requested_at);
-            let exits = self.exits.iter().filter(|(_, node)| *node == exit.node).map(|(at, _)| *at);
-            let end = kills.chain(exits).filter(|at| *at > start.requested_at).min().unwrap_or(exit.index);
-            self.history.entries()[end].time > self.reaction_end(exit, self.reported(start))
-        };
-        let start =
-            self.before(exit).iter().rfind(|it| it.is_installed() && starts(it.fault) && has_lasted(it))?;
+        let start = self.before(exit).iter().rfind(|request| {
+            request.is_installed() && restarts(request.fault, exit.node) && self.has_lasted(request, exit)
+        })?;
         Some(start.requested_at)
+    }
+
+    /// Returns whether the process that `start` has started on the node of an exit ran for longer than a
+    /// moment.
+    fn has_lasted(&self, start: &FaultSpan<'h>, exit: &Exit<'_>) -> bool {
+        let kills = self.before(exit).iter().filter(|request| stops(request.fault, exit.node));
+        let ends = kills.map(|kill| kill.requested_at).chain(self.exits_of(exit.node));
+        let end = ends.filter(|at| *at > start.requested_at).min().unwrap_or(exit.index);
+        self.history.entries()[end].time > self.reaction_end(exit, self.reported(start))
+    }
+
+    /// Returns the events in which a node exits.
+    fn exits_of(&self, node: NodeId) -> impl DoubleEndedIterator<Item = usize> {
+        self.exits.iter().filter(move |(_, exited)| *exited == node).map(|(at, _)| *at)
     }
 
     fn by_disk(&self, exit: &Exit<'_>, process: &Process) -> Option<Explanation> {
@@ -150,10 +157,10 @@ impl<'h> Injections<'h> {
         let has_seen_errors = process.born < repair.requested_at;
         if has_seen_errors {
             let is_reaction = exit.time <= self.reaction_end(exit, self.reported(repair));
-            return match is_reaction || exit.reports(&DISK_ERRORS) {
-                true => explained,
-                false => Some(Explanation::Perhaps("the disk errors that the process had before")),
-            };
+            if is_reaction || exit.reports(&DISK_ERRORS) {
+                return explained;
+            }
+            return Some(Explanation::Perhaps("the disk errors that the process had before"));
         }
 
         let is_first_start = process.born == repair.requested_at || process.exit_before.is_some();
@@ -165,35 +172,36 @@ impl<'h> Injections<'h> {
         let fault =
             self.causes(exit, ExitCause::CorruptedData).rfind(|fault| !self.is_restored(fault, exit))?;
         let is_in_force = self.repair_of(fault, exit).is_none();
-        Some(match is_in_force || process.is_starting || process.is_young || exit.reports(&DAMAGE_ERRORS) {
-            true => Explanation::Fault(ExitCause::CorruptedData),
-            false => Explanation::Perhaps("the damage to its data, with which it had started"),
-        })
+        if is_in_force || process.is_starting || process.is_young || exit.reports(&DAMAGE_ERRORS) {
+            Some(Explanation::Fault(ExitCause::CorruptedData))
+        } else {
+            Some(Explanation::Perhaps("the damage to its data, with which it had started"))
+        }
     }
 
     fn by_limit(&self, exit: &Exit<'_>) -> Option<Explanation> {
         let fault = self.causes(exit, ExitCause::MemoryLimit).next_back()?;
-        let lifted = self.repair_of(fault, exit).map_or(Time::NEVER, |repair| self.reported(repair));
+        let lifted = self.repaired_at(fault, exit);
         let is_enforced = exit.signal() == Some(SIGKILL) && exit.time <= lifted + NOTICE_DELAY;
-        is_enforced.then_some(Explanation::Fault(ExitCause::MemoryLimit))
+        if is_enforced { Some(Explanation::Fault(ExitCause::MemoryLimit)) } else { None }
     }
 
     /// Returns whether the repair of some damage had restored the files before an exit. It does so if the
     /// node did not start with them. Bit rot stays.
     fn is_restored(&self, damage: &FaultSpan<'h>, exit: &Exit<'_>) -> bool {
         let Some((reported, _)) = damage.result else { return false };
+        if damage.is_rot() {
+            return false;
+        }
+        let Some(repair) = self.repair_of(damage, exit) else { return false };
+        let is_repaired =
+            repair.requested_at > reported && repair.is_installed() && is_reported_before(repair, exit.index);
         let during_start = damage.requested_at..reported;
-        let did_not_start =
-            || self.exits.iter().any(|(at, node)| *node == exit.node && during_start.contains(at));
-        let is_done = |repair: &FaultSpan<'h>| {
-            repair.requested_at > reported && repair.is_installed() && is_reported_before(repair, exit.index)
-        };
-        !damage.is_rot() && self.repair_of(damage, exit).is_some_and(is_done) && did_not_start()
+        is_repaired && self.exits_of(exit.node).any(|at| during_start.contains(&at))
     }
 
     fn process(&self, exit: &Exit<'_>) -> Process {
-        let exit_before = self.exits.iter().rfind(|(at, node)| *at < exit.index && *node == exit.node);
-        let exit_before = exit_before.map(|(at, _)| *at);
+        let exit_before = self.exits_of(exit.node).rfind(|at| *at < exit.index);
         // The exit of a process that crashed just before a kill is recorded before the result of that kill.
         let kill = self.before(exit).iter().rfind(|request| {
             request.is_installed()
@@ -202,12 +210,13 @@ impl<'h> Injections<'h> {
         });
         let last_end = exit_before.max(kill.map(|kill| kill.requested_at)).unwrap_or(0);
 
-        let may_start_it = |request: &&FaultSpan<'h>| {
-            !is_reported_before(request, last_end) && may_start(request.fault, exit.node)
-        };
-        let starts: Vec<&FaultSpan<'h>> = self.before(exit).iter().filter(may_start_it).collect();
+        let starts: Vec<&FaultSpan<'h>> = self
+            .before(exit)
+            .iter()
+            .filter(|request| !is_reported_before(request, last_end) && may_start(request.fault, exit.node))
+            .collect();
         // The first process of a node was started before the run.
-        let first = starts.first().filter(|_| last_end > 0);
+        let first = if last_end > 0 { starts.first() } else { None };
         Process {
             exit_before: exit_before.filter(|at| *at == last_end),
             born: first.map_or(last_end, |start| start.requested_at),
@@ -217,24 +226,21 @@ impl<'h> Injections<'h> {
     }
 
     /// Returns until when a process may exit because of an error that it got by the time `error`. It cannot
-    /// do so while it is paused or lacks processor time.
+    /// do so while it is paused or lacks CPU time.
     fn reaction_end(&self, exit: &Exit<'_>, error: Time) -> Time {
-        let holds_up = |request: &&FaultSpan<'h>| match request.fault {
-            Fault::Pause { nodes }
-            | Fault::Press { nodes, pressure: Pressure::Freeze | Pressure::Cpu { .. } } => {
-                nodes.contains(&exit.node)
+        let mut end = error + REACTION_TIME;
+        for request in self.before(exit) {
+            if holds_up(request.fault, exit.node) && self.history.entries()[request.requested_at].time <= end
+            {
+                end = end.max(self.repaired_at(request, exit) + REACTION_TIME);
             }
-            _ => false,
-        };
-        self.before(exit).iter().filter(holds_up).fold(error + REACTION_TIME, |end, fault| {
-            if self.history.entries()[fault.requested_at].time > end {
-                return end;
-            }
-            end.max(
-                self.repair_of(fault, exit).map_or(Time::NEVER, |repair| self.reported(repair))
-                    + REACTION_TIME,
-            )
-        })
+        }
+        end
+    }
+
+    /// Returns when the repair of a fault before an exit was reported; [`Time::NEVER`] if it was not.
+    fn repaired_at(&self, fault: &FaultSpan<'h>, exit: &Exit<'_>) -> Time {
+        self.repair_of(fault, exit).map_or(Time::NEVER, |repair| self.reported(repair))
     }
 
     /// Returns the requests before an exit.
@@ -246,12 +252,13 @@ impl<'h> Injections<'h> {
     fn causes(&self, exit: &Exit<'_>, cause: ExitCause) -> impl DoubleEndedIterator<Item = &FaultSpan<'h>> {
         let node = exit.node;
         self.before(exit).iter().filter(move |request| {
-            expected_exits(request.fault).is_some_and(|(its, nodes)| its == cause && nodes.contains(&node))
+            expected_exits(request.fault)
+                .is_some_and(|(expected, nodes)| expected == cause && nodes.contains(&node))
         })
     }
 
     /// Returns the first request before an exit that repairs or replaces a fault on its node. A doubtful
-    /// repair counts: it is so whenever a node that it starts exits again.
+    /// repair counts, because a repair is doubtful whenever a node that it starts exits again.
     fn repair_of(&self, fault: &FaultSpan<'h>, exit: &Exit<'_>) -> Option<&FaultSpan<'h>> {
         let before = self.before(exit);
         let later = &before[before.partition_point(|request| request.requested_at <= fault.requested_at)..];
@@ -272,6 +279,23 @@ impl<'h> Injections<'h> {
 
 fn is_reported_before(request: &FaultSpan<'_>, index: usize) -> bool {
     request.result.is_some_and(|(at, _)| at < index)
+}
+
+/// Returns whether a fault starts a node, or repairs a crash or a kill.
+fn restarts(fault: &Fault, node: NodeId) -> bool {
+    match fault {
+        Fault::Start { nodes } => nodes.contains(&node),
+        _ => matches!(Kind::repaired_by(fault), Some(Kind::Basic(FaultKind::Crash | FaultKind::Kill))),
+    }
+}
+
+/// Returns whether a fault pauses a node or takes CPU time from it.
+fn holds_up(fault: &Fault, node: NodeId) -> bool {
+    match fault {
+        Fault::Pause { nodes }
+        | Fault::Press { nodes, pressure: Pressure::Freeze | Pressure::Cpu { .. } } => nodes.contains(&node),
+        _ => false,
+    }
 }
 
 /// Returns whether a fault ends the process of a node.

@@ -19,29 +19,38 @@ impl<'h> Losses<'h> {
     pub fn of(request: &FaultSpan<'h>, node: NodeId) -> Option<Losses<'h>> {
         let Fault::Crash { nodes, .. } = request.fault else { return None };
         let place = nodes.iter().position(|victim| *victim == node)?;
-        let evidence = match request.result?.1 {
+        let (_, result) = request.result?;
+        let evidence = match result {
             Injection::Installed(evidence) => &evidence.0,
             Injection::Doubtful(evidence) => evidence,
             Injection::Skipped(_) => return None,
         };
 
-        let disk = |part: &'h str| part.split_once("(disk model ")?.1.strip_suffix(')');
-        let own = match evidence.split_once(&format!("{node}: process ")) {
-            Some((_, rest)) => disk(rest.split("; ").nth(1)?)?,
+        let disk = match evidence.split_once(&format!("{node}: process ")) {
+            Some((_, rest)) => disk_of(rest.split("; ").nth(1)?)?,
             // Nodes for Maelstrom have other names there.
             None => {
-                let disks: Vec<&str> = evidence.split("; ").filter_map(disk).collect();
-                (disks.len() == nodes.len()).then(|| disks[place])?
+                let disks: Vec<&str> = evidence.split("; ").filter_map(disk_of).collect();
+                if disks.len() != nodes.len() {
+                    return None;
+                }
+                disks[place]
             }
         };
         Some(Losses {
             requested_at: request.requested_at,
-            files: own.split_once(", ").map(|(_, files)| files),
+            files: disk.split_once(", ").map(|(_, files)| files),
         })
     }
 
-    /// Returns whether they include files that the node had not changed since its first start.
+    /// Returns whether the losses include files that the node had not changed since its first start.
     pub fn include_first_start(&self) -> bool {
         self.files.is_some_and(|files| files.contains(FIRST_START_LOSSES))
     }
+}
+
+/// Returns what a part of the evidence says about a disk: the text in `(disk model …)` at its end.
+fn disk_of(part: &str) -> Option<&str> {
+    let (_, disk) = part.split_once("(disk model ")?;
+    disk.strip_suffix(')')
 }
