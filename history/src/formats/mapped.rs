@@ -62,11 +62,10 @@ impl Notes {
         let mut mapping = mapping.clone();
         if mapping.add(&entries.join(",")).is_ok() {
             let is_cautious = mapping.is_last_line_cut == Some(true);
-            let (option, denial) = (mapping::option(entries), mapping::option(denials));
             self.suspicions.push(Suspicion {
                 mapping,
-                option,
-                denial,
+                option: mapping::option(entries),
+                denial: mapping::option(denials),
                 is_compound: false,
                 is_likely,
                 is_cautious,
@@ -148,15 +147,15 @@ pub(super) fn convert(
 
     Records::new(&entries, &timeline, &values, &leases, mapping).pass_to(&mut converter, mapping)?;
 
+    let mut warnings = Vec::new();
+    if !notes.entries.is_empty() {
+        warnings.push(format!("guessed: {}", mapping::option(&notes.entries)));
+    }
+    warnings.append(&mut notes.warnings);
+    warnings.extend_from_slice(&notes.guesses);
+
     let mut read = converter.finish(torn)?;
-    let guessed = if !notes.entries.is_empty() {
-        Some(format!("guessed: {}", mapping::option(&notes.entries)))
-    } else {
-        None
-    };
-    read.scanned
-        .warnings
-        .splice(0..0, guessed.into_iter().chain(notes.warnings).chain(notes.guesses.clone()));
+    read.scanned.warnings.splice(0..0, warnings);
     read.scanned.skipped += skipped;
     let Notes { guesses, other, is_excerpt, .. } = notes;
     Ok(Interpreted { guesses, other, suspicions, is_excerpt, versions, ..read })

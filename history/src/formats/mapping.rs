@@ -96,7 +96,9 @@ impl Mapping {
         let name = vocabulary::plain(name);
         let choice = vocabulary::plain(value);
         match (name.as_str(), word, choice.as_str()) {
-            ("function" | "f", Some(word), "ignore") => drop(self.functions.insert(word.to_owned(), None)),
+            ("function" | "f", Some(word), "ignore") => {
+                self.functions.insert(word.to_owned(), None);
+            }
             ("function" | "f", Some(word), _) => {
                 let why = "use a function such as read, write, cas, delete, add, append or txn, or ignore";
                 self.functions.insert(word.to_owned(), Some(vocabulary::function(value).ok_or(why)?));
@@ -123,21 +125,27 @@ impl Mapping {
             ("lastline", None, _) => return Err("the last line is cut or whole".to_owned()),
             ("unit" | "leaseunit", None, _) => {
                 let unit = vocabulary::split_unit(&choice).filter(|(rest, _)| rest.is_empty());
-                let place = if name == "unit" { &mut self.unit } else { &mut self.lease_unit };
-                *place = Some(unit.ok_or("the unit is s, ms, us or ns")?.1);
+                let (_, unit) = unit.ok_or("the unit is s, ms, us or ns")?;
+                if name == "unit" {
+                    self.unit = Some(unit);
+                } else {
+                    self.lease_unit = Some(unit);
+                }
             }
             ("nil", None, _) => self.absent.push(value.to_owned()),
             ("errortext", None, _) => {
-                self.error_texts
-                    .get_or_insert_default()
-                    .extend((choice != "none").then(|| value.to_lowercase()));
+                let texts = self.error_texts.get_or_insert_default();
+                if choice != "none" {
+                    texts.push(value.to_lowercase());
+                }
             }
             ("ignore", None, _) => self.ignored.push(value.to_owned()),
             _ => {
-                let is_named = |role: &Role| word.is_none() && (role.name() == name || role.field() == name);
-                let all = || Role::ALL.into_iter().chain(Role::DETAILS);
-                let role = all().find(is_named).ok_or_else(|| {
-                    let roles = all().map(Role::name).collect::<Vec<_>>().join(", ");
+                let all = Role::ALL.into_iter().chain(Role::DETAILS);
+                let named =
+                    all.clone().find(|role| word.is_none() && (role.name() == name || role.field() == name));
+                let role = named.ok_or_else(|| {
+let roles = all.map(Role::name).collect::<Vec<_>>().join(", ");
                     format!("before the = stands one of {roles}, ignore, nil, error-text, unwrap, order, unit, lease-unit, digits, decimal, last-line, function.NAME, applied.NAME and type.NAME")
                 })?;
                 self.fields.entry(role).or_default().push(value.to_owned());
@@ -150,11 +158,11 @@ impl Mapping {
 /// Splits a text at a character, except inside quotes, and trims the parts.
 fn split(text: &str, separator: char) -> impl Iterator<Item = &str> {
     let mut is_quoted = false;
-    let separates = move |c: char| {
+    text.split(move |c: char| {
         is_quoted ^= c == '"';
         c == separator && !is_quoted
-    };
-    text.split(separates).map(str::trim)
+    })
+    .map(str::trim)
 }
 
 fn unquoted(text: &str) -> &str {

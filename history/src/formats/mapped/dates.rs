@@ -29,20 +29,24 @@ fn iso(text: &str, is_day_first: bool) -> Option<String> {
     let hour = month_names::hour_of_day(hour.parse().ok()?, is_afternoon)?;
 
     let text = format!("{year}-{month:0>2}-{day:0>2} {hour:02}:{rest}");
-    times::parse(&text).map(|_| text)
+    times::parse(&text)?;
+    Some(text)
 }
 
 /// Returns the columns that the user has given one of these roles, or that are named like it.
 pub(super) fn columns_for(sheet: &Sheet, roles: &[Role], mapping: &Mapping) -> Vec<usize> {
-    let suits = |path: &str, role: &Role| match mapping.fields.get(role) {
+    (0..sheet.columns.len())
+        .filter(|column| roles.iter().any(|role| suits(sheet, &sheet.columns[*column], *role, mapping)))
+        .collect()
+}
+
+fn suits(sheet: &Sheet, path: &str, role: Role, mapping: &Mapping) -> bool {
+    match mapping.fields.get(&role) {
         Some(names) => names.iter().any(|name| vocabulary::plain(name) == vocabulary::plain(path)),
         // `return` is a time only beside `call`, and else a result.
         None if vocabulary::rank(path, Role::Result).is_some() && !sheet.has_call_column() => false,
-        None => vocabulary::rank(path, *role).is_some(),
-    };
-    (0..sheet.columns.len())
-        .filter(|column| roles.iter().any(|role| suits(&sheet.columns[*column], role)))
-        .collect()
+        None => vocabulary::rank(path, role).is_some(),
+    }
 }
 
 /// Whether a text looks like a number or a date of ISO 8601, which need no rewriting. Most times do.
@@ -83,10 +87,15 @@ pub(super) fn rewrite(sheet: &mut Sheet, is_table: bool, mapping: &Mapping) -> R
 
 fn rewrite_month_names(sheet: &mut Sheet, columns: &[usize]) {
     // The offset of a zone such as CST does not matter if all times are in it.
-    let zone = |cell| month_names::parse(word(cell)).map(|date| date.zone);
-    let cells = columns.iter().flat_map(|column| sheet.cells(*column));
-    let zones = cells.filter_map(|cell| zone(cell).or_else(|| times::parse(word(cell)).map(|_| None)));
-    let is_one_zone = zones.collect::<BTreeSet<_>>().len() == 1;
+    let mut zones = BTreeSet::new();
+    for text in columns.iter().flat_map(|column| sheet.cells(*column)).map(word) {
+        if let Some(date) = month_names::parse(text) {
+            zones.insert(date.zone);
+        } else if times::parse(text).is_some() {
+            zones.insert(None);
+        }
+    }
+    let is_one_zone = zones.len() == 1;
 
     sheet.rewrite(columns, |cell| {
         let date = month_names::parse(word(cell)).filter(|date| date.zone.is_none() || is_one_zone)?;

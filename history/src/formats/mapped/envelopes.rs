@@ -14,6 +14,13 @@ pub(super) fn field(tape: &Tape, map: usize, name: &str) -> Option<usize> {
     found.map(|(_, value)| value).filter(|value| tape.node(*value) != Node::Nil)
 }
 
+/// Returns the text of the value at `at`.
+pub(super) fn text(tape: &Tape, at: usize) -> String {
+    let mut text = Vec::new();
+    tape.write(at, &mut text, &|_, _| None);
+    String::from_utf8_lossy(&text).into_owned()
+}
+
 /// Returns the positions of the records on a tape: its root, unless that is a wrapper.
 pub(super) fn records(tape: &Tape) -> Vec<usize> {
     let mut records = Vec::new();
@@ -22,24 +29,26 @@ pub(super) fn records(tape: &Tape) -> Vec<usize> {
 }
 
 fn unwrap(tape: &Tape, map: usize, records: &mut Vec<usize>) {
-    let is_map = |at| matches!(tape.node(at), Node::Map { .. });
-    let is_list = |(name, value): &(usize, usize)| {
-        let name = || plain(&String::from_utf8_lossy(tape.word(*name).unwrap_or_default()));
-        matches!(tape.node(*value), Node::Items { .. })
-            && LISTS.contains(&&*name())
-            && tape.inside(*value).all(is_map)
-    };
     // A span has events of its own, and a transaction may have operations.
     let is_record =
         ["type", "f", "process", "spanId", "start_time"].iter().any(|name| field(tape, map, name).is_some());
-    match tape.pairs(map).find(is_list).filter(|_| !is_record) {
-        Some((_, list)) => {
-            for inner in tape.inside(list) {
-                unwrap(tape, inner, records);
-            }
+    if !is_record
+        && let Some((_, list)) = tape.pairs(map).find(|&(name, value)| holds_records(tape, name, value))
+    {
+        for inner in tape.inside(list) {
+            unwrap(tape, inner, records);
         }
-        None => records.push(map),
+    } else {
+        records.push(map);
     }
+}
+
+/// Whether the field with the name and the value at these positions is one of [`LISTS`], and has only maps.
+fn holds_records(tape: &Tape, name: usize, value: usize) -> bool {
+    let Node::Items { .. } = tape.node(value) else { return false };
+    let name = plain(&String::from_utf8_lossy(tape.word(name).unwrap_or_default()));
+    LISTS.contains(&name.as_str())
+        && tape.inside(value).all(|item| matches!(tape.node(item), Node::Map { .. }))
 }
 
 /// Returns the name and the value of an attribute of OpenTelemetry:
@@ -47,7 +56,10 @@ fn unwrap(tape: &Tape, map: usize, records: &mut Vec<usize>) {
 fn attribute(tape: &Tape, at: usize) -> Option<(usize, usize)> {
     let typed = field(tape, at, "value").filter(|typed| matches!(tape.node(*typed), Node::Map { .. }))?;
     let (kind, value) = tape.pairs(typed).next()?;
-    tape.word(kind)?.ends_with(b"Value").then_some((field(tape, at, "key")?, value))
+    if !tape.word(kind)?.ends_with(b"Value") {
+        return None;
+    }
+    Some((field(tape, at, "key")?, value))
 }
 
 /// Whether the value at `at` has named fields.

@@ -40,9 +40,18 @@ fn text(tape: &Tape, at: Option<usize>) -> Vec<u8> {
 
 /// Whether a field has another value than the zero of its type in Go.
 fn is_set(tape: &Tape, at: usize, name: &str) -> bool {
+    let Some(value) = path(tape, at, name) else { return false };
     let is_zero =
-        |at| matches!(tape.node(at), Node::Int(0) | Node::Bool(false)) || tape.word(at) == Some(b"");
-    path(tape, at, name).is_some_and(|at| !is_zero(at))
+        matches!(tape.node(value), Node::Int(0) | Node::Bool(false)) || tape.word(value) == Some(b"");
+    !is_zero
+}
+
+/// Returns the positions of the items of the list with this path; none if the list is missing.
+fn items(tape: &Tape, at: usize, name: &str) -> Vec<usize> {
+    match path(tape, at, name) {
+        Some(list) => tape.inside(list).collect(),
+        None => Vec::new(),
+    }
 }
 
 impl Etcd {
@@ -51,6 +60,7 @@ impl Etcd {
         let input = field(tape, at, "Input")?;
         let output = field(tape, at, "Output")?;
         tape.pairs(input).find(|(name, _)| tape.word(*name) == Some(b"LeaseGrant"))?;
+
         self.clients.insert(text(tape, field(tape, at, "ClientId")));
         let start = text(tape, field(tape, at, "Call"));
         let end = text(tape, field(tape, at, "Return"));
@@ -61,12 +71,10 @@ impl Etcd {
         if let Some(range) = field(tape, input, "Range") {
             request.range(range, field(tape, output, "Range"));
         }
-        let results: Vec<usize> =
-            path(tape, output, "Txn.Results").into_iter().flat_map(|all| tape.inside(all)).collect();
+        let results = items(tape, output, "Txn.Results");
         for (branch, is_failure) in [("Txn.OperationsOnSuccess", false), ("Txn.OperationsOnFailure", true)] {
             if is_unknown || is_failure == is_set(tape, output, "Txn.Failure") {
-                let parts = path(tape, input, branch).into_iter().flat_map(|all| tape.inside(all));
-                for (number, part) in parts.enumerate() {
+                for (number, part) in items(tape, input, branch).into_iter().enumerate() {
                     request.part(part, results.get(number).copied());
                 }
             }
@@ -92,29 +100,33 @@ impl Etcd {
 impl Request<'_> {
     fn part(&mut self, part: usize, result: Option<usize>) {
         let tape = self.tape;
-        let at = |name| path(tape, part, name);
-        match (at("Type").and_then(|kind| tape.word(kind)), at("Range")) {
+        let kind = path(tape, part, "Type").and_then(|kind| tape.word(kind));
+        match (kind, path(tape, part, "Range")) {
             (Some(b"range-operation"), Some(range)) => self.range(range, result),
             (Some(b"put-operation"), _) => {
-                self.add("write", at("Put.Key"), at("Put.Value"), self.is_unknown);
+                let key = path(tape, part, "Put.Key");
+                self.add("write", key, path(tape, part, "Put.Value"), self.is_unknown);
                 // The end of the lease deletes the key, at any later time.
                 if is_set(tape, part, "Put.LeaseID") {
-                    self.add("delete", at("Put.Key"), None, true);
+                    self.add("delete", key, None, true);
                 }
             }
-            (Some(b"delete-operation"), _) => self.add("delete", at("Delete.Key"), None, self.is_unknown),
+            (Some(b"delete-operation"), _) => {
+                self.add("delete", path(tape, part, "Delete.Key"), None, self.is_unknown)
+            }
             _ => {}
         }
     }
 
     fn range(&mut self, range: usize, result: Option<usize>) {
         let tape = self.tape;
+        let Some(result) = result else { return };
         // A read of an old revision says nothing about the present value.
-        let Some(result) = result.filter(|_| !self.is_unknown && !is_set(tape, range, "Revision")) else {
+        if self.is_unknown || is_set(tape, range, "Revision") {
             return;
-        };
-        let found: Vec<usize> =
-            field(tape, result, "KVs").into_iter().flat_map(|all| tape.inside(all)).collect();
+        }
+
+        let found = items(tape, result, "KVs");
         if found.is_empty() && !is_set(tape, range, "End") && is_set(tape, range, "Start") {
             self.add("read", field(tape, range, "Start"), None, false);
         }

@@ -31,7 +31,7 @@ impl Columns {
     /// Chooses the columns of the roles that any operation may have.
     ///
     /// # Errors
-    /// Those of [`Fields::choose`].
+    /// If the mapping names a field that no record has.
     pub fn choose(sheet: &Sheet, mapping: &Mapping) -> Result<Columns, ReadError> {
         // Fields inside values have no columns yet.
         let mut mapping = mapping.clone();
@@ -70,11 +70,49 @@ impl Columns {
         let name = word(self.cell(row, Role::Function)?);
         mapping.functions.get(name).copied().unwrap_or_else(|| vocabulary::function(name))
     }
+
+    /// Whether a row names a function that changes its object.
+    pub fn is_change(&self, row: &Row, mapping: &Mapping) -> bool {
+        self.function(row, mapping).is_some_and(|function| !vocabulary::has_result(function))
+    }
 }
 
 /// Whether the field `path` is inside the field `outer`.
 fn is_inside(path: &str, outer: &str) -> bool {
     path.strip_prefix(outer).is_some_and(|rest| rest.starts_with('.'))
+}
+
+fn is_kind(word: &str, mapping: &Mapping) -> bool {
+    mapping.kinds.contains_key(word) || vocabulary::kind(word).is_some()
+}
+
+fn is_function(word: &str, mapping: &Mapping) -> bool {
+    mapping.functions.contains_key(word) || vocabulary::function(word).is_some()
+}
+
+fn is_time(word: &str) -> bool {
+    times::parse(word).is_some() || numbers::is_number(word)
+}
+
+/// Whether the values of a column differ and repeat, or only some records have one. Invocations and
+/// completions are examined apart.
+fn could_matter(column: usize, entries: &[Entry<'_>]) -> bool {
+    [true, false].into_iter().any(|is_call| {
+        let rows = entries.iter().filter(|entry| (entry.kind == Kind::Invoke) == is_call);
+        let cells: Vec<&str> = rows.clone().filter_map(|entry| entry.row.cell(column)).collect();
+        let different = cells.iter().collect::<FxHashSet<_>>().len();
+        (1..rows.count()).contains(&cells.len()) || (2..cells.len()).contains(&different)
+    })
+}
+
+/// Whether every invocation has a value in a column, and the values repeat and change within a process.
+fn could_be_key(column: usize, entries: &[Entry<'_>]) -> bool {
+    let calls = entries.iter().filter(|entry| entry.kind == Kind::Invoke);
+    let values: FxHashSet<_> = calls.clone().map(|entry| entry.row.cell(column)).collect();
+    let pairs: FxHashSet<_> = calls.clone().map(|entry| (entry.client, entry.row.cell(column))).collect();
+    let clients: FxHashSet<_> = calls.clone().map(|entry| entry.client).collect();
+    let are_names = values.iter().all(|value| !matches!(value, None | Some("true" | "false")));
+    are_names && values.len() < calls.count() && clients.len() < pairs.len()
 }
 
 impl<'s> Fields<'s> {
@@ -92,19 +130,23 @@ impl<'s> Fields<'s> {
                 && sheet.column(name).is_none()
                 && name.contains('+')
             {
-                (fields.is_key_joined, names) = (true, name.split('+').collect());
+                fields.is_key_joined = true;
+                names = name.split('+').collect();
             }
             let columns = names.iter().map(|name| fields.find(name)).collect::<Result<_, _>>()?;
             fields.columns.0[*role as usize] = columns;
         }
         fields.ignored = mapping.ignored.iter().map(|name| fields.find(name)).collect::<Result<_, _>>()?;
+
         for role in Role::ALL.into_iter().filter(|role| !mapping.fields.contains_key(role)) {
-            // The value of a call on a lock may be its name, and that of the answer its token.
-            let is_shared = |column: &usize| {
-                role == Role::Value && sheet.columns[*column] == "value" && fields.key_parts() == [*column]
-            };
-            let free =
-                (0..sheet.columns.len()).filter(|column| !fields.is_used(*column) || is_shared(column));
+            let free = (0..sheet.columns.len()).filter(|column| {
+                // The value of a call on a lock may be the lock's name, and the value of the answer its
+                // token.
+                let is_shared = role == Role::Value
+                    && sheet.columns[*column] == "value"
+                    && fields.key_parts() == [*column];
+                is_shared || !fields.is_used(*column)
+            });
             let mut ranked: Vec<_> = free
                 .filter_map(|column| Some((vocabulary::rank(&sheet.columns[column], role)?, column)))
                 .collect();
@@ -126,25 +168,27 @@ impl<'s> Fields<'s> {
         let sheet = self.sheet;
         let has_locks = locks::are_used(entries);
         for role in Role::DETAILS {
-            let is_taken = |column: &usize| {
-                let path = &sheet.columns[*column];
-                let is_ignored = |other: &usize| other == column || is_inside(path, &sheet.columns[*other]);
-                self.columns.all().any(|other| other == column) || self.ignored.iter().any(is_ignored)
-            };
-            let fits = |(_, column): &(usize, usize)| match role {
-                Role::Applied => flags::fits(*column, entries),
-                Role::Token => has_locks && locks::has_tokens(self, *column, entries),
-                Role::Lease => has_locks && locks::has_leases(self, *column, entries),
-                _ => versions::fits(*column, entries),
-            };
-            let free = (0..sheet.columns.len()).filter(|column| !is_taken(column));
-            let ranked =
-                free.filter_map(|column| Some((vocabulary::rank(&sheet.columns[column], role)?, column)));
-            let mut ranked: Vec<_> = ranked.filter(fits).collect();
+            let mut ranked = Vec::new();
+            for column in (0..sheet.columns.len()).filter(|column| !self.is_taken(*column)) {
+                let Some(rank) = vocabulary::rank(&sheet.columns[column], role) else { continue };
+                let fits = match role {
+                    Role::Applied => flags::fits(column, entries),
+                    Role::Token => has_locks && locks::has_tokens(self, column, entries),
+                    Role::Lease => has_locks && locks::has_leases(self, column, entries),
+                    _ => versions::fits(column, entries),
+                };
+                if fits {
+                    ranked.push((rank, column));
+                }
+            }
             ranked.sort_unstable();
 
-            // Each function may have a flag of its own.
-            let count = if role == Role::Applied { SHOWN_FIELDS } else { usize::from(!self.has(role)) };
+            let count = match role {
+                // Each function may have a flag of its own.
+                Role::Applied => SHOWN_FIELDS,
+                _ if self.has(role) => 0,
+                _ => 1,
+            };
             for (_, column) in ranked.into_iter().take(count) {
                 self.assign(role, column);
                 if sheet.columns[column] != "lease-ms" {
@@ -158,6 +202,13 @@ impl<'s> Fields<'s> {
         }
     }
 
+    /// Whether a column has a role itself, or is ignored alone or with the field around it.
+    fn is_taken(&self, column: usize) -> bool {
+        let paths = &self.sheet.columns;
+        self.columns.all().any(|other| *other == column)
+            || self.ignored.iter().any(|other| *other == column || is_inside(&paths[column], &paths[*other]))
+    }
+
     /// Gives a role to a column, after those that have it already.
     pub fn assign(&mut self, role: Role, column: usize) {
         self.columns.0[role as usize].push(column);
@@ -166,9 +217,28 @@ impl<'s> Fields<'s> {
     /// Returns the column that the user names. Case and punctuation matter only if several columns fit.
     fn find(&self, name: &str) -> Result<usize, ReadError> {
         let columns = &self.sheet.columns;
-        let alike = || columns.iter().position(|path| vocabulary::plain(path) == vocabulary::plain(name));
-        self.sheet.column(name).or_else(alike).ok_or_else(|| {
+        if let Some(column) = self.sheet.column(name) {
+            return Ok(column);
+        }
+        let alike = columns.iter().position(|path| vocabulary::plain(path) == vocabulary::plain(name));
+        alike.ok_or_else(|| {
             unclear(format!("no record has a field {name:?}; the fields are {}", self.list(0..columns.len())))
+        })
+    }
+
+    /// Returns the different words in a column.
+    fn words(&self, column: usize) -> impl Iterator<Item = &str> {
+        let mut seen = FxHashSet::default();
+        self.sheet.cells(column).filter(move |cell| seen.insert(*cell)).map(word)
+    }
+
+    /// Whether a field inside the field `path` is named like a role.
+    fn has_role_inside(&self, path: &str) -> bool {
+        self.sheet.columns.iter().any(|inner| {
+            let is_opened = inner.starts_with(value_maps::PREFIX) && !self.sheet.is_named_inside(path);
+            is_inside(inner, path)
+                && !is_opened
+                && Role::ALL.iter().any(|role| vocabulary::rank(inner, *role).is_some())
         })
     }
 
@@ -176,42 +246,32 @@ impl<'s> Fields<'s> {
     fn fits(&self, column: usize, role: Role, mapping: &Mapping) -> bool {
         let sheet = self.sheet;
         let path = &self.sheet.columns[column];
-        let words = || {
-            let mut seen = FxHashSet::default();
-            sheet.cells(column).filter(move |cell| seen.insert(*cell)).map(word)
-        };
-        let is_kind = |word: &str| mapping.kinds.contains_key(word) || vocabulary::kind(word).is_some();
-        let is_function =
-            |word: &str| mapping.functions.contains_key(word) || vocabulary::function(word).is_some();
-        let is_time = |word: &str| times::parse(word).is_some() || numbers::is_number(word);
-        let has_role = |inner: &String| {
-            let is_opened = inner.starts_with(value_maps::PREFIX) && !sheet.is_named_inside(path);
-            is_inside(inner, path)
-                && !is_opened
-                && Role::ALL.iter().any(|role| vocabulary::rank(inner, *role).is_some())
-        };
         match role {
             Role::Error => true,
-            _ if sheet.columns.iter().any(has_role) => false,
+            _ if self.has_role_inside(path) => false,
             // Reads may return the words true and false.
             Role::Type if vocabulary::rank(path, Role::Result).is_some() => {
-                words().all(is_kind)
-                    && words()
+                self.words(column).all(|word| is_kind(word, mapping))
+                    && self
+                        .words(column)
                         .any(|word| !matches!(vocabulary::kind(word), Some(Kind::Refused)) && word != "true")
             }
-            // Where `kind` is a number, it is that of a span.
-            Role::Type if path == "kind" => words().any(is_kind),
-            Role::Type => words().any(is_kind) || !words().any(is_function),
+            // A field `kind` with numbers is the kind of a span.
+            Role::Type if path == "kind" => self.words(column).any(|word| is_kind(word, mapping)),
+            Role::Type => {
+                self.words(column).any(|word| is_kind(word, mapping))
+                    || !self.words(column).any(|word| is_function(word, mapping))
+            }
             Role::Function if matches!(&*vocabulary::plain(path), "name" | "type" | "kind") => {
-                words().any(is_function)
+                self.words(column).any(|word| is_function(word, mapping))
             }
             Role::Result if vocabulary::rank(path, Role::End).is_some() => {
                 !sheet.cells(column).map(word).all(is_time)
                     || sheet.cells(column).count() < sheet.rows.len() / 2
                     || !sheet.has_call_column()
             }
-            Role::Start | Role::End | Role::Time => words().any(is_time),
-            Role::Index => words().any(|word| forms::digits(word).is_some()),
+            Role::Start | Role::End | Role::Time => self.words(column).any(is_time),
+            Role::Index => self.words(column).any(|word| forms::digits(word).is_some()),
             _ => true,
         }
     }
@@ -219,11 +279,8 @@ impl<'s> Fields<'s> {
     /// Whether a column has a role, is ignored, or keeps the meaning that it has in Jepsen.
     pub fn is_used(&self, column: usize) -> bool {
         let path = &self.sheet.columns[column];
-        let covers = |other: &usize| {
-            let other = &self.sheet.columns[*other];
-            other == path || is_inside(path, other)
-        };
-        self.columns.all().chain(&self.ignored).any(covers) || KEPT_FIELDS.contains(&path.as_str())
+        let mut covering = self.columns.all().chain(&self.ignored).map(|other| &self.sheet.columns[*other]);
+        covering.any(|other| other == path || is_inside(path, other)) || KEPT_FIELDS.contains(&path.as_str())
     }
 
     /// Returns the columns without a role that could matter.
@@ -242,9 +299,10 @@ impl<'s> Fields<'s> {
         let columns = &self.sheet.columns;
         (0..columns.len()).filter(|column| {
             let path = &columns[*column];
-            let is_used = match path.starts_with(value_maps::PREFIX) && !self.sheet.is_named_inside("value") {
-                true => self.columns.all().chain(&self.ignored).any(|other| other == column),
-                false => self.is_used(*column),
+            let is_used = if path.starts_with(value_maps::PREFIX) && !self.sheet.is_named_inside("value") {
+                self.columns.all().chain(&self.ignored).any(|other| other == column)
+            } else {
+                self.is_used(*column)
             };
             !is_used && !vocabulary::is_harmless(path) && !columns.iter().any(|inner| is_inside(inner, path))
         })
@@ -253,64 +311,59 @@ impl<'s> Fields<'s> {
     /// Notes the fields without a role that could name the object or the outcome of an operation: those with
     /// values that differ and repeat, or that only some records have.
     pub fn note_unused(&self, entries: &[Entry<'_>], notes: &mut Notes) {
-        let could_matter = |column: &usize| {
-            [true, false].into_iter().any(|is_call| {
-                let rows = || entries.iter().filter(move |entry| (entry.kind == Kind::Invoke) == is_call);
-                let cells: Vec<&str> = rows().filter_map(|entry| entry.row.cell(*column)).collect();
-                let different = cells.iter().collect::<FxHashSet<_>>().len();
-                (1..rows().count()).contains(&cells.len()) || (2..cells.len()).contains(&different)
-            })
-        };
-        self.note(self.unused().filter(could_matter).take(SHOWN_FIELDS).collect(), entries, notes);
+        let columns = self.unused().filter(|column| could_matter(*column, entries));
+        self.note(columns.take(SHOWN_FIELDS).collect(), entries, notes);
     }
 
     /// Notes the fields that could name the object in records of Jepsen, which often have more fields: those
     /// that every invocation has, and whose values repeat and change within a process.
     pub fn note_possible_keys(&self, entries: &[Entry<'_>], notes: &mut Notes) {
-        let calls = || entries.iter().filter(|entry| entry.kind == Kind::Invoke);
-        let names_object = |entry: &Entry<'_>| {
-            self.cell(entry.row, Role::Value).is_some_and(|value| value.ends_with("nil]"))
-        };
-        if self.has(Role::Key) || calls().any(|entry| entry.function == "txn" || names_object(entry)) {
+        if self.has(Role::Key) {
             return;
         }
-        let could_be_key = |column: &usize| {
-            let cell = |entry: &Entry<'_>| {
-                entry.row.cell(*column).is_some_and(|cell| !matches!(cell, "true" | "false"))
-            };
-            let values: FxHashSet<_> = calls().map(|entry| entry.row.cell(*column)).collect();
-            let pairs: FxHashSet<_> = calls().map(|entry| (entry.client, entry.row.cell(*column))).collect();
-            let clients: FxHashSet<_> = calls().map(|entry| entry.client).collect();
-            calls().all(cell) && values.len() < calls().count() && clients.len() < pairs.len()
-        };
-        self.note(self.unused().filter(could_be_key).take(SHOWN_FIELDS).collect(), entries, notes);
+        let values_name_objects = entries.iter().filter(|entry| entry.kind == Kind::Invoke).any(|call| {
+            call.function == "txn"
+                || self.cell(call.row, Role::Value).is_some_and(|value| value.ends_with("nil]"))
+        });
+        if values_name_objects {
+            return;
+        }
+
+        let columns = self.unused().filter(|column| could_be_key(*column, entries));
+        self.note(columns.take(SHOWN_FIELDS).collect(), entries, notes);
     }
 
+    /// Notes a guess about these columns if one of them could fill a vacant role, or is a flag.
     fn note(&self, unused: Vec<usize>, entries: &[Entry<'_>], notes: &mut Notes) {
-        let Some(first) = unused.first() else { return };
+        let Some(&first) = unused.first() else { return };
+        let example = if let Some(role) = [Role::Key, Role::Type].into_iter().find(|role| !self.has(*role)) {
+            self.entry(role, first)
+        } else if let Some(&flag) = unused.iter().find(|column| self.is_flag(**column, entries)) {
+            self.entry(Role::Error, flag)
+        } else {
+            return;
+        };
+
         let ignore: Vec<String> =
             unused.iter().map(|column| format!("ignore={}", quoted(&self.sheet.columns[*column]))).collect();
-        let is_flag = |column: &&usize| {
-            let reads = entries.iter().filter(|entry| vocabulary::has_result(entry.function));
-            // A count of changed rows is a flag, too.
-            let is_of_changes = reads.into_iter().all(|read| read.row.cell(**column).is_none());
-            self.sheet.cells(**column).all(|cell| match &*vocabulary::plain(cell) {
-                "true" | "false" | "yes" | "no" | "t" | "f" | "y" | "n" => true,
-                cell => is_of_changes && matches!(cell, "0" | "1"),
-            })
-        };
-        let vacant = [Role::Key, Role::Type].into_iter().find(|role| !self.has(*role));
-        let vacant =
-            vacant.map(|role| (role, first)).or(unused.iter().find(is_flag).map(|flag| (Role::Error, flag)));
         let fields = self.list(unused.iter().copied());
-        notes.named_columns.extend(unused.iter().filter(|_| vacant.is_some()));
-        if let Some((role, column)) = vacant {
-            notes.guesses.push(format!(
-                "fields without a role: {fields}; give them one, as in {}, or add {}",
-                option(&[self.entry(role, *column)]),
-                option(&ignore)
-            ));
-        }
+        notes.named_columns.extend(unused);
+        notes.guesses.push(format!(
+            "fields without a role: {fields}; give them one, as in {}, or add {}",
+            option(&[example]),
+            option(&ignore)
+        ));
+    }
+
+    /// Whether a column has only truth values.
+    fn is_flag(&self, column: usize, entries: &[Entry<'_>]) -> bool {
+        let mut reads = entries.iter().filter(|entry| vocabulary::has_result(entry.function));
+        // A count of changed rows is a flag, too.
+        let is_of_changes = reads.all(|read| read.row.cell(column).is_none());
+        self.sheet.cells(column).all(|cell| match &*vocabulary::plain(cell) {
+            "true" | "false" | "yes" | "no" | "t" | "f" | "y" | "n" => true,
+            cell => is_of_changes && matches!(cell, "0" | "1"),
+        })
     }
 
     /// Returns the error for a file in which no field has these roles, with an option that the user
@@ -371,11 +424,12 @@ impl<'s> Fields<'s> {
 
     /// Returns the cell of a row that has this role, with the path of its field.
     pub fn named_cell<'r>(&self, row: &'r Row, role: Role) -> Option<(&'s str, &'r str)> {
-        let named = |column: &usize| Some((self.sheet.columns[*column].as_str(), row.cell(*column)?));
-        match self.columns.0[role as usize].as_slice() {
-            [] => None,
-            columns => columns.iter().find_map(named),
+        for &column in &self.columns.0[role as usize] {
+            if let Some(cell) = row.cell(column) {
+                return Some((self.sheet.columns[column].as_str(), cell));
+            }
         }
+        None
     }
 
     /// Returns the cell of a row that has this role.

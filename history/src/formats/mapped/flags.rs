@@ -63,6 +63,14 @@ pub(super) fn outcome(
     }
 }
 
+/// Whether a word may report a failure: a negative code, an error status of HTTP, or a word such as "no".
+fn may_deny(word: &str) -> bool {
+    match word.parse::<i64>() {
+        Ok(code) => code < 0 || (400..600).contains(&code),
+        Err(_) => vocabulary::may_deny(word),
+    }
+}
+
 /// Suspects the unread fields in which some successful changes have a value that may deny their success.
 pub(super) fn suspect(
     values: &Values<'_>,
@@ -84,9 +92,8 @@ pub(super) fn suspect(
         let mut functions: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         for operation in &successes {
             // What the call had already is no part of the answer.
-            let cell = operation.done.and_then(|done| done.row.cell(column));
-            if let Some(cell) =
-                cell.filter(|cell| !operation.has_call() || operation.first.row.cell(column) != Some(*cell))
+            if let Some(cell) = operation.done.and_then(|done| done.row.cell(column))
+                && (!operation.has_call() || operation.first.row.cell(column) != Some(cell))
             {
                 functions.entry(word(cell)).or_default().insert(operation.first.function);
             }
@@ -94,11 +101,6 @@ pub(super) fn suspect(
         let is_flag = functions
             .keys()
             .all(|word| truth(word).is_some() && !word.parse().is_ok_and(|count: u32| count > 1));
-        let may_deny = |word: &str| match word.parse::<i64>() {
-            _ if is_flag => true,
-            Ok(code) => code < 0 || (400..600).contains(&code),
-            Err(_) => vocabulary::may_deny(word),
-        };
         if functions.len() > MAX_VALUES || suspected == MAX_FIELDS {
             continue;
         }
@@ -106,10 +108,15 @@ pub(super) fn suspect(
         let name = quoted(&fields.sheet.columns[column]);
         let is_of_conditions =
             functions.values().flatten().all(|function| vocabulary::is_conditional(function));
-        let denials = functions
+        let denials: Vec<_> = functions
             .iter()
-            .filter(|(word, functions)| may_deny(word) && functions.iter().all(|f| is_change(f)));
-        suspected += usize::from(denials.clone().next().is_some());
+            .filter(|(word, functions)| {
+                (is_flag || may_deny(word)) && functions.iter().all(|function| is_change(function))
+            })
+            .collect();
+        if !denials.is_empty() {
+            suspected += 1;
+        }
         for (word, _) in denials {
             let entries = [format!("applied={name}"), format!("applied.{}=no", quoted(word))];
             let is_likely = is_of_conditions && !(is_flag && truth(word) == Some(true));

@@ -30,14 +30,20 @@ pub(super) fn place<'c>(
     if !values.is_inside_key() {
         return (key, value);
     }
-    let inside = |value: &str| {
-        if value.starts_with("[[") {
-            return Some(format!("[{} {value}]", key.as_deref().unwrap_or("nil")));
-        }
-        let mut items = values.items(value)?;
-        let name = items.first_mut()?;
-        *name = join([key.as_deref(), Some(name.as_str())].into_iter());
-        Some(format!("[{}]", items.join(" ")))
-    };
-    (None, value.map(|value| inside(&value).map_or(value, Into::into)))
+    let Some(value) = value else { return (None, None) };
+    match with_key_inside(values, key.as_deref(), &value) {
+        Some(renamed) => (None, Some(renamed.into())),
+        None => (None, Some(value)),
+    }
+}
+
+/// Returns a value with `key` as a part of the name of its object; `None` if the value names no object.
+fn with_key_inside(values: &Values<'_>, key: Option<&str>, value: &str) -> Option<String> {
+    if value.starts_with("[[") {
+        return Some(format!("[{} {value}]", key.unwrap_or("nil")));
+    }
+    let mut items = values.items(value)?;
+    let name = items.first_mut()?;
+    *name = join([key, Some(name.as_str())].into_iter());
+    Some(format!("[{}]", items.join(" ")))
 }

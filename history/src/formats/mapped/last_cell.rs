@@ -12,29 +12,30 @@ use crate::formats::syntax::times;
 
 /// Examines the last cell of the last row, which is in the column `name`.
 pub(super) fn examine(sheet: &mut Sheet, roles: &Columns, name: &str, mapping: &Mapping, notes: &mut Notes) {
-    let (Some((last, others)), Some(column)) = (sheet.rows.split_last(), sheet.column(name)) else { return };
-    let role = Role::ALL.into_iter().find(|role| roles.of(&[*role]).contains(&column));
-    let Some(role) = role.filter(|_| mapping.is_last_line_cut != Some(false)) else { return };
+    if mapping.is_last_line_cut == Some(false) {
+        return;
+    }
+    let Some((last, others)) = sheet.rows.split_last() else { return };
+    let Some(column) = sheet.column(name) else { return };
+    let Some(role) = Role::ALL.into_iter().find(|role| roles.of(&[*role]).contains(&column)) else { return };
     let text = last.cell(column).map_or("", word);
 
     let values = [Role::Value, Role::Result, Role::From, Role::To];
     let alike = if values.contains(&role) { roles.of(&values) } else { vec![column] };
-    let cells =
-        || others.iter().rev().flat_map(|row| alike.iter().filter_map(move |column| row.cell(*column)));
-    let longer = cells().find(|cell| word(cell).len() > text.len() && word(cell).starts_with(text));
+    let cells = others.iter().rev().flat_map(|row| alike.iter().filter_map(move |column| row.cell(*column)));
+    let longer = cells.clone().find(|cell| word(cell).len() > text.len() && word(cell).starts_with(text));
     let is_read = roles.function(last, mapping).is_some_and(vocabulary::has_no_argument);
+    // Whether the cell may have been cut off, and whether that is certain.
     let (is_possible, is_certain) = match role {
-        Role::Start | Role::End | Role::Time | Role::Duration => {
+        Role::Duration => (false, false),
+        Role::Start | Role::End | Role::Time => {
             let start = roles.cell(last, Role::Start).and_then(|start| times::parse(word(start)));
             let is_early = role == Role::End && times::parse(text) < start;
-            let is_short = cells().next().is_some_and(|previous| word(previous).len() > text.len());
-            (
-                is_short && role != Role::Duration,
-                !text.is_empty() && (is_early || times::parse(text).is_none()) && role != Role::Duration,
-            )
+            let is_short = cells.clone().next().is_some_and(|previous| word(previous).len() > text.len());
+            (is_short, !text.is_empty() && (is_early || times::parse(text).is_none()))
         }
         Role::Type | Role::Function => {
-            let is_known = cells().any(|cell| word(cell) == text)
+            let is_known = cells.clone().any(|cell| word(cell) == text)
                 || vocabulary::kind(text).is_some()
                 || vocabulary::function(text).is_some();
             (false, longer.is_some() && !is_known)
@@ -60,7 +61,9 @@ pub(super) fn examine(sheet: &mut Sheet, roles: &Columns, name: &str, mapping: &
         notes.warnings.push(format!("line {line} has no newline and counts as cut off, so {how}"));
         match repair.map(str::to_owned) {
             Some(cell) => sheet.set(sheet.rows.len() - 1, name.to_owned(), cell),
-            None => drop(sheet.rows.pop()),
+            None => {
+                sheet.rows.pop();
+            }
         }
     } else if is_possible {
         notes.warnings.push(format!("line {line} has no newline, so its last cell may have been cut off"));

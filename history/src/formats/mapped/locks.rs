@@ -16,6 +16,10 @@ use rustc_hash::{FxHashMap, FxHashSet};
 const MILLISECOND: i128 = 1_000_000;
 /// The longest lease without a unit that may count seconds.
 const MAX_SECONDS: i128 = 3_600;
+/// A token that is lower than the one before it by more than this looks random.
+const MAX_TOKEN_DROP: u64 = 1_000;
+/// From this size on, a number without a unit is the id or the end of a lease, not its length.
+const MIN_LEASE_ID: Moment = 100_000_000 * ONE;
 
 fn is_acquisition(function: &str) -> bool {
     matches!(function, "acquire" | "lock")
@@ -36,28 +40,32 @@ pub(super) fn are_used(entries: &[Entry<'_>]) -> bool {
 /// Returns the numbers that acquisitions returned in a column; `None` if it has anything else, or if they
 /// sent it.
 fn tokens(column: usize, entries: &[Entry<'_>]) -> Option<Vec<u64>> {
-    let token = |(kind, cell): (Kind, &str)| {
-        cell.trim_end_matches(".0").parse().ok().filter(|_| kind != Kind::Invoke)
-    };
-    let successes = of_acquisitions(column, entries)
-        .filter(|(kind, _)| matches!(kind, Kind::Invoke | Kind::Ok | Kind::Return));
-    successes.map(token).collect::<Option<Vec<u64>>>().filter(|tokens| !tokens.is_empty())
+    let mut tokens = Vec::new();
+    for (kind, cell) in of_acquisitions(column, entries) {
+        match kind {
+            Kind::Invoke => return None,
+            Kind::Ok | Kind::Return => tokens.push(cell.trim_end_matches(".0").parse().ok()?),
+            _ => {}
+        }
+    }
+    if tokens.is_empty() { None } else { Some(tokens) }
 }
 
-/// Whether a column has fencing tokens. Those of Redlock are random, and only identify the holder.
+/// Whether a column has fencing tokens. The tokens of Redlock are random, and only identify the holder.
 pub(super) fn has_tokens(fields: &Fields<'_>, column: usize, entries: &[Entry<'_>]) -> bool {
     let Some(tokens) = tokens(column, entries) else { return false };
     let is_named_so = vocabulary::plain(&fields.sheet.columns[column]).contains("fenc");
-    let far = |pair: &&[u64]| pair[1] > 0 && pair[0].saturating_sub(pair[1]) > 1_000;
-    is_named_so || tokens.windows(2).filter(far).count() * 4 < tokens.len()
+    let drops =
+        tokens.windows(2).filter(|pair| pair[1] > 0 && pair[0].saturating_sub(pair[1]) > MAX_TOKEN_DROP);
+    is_named_so || drops.count() * 4 < tokens.len()
 }
 
 /// Whether a column has the lengths of leases, and not their ids or their ends.
 pub(super) fn has_leases(fields: &Fields<'_>, column: usize, entries: &[Entry<'_>]) -> bool {
     let has_unit = unit_in_name(&fields.sheet.columns[column]).is_some();
-    let is_length = |cell| length(cell).is_some_and(|(number, _)| has_unit || number < 100_000_000 * ONE);
     let mut cells = of_acquisitions(column, entries).peekable();
-    cells.peek().is_some() && cells.all(|(_, cell)| is_length(cell))
+    cells.peek().is_some()
+        && cells.all(|(_, cell)| length(cell).is_some_and(|(number, _)| has_unit || number < MIN_LEASE_ID))
 }
 
 fn unit_in_name(path: &str) -> Option<i128> {
@@ -86,49 +94,56 @@ pub(super) fn find_names(
     }
     let sheet = fields.sheet;
     let has_calls = entries.iter().any(|entry| entry.kind == Kind::Invoke);
-    let calls = || {
-        entries.iter().filter(|entry| {
-            vocabulary::is_of_lock(entry.function) && (entry.kind == Kind::Invoke || !has_calls)
-        })
-    };
-    let is_candidate = |column: &usize| {
+    let calls: Vec<&Entry<'_>> = entries
+        .iter()
+        .filter(|entry| vocabulary::is_of_lock(entry.function) && (entry.kind == Kind::Invoke || !has_calls))
+        .collect();
+    let value = guessed_value_column(fields);
+    let named = fields.unread().filter(|column| {
         let path = &sheet.columns[*column];
         path.starts_with(value_maps::PREFIX) || vocabulary::names_object(path) || vocabulary::names_lock(path)
-    };
-    let value = fields
-        .path(Role::Value)
-        .filter(|_| !fields.is_given(Role::Value))
-        .and_then(|path| sheet.column(path));
-    let candidates: Vec<usize> = fields.unread().filter(is_candidate).chain(value).collect();
+    });
+    let candidates: Vec<usize> = named.chain(value).collect();
 
     for column in candidates {
-        let Some(names) = calls().map(|call| call.row.cell(column)).collect::<Option<Vec<&str>>>() else {
+        let Some(names) = calls.iter().map(|call| call.row.cell(column)).collect::<Option<Vec<&str>>>()
+        else {
             continue;
         };
-        let uses = || names.iter().copied().zip(calls());
+        let uses = names.iter().copied().zip(&calls);
         let acquired: FxHashSet<&str> =
-            uses().filter(|(_, call)| is_acquisition(call.function)).map(|(name, _)| name).collect();
-        let is_plain =
-            |name: &&str| acquired.contains(name) && !name.ends_with(" nil]") && !name.starts_with('{');
-        let is_own_name = uses().all(|(name, call)| call.client == Some(word(name)));
-        if acquired.len() < 2 || !names.iter().all(is_plain) || is_own_name {
+            uses.clone().filter(|(_, call)| is_acquisition(call.function)).map(|(name, _)| name).collect();
+        let are_plain = names
+            .iter()
+            .all(|name| acquired.contains(name) && !name.ends_with(" nil]") && !name.starts_with('{'));
+        let are_clients = uses.clone().all(|(name, call)| call.client == Some(word(name)));
+        if acquired.len() < 2 || !are_plain || are_clients {
             continue;
         }
 
         // The name of a holder belongs to one client, and the id of a request to one call.
-        let pairs: FxHashSet<_> = uses().map(|(name, call)| (name, call.client)).collect();
-        let clients: FxHashSet<_> = calls().map(|call| call.client).collect();
+        let pairs: FxHashSet<_> = uses.map(|(name, call)| (name, call.client)).collect();
+        let clients: FxHashSet<_> = calls.iter().map(|call| call.client).collect();
         let is_shared = pairs.len() > acquired.len().max(clients.len())
-            && calls().any(|call| !is_acquisition(call.function));
+            && calls.iter().any(|call| !is_acquisition(call.function));
         let path = &sheet.columns[column];
         let entry = fields.entry(Role::Key, column);
         if is_shared || vocabulary::names_lock(path) {
             fields.assign(Role::Key, column);
-            return notes.details.push(entry);
+            notes.details.push(entry);
+            return;
         }
         let denial = if Some(column) == value { "value" } else { "ignore" };
         notes.suspect(mapping, &[entry], &[format!("{denial}={}", quoted(path))], false);
     }
+}
+
+/// Returns the column of values, unless the user named it.
+fn guessed_value_column(fields: &Fields<'_>) -> Option<usize> {
+    if fields.is_given(Role::Value) {
+        return None;
+    }
+    fields.sheet.column(fields.path(Role::Value)?)
 }
 
 /// Suspects the unread numbers of acquisitions that may be fencing tokens.
@@ -138,16 +153,21 @@ pub(super) fn suspect_tokens(
     mapping: &Mapping,
     notes: &mut Notes,
 ) {
+    if fields.has(Role::Token) {
+        return;
+    }
+
     let has_calls = entries.iter().any(|entry| entry.kind == Kind::Invoke);
     // With one record for each call, the converter takes its value for an argument.
-    let value = fields
-        .path(Role::Value)
-        .filter(|path| !has_calls && !fields.is_given(Role::Value) && Some(*path) != fields.path(Role::Key));
-    let value = value.and_then(|path| fields.sheet.column(path));
+    let value = if has_calls || fields.path(Role::Value) == fields.path(Role::Key) {
+        None
+    } else {
+        guessed_value_column(fields)
+    };
     let counters = fields.unread().filter(|column| vocabulary::is_counter(&fields.sheet.columns[*column]));
-    for column in counters.chain(value).filter(|_| !fields.has(Role::Token)) {
-        let is_token = |tokens: Vec<u64>| tokens.iter().any(|token| *token != tokens[0]);
-        if tokens(column, entries).is_some_and(is_token) {
+    for column in counters.chain(value) {
+        let Some(tokens) = tokens(column, entries) else { continue };
+        if tokens.iter().any(|token| *token != tokens[0]) {
             let name = quoted(&fields.sheet.columns[column]);
             let denial = if Some(column) == value { "value" } else { "ignore" };
             notes.suspect(mapping, &[format!("token={name}")], &[format!("{denial}={name}")], true);
@@ -164,6 +184,16 @@ pub(super) struct Leases {
     pub time_unit: Option<i128>,
 }
 
+/// The length of one lease, as the file has it.
+#[derive(Clone, Copy)]
+struct Length {
+    /// The place of the acquisition in the timeline.
+    operation: usize,
+    number: Moment,
+    /// The unit in nanoseconds, if the file or the mapping shows it.
+    unit: Option<i128>,
+}
+
 impl Leases {
     /// Reads the leases of all acquisitions.
     ///
@@ -177,29 +207,32 @@ impl Leases {
     ) -> Result<Leases, ReadError> {
         let Some(path) = fields.path(Role::Lease) else { return Ok(Leases::default()) };
         let mut lengths = Vec::new();
-        for (at, operation) in
-            timeline.operations.iter().enumerate().filter(|(_, one)| is_acquisition(one.first.function))
-        {
+        for (at, operation) in timeline.operations.iter().enumerate() {
+            if !is_acquisition(operation.first.function) {
+                continue;
+            }
             let Some(cell) = granted(fields, operation) else { continue };
-            let why = || "its lease is neither a number nor one with a unit, such as 1.5s".to_owned();
-            let (number, unit) = length(word(cell))
-                .ok_or_else(|| ReadError::Garbled { line: operation.first.row.line, why: why() })?;
-            lengths.extend((number > 0).then_some((
-                at,
-                number,
-                unit.or(unit_in_name(path)).or(mapping.lease_unit),
-            )));
+            let Some((number, unit)) = length(word(cell)) else {
+                let why = "its lease is neither a number nor one with a unit, such as 1.5s".to_owned();
+                return Err(ReadError::Garbled { line: operation.first.row.line, why });
+            };
+            if number > 0 {
+                let unit = unit.or(unit_in_name(path)).or(mapping.lease_unit);
+                lengths.push(Length { operation: at, number, unit });
+            }
         }
-        let Some((_, first, shown)) = lengths.first().copied() else { return Ok(Leases::default()) };
+        let Some(&Length { number: first, unit: shown, .. }) = lengths.first() else {
+            return Ok(Leases::default());
+        };
 
-        let times = || timeline.steps.iter().filter_map(|step| step.time);
-        let has_fractions = times().any(|time| time % ONE != 0);
+        let moments = timeline.steps.iter().filter_map(|step| step.time);
+        let has_fractions = moments.clone().any(|time| time % ONE != 0);
         // In Jepsen, times are nanoseconds, so they are far apart.
         let is_jepsen = fields.path(Role::Time) == Some("time")
-            && times().zip(times().skip(1)).any(|(one, next)| next - one >= 100_000 * ONE);
+            && moments.clone().zip(moments.clone().skip(1)).any(|(one, next)| next - one >= 100_000 * ONE);
         let has_unit = is_jepsen
-            || times().next().is_none()
-            || spans::time_unit(fields, mapping).or(times::unit_since_1970(times())).is_some();
+            || moments.clone().next().is_none()
+            || spans::time_unit(fields, mapping).or(times::unit_since_1970(moments)).is_some();
 
         let is_short = first < 100 * ONE && (has_unit || has_fractions);
         let (guessed, name, other) = if is_short { (ONE, "s", "ms") } else { (MILLISECOND, "ms", "s") };
@@ -210,30 +243,29 @@ impl Leases {
                 notes.suspect(mapping, &[other], &[entry], true);
             }
         }
-        let time_unit = if !has_unit {
-            Some(if has_fractions && shown.is_some() { ONE } else { shown.unwrap_or(guessed) })
-        } else {
-            None
+
+        // Times that do not show their unit are taken to have the unit of the leases.
+        let time_unit = match shown {
+            _ if has_unit => None,
+            Some(_) if has_fractions => Some(ONE),
+            Some(unit) => Some(unit),
+            None => Some(guessed),
         };
-        if let Some(unit) = time_unit {
-            let names = [(1, "ns"), (1_000, "us"), (MILLISECOND, "ms"), (ONE, "s")];
-            notes.details.extend(
-                names.iter().find(|(other, _)| *other == unit).map(|(_, name)| format!("unit={name}")),
-            );
+        let names = [(1, "ns"), (1_000, "us"), (MILLISECOND, "ms"), (ONE, "s")];
+        if let Some((_, name)) = names.iter().find(|(unit, _)| Some(*unit) == time_unit) {
+            notes.details.push(format!("unit={name}"));
         }
 
-        let milliseconds = |(at, number, unit): (usize, Moment, Option<i128>)| {
-            (
-                at,
-                (number.saturating_mul(unit.unwrap_or(guessed)) / ONE / MILLISECOND)
-                    .min(i128::from(u32::MAX)),
-            )
-        };
-        Ok(Leases { milliseconds: lengths.into_iter().map(milliseconds).collect(), time_unit })
+        let mut milliseconds = FxHashMap::default();
+        for Length { operation, number, unit } in lengths {
+            let length = number.saturating_mul(unit.unwrap_or(guessed)) / ONE / MILLISECOND;
+            milliseconds.insert(operation, length.min(i128::from(u32::MAX)));
+        }
+        Ok(Leases { milliseconds, time_unit })
     }
 }
 
 /// Returns the lease that the server granted, or else the one that the client requested.
 fn granted<'e>(fields: &Fields<'_>, operation: &Operation<'e>) -> Option<&'e str> {
-    operation.done.and_then(|done| fields.cell(done.row, Role::Lease)).or(operation.cell(fields, Role::Lease))
+    operation.completion_cell(fields, Role::Lease).or(operation.cell(fields, Role::Lease))
 }

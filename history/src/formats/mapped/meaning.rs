@@ -31,6 +31,26 @@ impl Entry<'_> {
     pub fn time(&self, fields: &Fields<'_>, role: Role) -> Option<Moment> {
         times::parse(word(fields.cell(self.row, role)?))
     }
+
+    /// Whether this is the invocation of a read, and has a cell in this column.
+    pub fn is_read_call_with(&self, column: usize) -> bool {
+        self.kind == Kind::Invoke && vocabulary::has_result(self.function) && self.row.cell(column).is_some()
+    }
+}
+
+/// Returns the word in the field with this role, unless it is empty.
+fn word_of<'s>(fields: &Fields<'_>, row: &'s Row, role: Role) -> Option<&'s str> {
+    match fields.cell(row, role)? {
+        "\"\"" | ":" | "\":\"" => None,
+        cell => Some(word(cell)),
+    }
+}
+
+/// Whether the value or the result of a row looks like a transaction.
+fn has_nested_list(fields: &Fields<'_>, row: &Row) -> bool {
+    [Role::Value, Role::Result]
+        .iter()
+        .any(|role| fields.cell(row, *role).is_some_and(|cell| cell.contains("[[")))
 }
 
 /// Returns the records of clients, and the number of those of the nemesis.
@@ -42,13 +62,9 @@ pub(super) fn entries<'s>(
     mapping: &Mapping,
     notes: &mut Notes,
 ) -> Result<(Vec<Entry<'s>>, u64), ReadError> {
-    let cell = |row: &'s Row, role| match fields.cell(row, role) {
-        None | Some("\"\"" | ":" | "\":\"") => None,
-        Some(cell) => Some(word(cell)),
-    };
     let mut clients = Vec::with_capacity(fields.sheet.rows.len());
     for row in &fields.sheet.rows {
-        let client = cell(row, Role::Process);
+        let client = word_of(fields, row, Role::Process);
         if !client.is_some_and(|name| name.eq_ignore_ascii_case("nemesis")) {
             clients.push((row, client));
         }
@@ -66,32 +82,27 @@ pub(super) fn entries<'s>(
             untyped = Some(row.line);
         }
         if !matches!(kind, Kind::Ignore) {
-            let client = client.map(|name| {
-                if let [.., b'.', b'0'] = name.as_bytes() { &name[..name.len() - 2] } else { name }
-            });
-            let index = cell(row, Role::Index).and_then(forms::digits);
+            // pandas writes the integer 1 as `1.0`.
+            let client = client.map(|name| name.strip_suffix(".0").unwrap_or(name));
+            let index = word_of(fields, row, Role::Index).and_then(forms::digits);
             entries.push(Entry { row, kind, client, function: "txn", is_final: false, index });
         }
     }
 
     let names = Words::of(fields, entries.iter().map(|entry| entry.row), Role::Function);
-    let functions = functions(fields, (&entries, &names), mapping, notes)?;
-    if let Some(line) = untyped.filter(|_| has_calls) {
+    let functions = functions(fields, &entries, &names, mapping, notes)?;
+    if has_calls && let Some(line) = untyped {
         let why = format!("the record has no :{}", fields.path(Role::Type).unwrap_or_default());
         return Err(ReadError::Garbled { line, why });
     }
     for (entry, number) in entries.iter_mut().zip(names.of_rows) {
         if let Some(number) = number {
-            (entry.function, entry.is_final) = functions[number];
+            entry.function = functions[number].name;
+            entry.is_final = functions[number].is_final;
         }
     }
 
-    let is_txn = |row: &Row| {
-        [Role::Value, Role::Result]
-            .iter()
-            .any(|role| fields.cell(row, *role).is_some_and(|cell| cell.contains("[[")))
-    };
-    if !fields.has(Role::Function) && !entries.iter().any(|entry| is_txn(entry.row)) {
+    if !fields.has(Role::Function) && !entries.iter().any(|entry| has_nested_list(fields, entry.row)) {
         let when: &[Role] = if has_calls { &[] } else { &[Role::Start, Role::End] };
         let roles = [&[Role::Process, Role::Function, Role::Value], when].concat();
         return Err(fields.missing("no field is known to name the function of a record", &roles));
@@ -101,34 +112,63 @@ pub(super) fn entries<'s>(
 
 /// The different words in the field of a role, which are few. Each is given its meaning once.
 struct Words<'s> {
-    /// Each word with its number and its first line.
-    all: BTreeMap<&'s str, (usize, usize)>,
+    all: BTreeMap<&'s str, Word>,
     /// The number of the word in each row.
     of_rows: Vec<Option<usize>>,
+}
+
+/// The number of one of the [`Words`], and the first line that has it.
+#[derive(Clone, Copy)]
+struct Word {
+    number: usize,
+    line: usize,
 }
 
 impl<'s> Words<'s> {
     fn of(fields: &Fields<'s>, rows: impl Iterator<Item = &'s Row>, role: Role) -> Words<'s> {
         let mut all = BTreeMap::new();
         let mut of_cells = FxHashMap::default();
-        let number = |row: &'s Row| {
-            let cell = fields.cell(row, role)?;
-            *of_cells.entry(cell).or_insert_with(|| {
-                let word = word(cell);
-                let next = all.len();
-                if !word.is_empty() { Some(all.entry(word).or_insert((next, row.line)).0) } else { None }
+        let of_rows = rows
+            .map(|row| {
+                let cell = fields.cell(row, role)?;
+                *of_cells.entry(cell).or_insert_with(|| {
+                    let word = word(cell);
+                    if word.is_empty() {
+                        return None;
+                    }
+                    let new = Word { number: all.len(), line: row.line };
+                    Some(all.entry(word).or_insert(new).number)
+                })
             })
-        };
-        let of_rows = rows.map(number).collect();
+            .collect();
         Words { all, of_rows }
+    }
+
+    /// Returns the numbers of the words in the rows that pass a test. `entries` has one for each row.
+    fn numbers_where(&self, entries: &[Entry<'_>], passes: impl Fn(&Row) -> bool) -> BTreeSet<usize> {
+        let mut numbers = BTreeSet::new();
+        for (entry, number) in entries.iter().zip(&self.of_rows) {
+            if let Some(number) = number
+                && passes(entry.row)
+            {
+                numbers.insert(*number);
+            }
+        }
+        numbers
+    }
+
+    /// Returns the number of rows that have the word with this number.
+    fn count(&self, number: usize) -> usize {
+        self.of_rows.iter().filter(|other| **other == Some(number)).count()
     }
 }
 
 /// Returns what the user's mapping says about a word, in any case.
 fn given<T: Copy>(entries: &BTreeMap<String, T>, word: &str) -> Option<T> {
-    let alike =
-        || entries.iter().find(|(other, _)| other.eq_ignore_ascii_case(word)).map(|(_, meaning)| meaning);
-    entries.get(word).or_else(alike).copied()
+    if let Some(meaning) = entries.get(word) {
+        return Some(*meaning);
+    }
+    entries.iter().find(|(other, _)| other.eq_ignore_ascii_case(word)).map(|(_, meaning)| *meaning)
 }
 
 /// Returns the error for words without a meaning, given with their lines. `choice` is what they can mean.
@@ -142,6 +182,35 @@ fn unknown(role: Role, mut words: Vec<(usize, &str)>, choice: &str) -> ReadError
     ReadError::Garbled { line: *line, why }
 }
 
+/// Returns what a type usually means.
+fn guess_kind(fields: &Fields<'_>, word: &str) -> Option<Kind> {
+    // The kind of an event of Porcupine is false for a call, and true for a return.
+    let is_event = fields.path(Role::Type).is_some_and(|path| path.eq_ignore_ascii_case("kind"))
+        && !spans::are_known(fields);
+    if is_event && let Ok(is_return) = word.parse() {
+        return Some(if is_return { Kind::Return } else { Kind::Invoke });
+    }
+
+    // PostgreSQL abbreviates truth values.
+    let in_full = match word {
+        "t" => "true",
+        "f" => "false",
+        other => other,
+    };
+    if let Some(kind) = vocabulary::kind(in_full) {
+        return Some(kind);
+    }
+
+    // The status of a span is unset, ok or error.
+    let is_span = fields.path(Role::Type) == Some("status.code") && fields.sheet.column("spanId").is_some();
+    match word {
+        "0" if is_span => Some(Kind::Return),
+        "1" if is_span => Some(Kind::Ok),
+        "2" if is_span => Some(Kind::Info),
+        _ => None,
+    }
+}
+
 /// Returns the meaning of each type, by its number.
 fn kinds(
     fields: &Fields<'_>,
@@ -151,33 +220,8 @@ fn kinds(
 ) -> Result<Vec<Kind>, ReadError> {
     let mut kinds = vec![Kind::Ignore; types.all.len()];
     let mut others = Vec::new();
-    for (&word, &(number, line)) in &types.all {
-        // The status of a span is unset, ok or error.
-        let of_span = || {
-            ["0", "1", "2"]
-                .iter()
-                .position(|code| *code == word)
-                .map(|code| [Kind::Return, Kind::Ok, Kind::Info][code])
-        };
-        let is_span =
-            fields.path(Role::Type) == Some("status.code") && fields.sheet.column("spanId").is_some();
-        // The kind of an event of Porcupine is false for a call, and true for a return.
-        let is_event = fields.path(Role::Type).is_some_and(|path| path.eq_ignore_ascii_case("kind"))
-            && !spans::are_known(fields);
-        let of_event = word
-            .parse()
-            .ok()
-            .filter(|_| is_event)
-            .map(|is_return| if is_return { Kind::Return } else { Kind::Invoke });
-        // PostgreSQL abbreviates truth values.
-        let in_full = match word {
-            "t" => "true",
-            "f" => "false",
-            other => other,
-        };
-        let guessed =
-            of_event.or_else(|| vocabulary::kind(in_full)).or_else(|| of_span().filter(|_| is_span));
-        match (given(&mapping.kinds, word), guessed) {
+    for (&word, &Word { number, line }) in &types.all {
+        match (given(&mapping.kinds, word), guess_kind(fields, word)) {
             (Some(kind), _) => kinds[number] = kind,
             (None, Some(kind)) => {
                 if matches!(kind, Kind::Info | Kind::Refused) && !word.eq_ignore_ascii_case("info") {
@@ -196,40 +240,45 @@ fn kinds(
     if others.is_empty() { Ok(kinds) } else { Err(unknown(Role::Type, others, choice)) }
 }
 
-/// Returns the function of each name, by its number, and whether it is one of the final phase.
+/// What the name of a function means.
+#[derive(Clone, Copy, Default)]
+struct Function {
+    /// The function of Jepsen; empty if its operations are left out.
+    name: &'static str,
+    /// Whether the function belongs to the final phase.
+    is_final: bool,
+}
+
+/// Returns the meaning of each name, by its number.
 fn functions(
     fields: &Fields<'_>,
-    (entries, names): (&[Entry<'_>], &Words<'_>),
+    entries: &[Entry<'_>],
+    names: &Words<'_>,
     mapping: &Mapping,
     notes: &mut Notes,
-) -> Result<Vec<(&'static str, bool)>, ReadError> {
+) -> Result<Vec<Function>, ReadError> {
     // Only unknown functions need these passes over the file.
-    let numbers_where = |passes: &dyn Fn(&Row) -> bool| -> BTreeSet<usize> {
-        entries
-            .iter()
-            .zip(&names.of_rows)
-            .filter_map(|(entry, number)| number.filter(|_| passes(entry.row)))
-            .collect()
-    };
     let with_data = LazyCell::new(|| {
         let roles = [Role::Key, Role::Value, Role::Result, Role::To];
-        numbers_where(&|row| roles.iter().any(|role| fields.cell(row, *role).is_some()))
+        names.numbers_where(entries, |row| roles.iter().any(|role| fields.cell(row, *role).is_some()))
     });
     let with_txn = LazyCell::new(|| {
-        let is_txn = |value: &str| ["[[:", "[[\""].iter().any(|begin| value.contains(begin));
-        numbers_where(&|row| fields.cell(row, Role::Value).is_some_and(is_txn))
+        names.numbers_where(entries, |row| {
+            fields.cell(row, Role::Value).is_some_and(|value| value.contains("[[:") || value.contains("[[\""))
+        })
     });
     let any_known =
         names.all.keys().any(|word| vocabulary::function(word).is_some()) || !with_data.is_empty();
 
-    let mut functions = vec![("", false); names.all.len()];
+    let mut functions = vec![Function::default(); names.all.len()];
     let mut others = Vec::new();
-    for (&word, &(number, line)) in &names.all {
-        let count = || names.of_rows.iter().filter(|other| **other == Some(number)).count();
+    for (&word, &Word { number, line }) in &names.all {
         let function = match (given(&mapping.functions, word), vocabulary::function(word)) {
             (Some(Some(function)), _) => function,
             (Some(None), _) => {
-                notes.warnings.push(format!("left out: {} records of the function {word:?}", count()));
+                notes
+                    .warnings
+                    .push(format!("left out: {} records of the function {word:?}", names.count(number)));
                 ""
             }
             (None, Some(function)) => {
@@ -239,9 +288,9 @@ fn functions(
                 function
             }
             _ if with_txn.contains(&number) => "txn",
-            // It shows nothing about an object, but it may have changed one.
+            // A function without data shows nothing about an object, but it may have changed one.
             _ if any_known && !with_data.contains(&number) && notes.guesses.len() < SHOWN_NAMES => {
-                let count = count();
+                let count = names.count(number);
                 let word = quoted(word);
                 let ignore = option(&[format!("function.{word}=ignore")]);
                 notes.guesses.push(format!("left out: {count} records of the unknown function {word:?}; if it changes no object, add {ignore}"));
@@ -252,8 +301,8 @@ fn functions(
                 continue;
             }
         };
-        functions[number] =
-            (function, word.get(..5).is_some_and(|first| first.eq_ignore_ascii_case("final")));
+        let is_final = word.get(..5).is_some_and(|first| first.eq_ignore_ascii_case("final"));
+        functions[number] = Function { name: function, is_final };
     }
     let choice =
         "read, write, cas, delete, add, append, txn, another function of docs/reference/jepsen.md, or ignore";

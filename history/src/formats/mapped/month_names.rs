@@ -29,8 +29,13 @@ struct Parts<'t> {
 
 /// Returns the number, from 1, of the name that a word of at least three letters abbreviates.
 fn number_in(names: &str, word: &str) -> Option<usize> {
-    let begins = |name: &str| name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));
-    names.split(' ').position(begins).filter(|_| word.len() >= 3).map(|position| position + 1)
+    if word.len() < 3 {
+        return None;
+    }
+    let position = names
+        .split(' ')
+        .position(|name| name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word)))?;
+    Some(position + 1)
 }
 
 /// Parses a date; `None` if the text is something else, or lacks a year of four digits.
@@ -97,7 +102,9 @@ impl<'t> Parts<'t> {
         let offset = self.offset.unwrap_or_default();
 
         let iso = format!("{year}-{month:02}-{day:0>2} {hour:02}:{rest}{offset}");
-        times::parse(&iso).map(|_| Date { iso, zone: self.zone.filter(|_| self.offset.is_none()) })
+        times::parse(&iso)?;
+        let zone = if self.offset.is_none() { self.zone } else { None };
+        Some(Date { iso, zone })
     }
 }
 
@@ -110,13 +117,9 @@ fn is_zone(word: &str) -> bool {
 pub(super) fn hour_of_day(hour: u8, is_afternoon: Option<bool>) -> Option<u8> {
     match is_afternoon {
         None => Some(hour),
-        Some(is_afternoon) => {
-            if hour <= 12 {
-                Some(hour % 12 + 12 * u8::from(is_afternoon))
-            } else {
-                None
-            }
-        }
+        Some(_) if hour > 12 => None,
+        Some(false) => Some(hour % 12),
+        Some(true) => Some(hour % 12 + 12),
     }
 }
 

@@ -41,6 +41,37 @@ fn into_word(cell: Cow<'_, str>) -> Cow<'_, str> {
     }
 }
 
+/// Whether two sets have words that look alike: as numbers, lists, maps or other texts.
+fn look_alike(some: &BTreeSet<String>, others: &BTreeSet<String>) -> bool {
+    let shapes: BTreeSet<_> = some.iter().map(|word| shape(word)).collect();
+    others.iter().any(|word| shapes.contains(&shape(word)))
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Shape {
+    Number,
+    List,
+    Map,
+    Text,
+}
+
+fn shape(word: &str) -> Shape {
+    match word.as_bytes() {
+        [b'[', ..] => Shape::List,
+        [b'{', ..] => Shape::Map,
+        _ if word.parse::<f64>().is_ok() => Shape::Number,
+        _ => Shape::Text,
+    }
+}
+
+/// Whether an operation reads or writes one plain value.
+fn has_plain_value(operation: &Operation<'_>) -> bool {
+    matches!(
+        operation.first.function,
+        "read" | "get" | "write" | "put" | "cas" | "delete" | "enqueue" | "dequeue"
+    )
+}
+
 impl Values<'_> {
     /// Returns the word for a value, without the key that it may name.
     pub fn bare(&self, cell: &str) -> String {
@@ -63,11 +94,10 @@ impl Values<'_> {
             let mut seen = FxHashSet::default();
             for read in operations {
                 let is_read = matches!(read.first.function.as_bytes(), b"read" | b"get" | b"dequeue");
-                let Some(result) =
-                    (is_read && self.kind(read) == Kind::Ok).then(|| self.result(read)).flatten()
-                else {
+                if !is_read || self.kind(read) != Kind::Ok {
                     continue;
-                };
+                }
+                let Some(result) = self.result(read) else { continue };
                 let word = if self.is_keyed { self.bare(&result).into() } else { into_word(result) };
                 if written.contains(&word) {
                     results.has_written = results.has_written || self.is_value(&word);
@@ -91,11 +121,18 @@ impl Values<'_> {
     }
 
     fn written_cell<'c>(&self, change: &Operation<'c>) -> Cell<'c> {
-        let second = |cell: Cow<'c, str>, is_pair: bool| match is_pair {
-            true => self.pair(&cell).map_or(cell, |[_, second]| second.into()),
-            false => cell,
-        };
-        Some(second(second(self.argument(change)?, self.is_keyed), change.first.function == "cas"))
+        let mut cell = self.argument(change)?;
+        if self.is_keyed
+            && let Some([_key, value]) = self.pair(&cell)
+        {
+            cell = value.into();
+        }
+        if change.first.function == "cas"
+            && let Some([_expected, new]) = self.pair(&cell)
+        {
+            cell = new.into();
+        }
+        Some(cell)
     }
 
     /// Returns the value that a change writes.
@@ -106,10 +143,12 @@ impl Values<'_> {
     /// Returns the results that nothing wrote, but that hold a written value in brackets or quotes, each with
     /// that value.
     pub fn wrapped(&self, operations: &[Operation<'_>]) -> FxHashMap<String, String> {
-        let is_collection =
-            |operation: &Operation<'_>| matches!(operation.first.function, "add" | "append" | "broadcast");
         let words = self.unwritten(operations, |word| innermost(word) != word);
-        if words.is_empty() || operations.iter().any(is_collection) {
+        if words.is_empty()
+            || operations
+                .iter()
+                .any(|operation| matches!(operation.first.function, "add" | "append" | "broadcast"))
+        {
             return FxHashMap::default();
         }
         let written: FxHashMap<String, String> =
@@ -137,10 +176,10 @@ impl Values<'_> {
 
     /// Takes words such as `null` and `NOT_FOUND` for nil, unless they are also written.
     pub fn guess_absent(&mut self, operations: &[Operation<'_>], mapping: &Mapping, notes: &mut Notes) {
-        let is_new = |word: &String| {
+        let new_words = self.unwritten(operations, |word| {
             vocabulary::means_absent(word) && !self.absent.contains(word) && !(self.is_keyed && word == "nil")
-        };
-        let mut words: BTreeSet<String> = self.unwritten(operations, is_new).into_iter().collect();
+        });
+        let mut words: BTreeSet<String> = new_words.into_iter().collect();
         if mapping.absent.is_empty() && self.fields.has(Role::Error) {
             let errors: BTreeSet<&str> =
                 operations.iter().filter_map(|read| self.error_of_read(read)).collect();
@@ -168,24 +207,21 @@ impl Values<'_> {
         if value.is_none() && !self.absent.contains(&word) {
             return Some(result);
         }
-        match self.pair(&result).filter(|_| self.is_keyed) {
-            Some([key, _]) => Some(format!("[{key} {}]", value.map_or("nil", String::as_str)).into()),
-            None => value.cloned().map(Cow::Owned),
+        if self.is_keyed
+            && let Some([key, _]) = self.pair(&result)
+        {
+            return Some(format!("[{key} {}]", value.map_or("nil", String::as_str)).into());
         }
+        value.cloned().map(Cow::Owned)
     }
 
-    /// Notes if no read returns a value that was written, and they are several or of another kind than these.
+    /// Notes if no read returns a value that was written, and the results are several or look unlike the
+    /// written values.
     pub fn note_other_notation(&self, operations: &[Operation<'_>], notes: &mut Notes) {
         if self.results(operations).has_written {
             return;
         }
 
-        let is_plain = |operation: &Operation<'_>| {
-            matches!(
-                operation.first.function,
-                "read" | "get" | "write" | "put" | "cas" | "delete" | "enqueue" | "dequeue"
-            )
-        };
         let reads = operations
             .iter()
             .filter(|read| vocabulary::has_result(read.first.function) && self.kind(read) == Kind::Ok);
@@ -193,16 +229,10 @@ impl Values<'_> {
         let read: BTreeSet<String> = read.filter(|word| self.is_value(word)).collect();
         let written: BTreeSet<String> =
             self.written(operations).map(|value| word(&value).to_owned()).collect();
-        let shapes = |words: &BTreeSet<String>| -> BTreeSet<_> {
-            words
-                .iter()
-                .map(|word| (word.parse::<f64>().is_ok(), word.starts_with('['), word.starts_with('{')))
-                .collect()
-        };
         if let (Some(result), Some(value)) = (read.first(), written.first())
-            && operations.iter().all(is_plain)
+            && operations.iter().all(has_plain_value)
             && read.is_disjoint(&written)
-            && (read.len() > 1 || shapes(&read).is_disjoint(&shapes(&written)))
+            && (read.len() > 1 || !look_alike(&read, &written))
         {
             notes.guesses.push(format!(
                 "no read returns a value that was written, as with {} for {}: write both alike, name the part of the result with \

@@ -29,21 +29,26 @@ fn plain(text: &str, mark: char) -> Option<String> {
     let (whole, fraction) = text.split_once(mark).map_or((text, None), |(whole, rest)| (whole, Some(rest)));
     let groups: Vec<&str> = whole.split(|c| c == other(mark) || SPACERS.contains(&c)).collect();
 
-    let is_digits = |part: &&str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let are_thousands = match &groups[..] {
         // In India all groups but the last have two digits.
         [first, middle @ .., last] => {
-            let all_have = |length| first.len() <= length && middle.iter().all(|group| group.len() == length);
-            !first.starts_with('0') && last.len() == 3 && (all_have(3) || all_have(2))
+            let is_grouped = [3, 2]
+                .into_iter()
+                .any(|length| first.len() <= length && middle.iter().all(|group| group.len() == length));
+            !first.starts_with('0') && last.len() == 3 && is_grouped
         }
         _ => true,
     };
     let fraction_text = fraction.map(|fraction| format!(".{fraction}")).unwrap_or_default();
-    if are_thousands && groups.iter().chain(&fraction).all(is_digits) {
+    if are_thousands && groups.iter().chain(&fraction).all(|part| is_digits(part)) {
         Some(format!("{sign}{}{fraction_text}", groups.concat()))
     } else {
         None
     }
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Whether a text lacks the letters and colons of names and dates.
@@ -60,6 +65,7 @@ fn is_bare_number(cell: &str) -> bool {
     matches!(cell.as_bytes(), [b'0'..=b'9' | b'-', ..])
 }
 
+/// Returns the other one of the two decimal marks.
 fn other(mark: char) -> char {
     if mark == '.' { ',' } else { '.' }
 }
@@ -74,6 +80,11 @@ fn entry(mark: char) -> String {
     format!("decimal={}", if mark == '.' { "point" } else { "comma" })
 }
 
+/// Whether a field is named like a version, a fencing token or a lease.
+fn is_measure(path: &str) -> bool {
+    [Role::Version, Role::Token, Role::Lease].iter().any(|role| vocabulary::rank(path, *role).is_some())
+}
+
 /// Rewrites the cells of a table whose columns are separated by `separator`.
 pub(super) fn rewrite(
     sheet: &mut Sheet,
@@ -82,11 +93,8 @@ pub(super) fn rewrite(
     mapping: &Mapping,
     notes: &mut Notes,
 ) {
-    let is_measure = |column: &usize| {
-        let roles = [Role::Version, Role::Token, Role::Lease];
-        roles.iter().any(|role| vocabulary::rank(&sheet.columns[*column], *role).is_some())
-    };
-    let measures: Vec<usize> = (0..sheet.columns.len()).filter(is_measure).collect();
+    let measures: Vec<usize> =
+        (0..sheet.columns.len()).filter(|column| is_measure(&sheet.columns[*column])).collect();
     let mut times = [roles.of(&TIMES), roles.of(&[Role::Duration])].concat();
     times.retain(|column| sheet.cells(*column).any(|cell| !times::is_date(word(cell))));
     // Spreadsheets separate cells by semicolons where the comma is the decimal mark.
@@ -104,14 +112,16 @@ pub(super) fn rewrite(
             let is_scientific = has_exponents
                 && text.contains("E+")
                 && text.starts_with(|first: char| first.is_ascii_digit());
-            if !is_scientific && (mark == '.' && is_bare_number(cell) || !could_be_number(text)) {
+            if is_scientific {
+                let number: f64 = text.replace(',', ".").parse().ok()?;
+                return Some(number.to_string());
+            }
+            if mark == '.' && is_bare_number(cell) || !could_be_number(text) {
                 return None;
             }
 
-            let scientific = || text.replace(',', ".").parse::<f64>().ok().map(|number| number.to_string());
-            // Leading zeros are part of a name.
-            let is_padded = text.bytes().all(|byte| byte.is_ascii_digit());
-            if is_scientific { scientific() } else { plain(text, mark).filter(|_| !is_padded) }
+            // Digits alone stay as they are, because leading zeros are part of a name.
+            if is_digits(text) { None } else { plain(text, mark) }
         });
     }
 
@@ -124,21 +134,36 @@ pub(super) fn rewrite(
 /// Returns the decimal marks with which all numbers in these columns can be read.
 fn marks(sheet: &Sheet, columns: &[usize]) -> Vec<char> {
     let columns = sheet.with_byte(columns, |byte| matches!(byte, b'.' | b','));
-    let cells = |mark: char| {
-        let cells = columns.iter().flat_map(|column| sheet.cells(*column));
-        cells.filter(move |cell| mark != '.' || !is_bare_number(cell)).map(word)
-    };
-    let is_numeric = |text: &&str| {
-        could_be_number(text)
-            && text.contains(['.', ','])
-            && text.chars().all(|c| c.is_ascii_digit() || ".,-".contains(c) || SPACERS.contains(&c))
-    };
-    let fits = |mark: &char| cells(*mark).filter(is_numeric).all(|text| plain(text, *mark).is_some());
-    ['.', ','].into_iter().filter(fits).collect()
+    let mut marks = Vec::new();
+    for mark in ['.', ','] {
+        let fits = columns
+            .iter()
+            .flat_map(|column| sheet.cells(*column))
+            .filter(|cell| mark != '.' || !is_bare_number(cell))
+            .map(word)
+            .filter(|text| is_number_with_mark(text))
+            .all(|text| plain(text, mark).is_some());
+        if fits {
+            marks.push(mark);
+        }
+    }
+    marks
+}
+
+/// Whether a text has a point or a comma, and only the characters of numbers.
+fn is_number_with_mark(text: &str) -> bool {
+    could_be_number(text)
+        && text.contains(['.', ','])
+        && text.chars().all(|c| c.is_ascii_digit() || ".,-".contains(c) || SPACERS.contains(&c))
+}
+
+/// Returns the numbers in these columns.
+fn numbers_in<'s>(sheet: &'s Sheet, columns: &'s [usize]) -> impl Iterator<Item = &'s str> {
+    columns.iter().flat_map(|column| sheet.cells(*column)).map(word).filter(|text| is_number(text))
 }
 
 /// Returns the decimal mark of the times. Where both fit, as in `1,200`, the order of the times decides, and
-/// then custom.
+/// then the `usual` mark.
 fn guess_mark(
     sheet: &Sheet,
     roles: &Columns,
@@ -155,19 +180,20 @@ fn guess_mark(
     if sheet.with_byte(&instants, |byte| matches!(byte, b'.' | b',')).is_empty() {
         return usual;
     }
-    let cells =
-        || instants.iter().flat_map(|column| sheet.cells(*column)).map(word).filter(|text| is_number(text));
-    let Some(sample) = cells().find(|text| text.contains(['.', ','])) else { return usual };
+    let Some(sample) = numbers_in(sheet, &instants).find(|text| text.contains(['.', ','])) else {
+        return usual;
+    };
     // If every time has the separator, both readings give the same order.
-    if cells().all(|text| text.contains(['.', ',']) || text == "0") {
+    if numbers_in(sheet, &instants).all(|text| text.contains(['.', ',']) || text == "0") {
         return usual;
     }
 
     let for_thousands = if sample.contains(',') { '.' } else { ',' };
-    let [as_thousands, as_fraction] =
-        [for_thousands, other(for_thousands)].map(|mark| disorder(sheet, roles, mark));
+    let as_thousands = disorder(sheet, roles, for_thousands);
+    let as_fraction = disorder(sheet, roles, other(for_thousands));
     // A program that writes 2 for 2.000 also writes 1.2 for 1.200.
-    let has_final_zero = cells().any(|text| text.contains(['.', ',']) && text.ends_with('0'));
+    let has_final_zero =
+        numbers_in(sheet, &instants).any(|text| text.contains(['.', ',']) && text.ends_with('0'));
     let are_thousands = match as_thousands.cmp(&as_fraction) {
         std::cmp::Ordering::Equal => for_thousands == usual || has_final_zero,
         order => order.is_lt(),
@@ -178,26 +204,40 @@ fn guess_mark(
     let meaning = plain(sample, mark).unwrap_or_default();
     let kind = if are_thousands { "a separator of thousands" } else { "a decimal mark" };
     notes.warnings.push(format!("the time {sample} has {kind}, and is read as {meaning}"));
-    let is_settled =
-        as_thousands.0 != as_fraction.0 || are_thousands && (mark == usual || as_thousands != as_fraction);
+    let is_settled = as_thousands.ends_early != as_fraction.ends_early
+        || are_thousands && (mark == usual || as_thousands != as_fraction);
     if !is_settled {
         notes.suspect(mapping, &[entry(other(mark))], &[entry(mark)], true);
     }
     mark
 }
 
-/// Returns whether an operation ends before it starts with this decimal mark, and whether no column of times
-/// is sorted.
-fn disorder(sheet: &Sheet, roles: &Columns, mark: char) -> (bool, bool) {
-    let time =
-        |row: &Row, role| -> Option<Moment> { times::parse(&plain(word(roles.cell(row, role)?), mark)?) };
-    let ends_early = |row: &Row| {
-        time(row, Role::Start).zip(time(row, Role::End)).is_some_and(|(start, end)| 0 < end && end < start)
-    };
-    let is_sorted = |role: &Role| {
-        !roles.of(&[*role]).is_empty() && sheet.rows.iter().filter_map(|row| time(row, *role)).is_sorted()
-    };
-    (sheet.rows.iter().any(ends_early), !TIMES.iter().any(is_sorted))
+/// What speaks against a decimal mark. The first field weighs more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Disorder {
+    /// Whether an operation ends before it starts.
+    ends_early: bool,
+    /// Whether no column of times is sorted.
+    is_unsorted: bool,
+}
+
+fn disorder(sheet: &Sheet, roles: &Columns, mark: char) -> Disorder {
+    let ends_early = sheet.rows.iter().any(|row| {
+        match (time(row, roles, Role::Start, mark), time(row, roles, Role::End, mark)) {
+            (Some(start), Some(end)) => 0 < end && end < start,
+            _ => false,
+        }
+    });
+    let is_sorted = TIMES.into_iter().any(|role| {
+        !roles.of(&[role]).is_empty()
+            && sheet.rows.iter().filter_map(|row| time(row, roles, role, mark)).is_sorted()
+    });
+    Disorder { ends_early, is_unsorted: !is_sorted }
+}
+
+/// Returns the time with this role in a row, read with this decimal mark.
+fn time(row: &Row, roles: &Columns, role: Role, mark: char) -> Option<Moment> {
+    times::parse(&plain(word(roles.cell(row, role)?), mark)?)
 }
 
 /// Whether a cell is a number with a decimal point.
@@ -208,10 +248,12 @@ fn is_fraction(cell: &str) -> bool {
 /// Makes strings of the names in a column that look like fractions. pandas writes the integer 1 as `1.0` in a
 /// whole column.
 fn keep_names_apart(sheet: &mut Sheet, column: usize) {
-    let is_from_pandas = |cell: &str| cell.strip_suffix(".0").and_then(forms::digits).is_some();
-    let is_number = |cell: &&str| cell.parse::<f64>().is_ok();
-    if !sheet.cells(column).filter(is_number).all(is_from_pandas) {
-        sheet.rewrite(&[column], |cell| is_fraction(cell).then(|| format!("\"{cell}\"")));
+    let is_from_pandas = sheet
+        .cells(column)
+        .filter(|cell| cell.parse::<f64>().is_ok())
+        .all(|cell| cell.strip_suffix(".0").and_then(forms::digits).is_some());
+    if !is_from_pandas {
+        sheet.rewrite(&[column], |cell| if is_fraction(cell) { Some(format!("\"{cell}\"")) } else { None });
     }
 }
 
@@ -230,9 +272,9 @@ fn keep_values_apart(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping, note
         let cells = columns.iter().filter_map(|column| row.cell(*column));
         for cell in cells.filter(|cell| is_fraction(cell) && !cell.ends_with(".0")) {
             spellings.entry(cell.trim_end_matches('0')).or_default().insert(cell);
-            let is_change =
-                || roles.function(row, mapping).is_some_and(|function| !vocabulary::has_result(function));
-            if *changes.entry(roles.cell(row, Role::Function)).or_insert_with(is_change) {
+            let function = roles.cell(row, Role::Function);
+            let is_change = *changes.entry(function).or_insert_with(|| roles.is_change(row, mapping));
+            if is_change {
                 written.insert(cell);
             }
         }

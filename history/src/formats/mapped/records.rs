@@ -2,7 +2,7 @@
 
 use super::super::jepsen::RecordConverter;
 use super::super::numbering::LabelUnit;
-use super::super::syntax::lexer::{Field, Tape};
+use super::super::syntax::lexer::{Field, Syntax, Tape};
 use super::super::syntax::times::{self, Moment};
 use super::super::vocabulary::{KEPT_FIELDS, Role};
 use super::super::{Mapping, ReadError, forms};
@@ -22,8 +22,10 @@ pub(super) struct Records<'r> {
     values: &'r Values<'r>,
     leases: &'r Leases,
     label_unit: LabelUnit,
-    /// The first and the last time, and their unit in nanoseconds.
-    times: ([Moment; 2], i128),
+    /// The first and the last time.
+    bounds: [Moment; 2],
+    /// The unit of times in nanoseconds.
+    unit: i128,
     /// The fields that keep their meaning, with their columns.
     kept: Vec<(&'static str, usize)>,
 }
@@ -37,7 +39,44 @@ struct Content<'r> {
 
 /// All that a record without collections can show about the dialect: its type and function, and what its
 /// other fields are like.
-type Shape = ([u8; 3], &'static str, &'static str);
+#[derive(PartialEq)]
+struct Shape {
+    kind: &'static str,
+    function: &'static str,
+    value: Class,
+    key: Class,
+    has_process: bool,
+}
+
+/// What a cell without a collection is like.
+#[derive(PartialEq)]
+enum Class {
+    Nil,
+    ShortNumber,
+    String,
+}
+
+/// Writes the fields of one record to a tape, and keeps the last error.
+struct RecordWriter<'t> {
+    tape: &'t mut Tape,
+    syntax: Syntax,
+    error: Option<String>,
+}
+
+impl RecordWriter<'_> {
+    fn add(&mut self, name: &str, value: Field<'_>) {
+        if let Err(why) = self.tape.add_field(name, value, self.syntax) {
+            self.error = Some(why);
+        }
+    }
+
+    /// Adds a field unless its cell is nil.
+    fn add_cell(&mut self, name: &str, cell: Option<&str>) {
+        if let Some(cell) = cell {
+            self.add(name, Field::Form(cell));
+        }
+    }
+}
 
 /// Returns what identifies a record for the user.
 fn label_unit(entries: &[Entry<'_>], sheet: &Sheet) -> LabelUnit {
@@ -50,16 +89,16 @@ fn label_unit(entries: &[Entry<'_>], sheet: &Sheet) -> LabelUnit {
     }
 }
 
-/// Returns 0 for nil, 1 for a short natural number and 2 for a string; `None` for anything else.
-fn class(cell: &Cell<'_>) -> Option<u8> {
-    let Some(cell) = cell else { return Some(0) };
+/// Returns the class of a cell; `None` if it has none.
+fn class(cell: &Cell<'_>) -> Option<Class> {
+    let Some(cell) = cell else { return Some(Class::Nil) };
     let mut rest = cell.as_bytes();
     while let [b'0'..=b'9', after @ ..] = rest {
         rest = after;
     }
     match rest {
-        [] if cell.len() < 19 => Some(1),
-        [b'"', ..] => Some(2),
+        [] if cell.len() < 19 => Some(Class::ShortNumber),
+        [b'"', ..] => Some(Class::String),
         _ => None,
     }
 }
@@ -77,7 +116,8 @@ impl<'r> Records<'r> {
         let mut has_fractions = false;
         for step in &timeline.steps {
             let Some(time) = step.time else { continue };
-            (first, last) = (first.min(time), last.max(time));
+            first = first.min(time);
+            last = last.max(time);
             has_fractions = has_fractions || time % times::ONE != 0;
         }
         let bounds = if first <= last { [first, last] } else { [0, 0] };
@@ -88,14 +128,7 @@ impl<'r> Records<'r> {
 
         let sheet = values.fields.sheet;
         let kept = KEPT_FIELDS.iter().filter_map(|name| Some((*name, sheet.column(name)?))).collect();
-        Records {
-            timeline,
-            values,
-            leases,
-            label_unit: label_unit(entries, sheet),
-            times: (bounds, unit),
-            kept,
-        }
+        Records { timeline, values, leases, label_unit: label_unit(entries, sheet), bounds, unit, kept }
     }
 
     /// Shows the records to the survey of `converter`, and then lets it read them.
@@ -110,7 +143,11 @@ impl<'r> Records<'r> {
             if shape.as_ref().is_none_or(|shape| !shapes.contains(shape)) {
                 self.write(step, &content, None, &mut tape)?;
                 converter.survey(&tape);
-                shapes.extend(shape.filter(|_| shapes.len() < MAX_SHAPES));
+                if let Some(shape) = shape
+                    && shapes.len() < MAX_SHAPES
+                {
+                    shapes.push(shape);
+                }
             }
             contents.push(content);
         }
@@ -120,7 +157,7 @@ impl<'r> Records<'r> {
             converter.calls.names.allow_lost_types();
         }
 
-        let nanoseconds = times::to_nanoseconds(self.times.0, self.times.1);
+        let nanoseconds = times::to_nanoseconds(self.bounds, self.unit);
         for (step, content) in steps.iter().zip(&contents) {
             let line = self.write(step, content, step.time.map(&nanoseconds), &mut tape)?;
             converter.read(line, &tape)?;
@@ -139,8 +176,13 @@ impl<'r> Records<'r> {
 
     fn shape(&self, step: &Step, content: &Content<'_>) -> Option<Shape> {
         let operation = &self.timeline.operations[step.operation];
-        let classes = [class(&content.value)?, class(&content.key)?, u8::from(operation.process.is_some())];
-        Some((classes, content.kind, operation.first.function))
+        Some(Shape {
+            kind: content.kind,
+            function: operation.first.function,
+            value: class(&content.value)?,
+            key: class(&content.key)?,
+            has_process: operation.process.is_some(),
+        })
     }
 
     /// Puts the record of a step on a tape, and returns its line.
@@ -162,37 +204,35 @@ impl<'r> Records<'r> {
         };
 
         tape.begin_map();
-        let mut error = None;
-        let mut add = |name, value| {
-            if let Err(why) = tape.add_field(name, value, fields.sheet.syntax) {
-                error = Some(why);
-            }
-        };
-        add("index", Field::Integer(label));
-        add("type", Field::Name(content.kind));
-        add("f", Field::Name(operation.first.function));
+        let mut record = RecordWriter { tape, syntax: fields.sheet.syntax, error: None };
+        record.add("index", Field::Integer(label));
+        record.add("type", Field::Name(content.kind));
+        record.add("f", Field::Name(operation.first.function));
         if let Some(time) = time {
-            add("time", Field::Integer(time));
+            record.add("time", Field::Integer(time));
         }
 
         let lease = self.leases.milliseconds.get(&step.operation).map(i128::to_string);
-        let is_number = |token: &&str| forms::digits(token.trim_end_matches(".0")).is_some();
-        let mut add = |name, cell| {
-            if let Some(cell) = cell {
-                add(name, Field::Form(cell));
-            }
-        };
-        add("lease-ms", lease.as_deref());
-        add("fencing-token", fields.cell(row, Role::Token).map(word).filter(is_number));
-        add("process", operation.process.as_deref());
-        add("key", content.key.as_deref());
-        add("value", content.value.as_deref());
-        add("error", fields.cell(row, Role::Error));
-        add("final?", entry.is_final.then_some("true"));
+        let token = fields.cell(row, Role::Token).map(word);
+        record.add_cell("lease-ms", lease.as_deref());
+        record.add_cell(
+            "fencing-token",
+            token.filter(|token| forms::digits(token.trim_end_matches(".0")).is_some()),
+        );
+        record.add_cell("process", operation.process.as_deref());
+        record.add_cell("key", content.key.as_deref());
+        record.add_cell("value", content.value.as_deref());
+        record.add_cell("error", fields.cell(row, Role::Error));
+        if entry.is_final {
+            record.add("final?", Field::Form("true"));
+        }
         for (name, column) in &self.kept {
-            add(name, row.cell(*column));
+            record.add_cell(name, row.cell(*column));
         }
 
-        error.map_or(Ok(row.line), |why| Err(ReadError::Garbled { line: row.line, why }))
+        match record.error {
+            Some(why) => Err(ReadError::Garbled { line: row.line, why }),
+            None => Ok(row.line),
+        }
     }
 }

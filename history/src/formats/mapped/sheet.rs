@@ -16,6 +16,8 @@ const MAX_COLUMNS: usize = 1_000;
 const MAX_DEPTH: usize = 4;
 /// The memory that a row needs besides its cells, up to its conversion.
 const ROW_BYTES: usize = 500;
+/// The memory that a cell needs besides its text.
+const CELL_BYTES: usize = 48;
 
 /// The records of a file.
 pub(in super::super) struct Sheet {
@@ -82,7 +84,8 @@ pub(super) fn word(cell: &str) -> &str {
 fn add_letters(alphabet: &mut [bool; 256], cell: &str) {
     let mut rest = cell.as_bytes();
     while let [byte, after @ ..] = rest {
-        (alphabet[*byte as usize], rest) = (true, after);
+        alphabet[*byte as usize] = true;
+        rest = after;
     }
 }
 
@@ -168,7 +171,7 @@ impl Sheet {
         let alphabets = self.alphabets.as_mut_slice();
         for (column, cell) in &row.cells {
             add_letters(&mut alphabets[*column], cell);
-            bytes += 48 + cell.len();
+            bytes += CELL_BYTES + cell.len();
         }
 
         self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or_else(|| {
@@ -212,7 +215,10 @@ impl Sheet {
         depth: usize,
     ) -> Result<(), String> {
         for (name, value) in envelopes::fields(tape, map) {
-            let Some(name) = tape.word(name).filter(|_| tape.node(value) != Node::Nil) else { continue };
+            if tape.node(value) == Node::Nil {
+                continue;
+            }
+            let Some(name) = tape.word(name) else { continue };
             let name = String::from_utf8_lossy(name);
             let path = format!("{prefix}{name}");
             if depth > 1 && !self.has_room_for(&path) {
@@ -221,11 +227,7 @@ impl Sheet {
             self.admit(&name, &path)?;
 
             let mut text = Vec::new();
-            let number = |text: &[u8], is_string: bool| {
-                let is_digits = || str::from_utf8(text).ok().and_then(forms::digits).is_some();
-                if self.digits_are_numbers && is_string && is_digits() { Some(text.to_vec()) } else { None }
-            };
-            tape.write(value, &mut text, &number);
+            tape.write(value, &mut text, &|word, is_string| self.as_number(word, is_string));
             let text = String::from_utf8(text).map_err(|_| NOT_UTF8)?;
             if depth < MAX_DEPTH && self.is_nested(&path, tape, value) {
                 self.add_fields(row, tape, value, &format!("{path}."), depth + 1)?;
@@ -233,6 +235,15 @@ impl Sheet {
             row.cells.push((self.add_column(path), text.into()));
         }
         Ok(())
+    }
+
+    /// Returns a string of digits without its quotes, if the mapping says that such strings are numbers.
+    fn as_number(&self, word: &[u8], is_string: bool) -> Option<Vec<u8>> {
+        if !self.digits_are_numbers || !is_string {
+            return None;
+        }
+        forms::digits(str::from_utf8(word).ok()?)?;
+        Some(word.to_vec())
     }
 
     /// Whether the fields inside this one get columns. In Jepsen, a value or an error is a whole.
@@ -267,9 +278,12 @@ impl Sheet {
 
     /// Replaces the cells of these columns for which `new` returns a text.
     pub(super) fn rewrite(&mut self, columns: &[usize], new: impl Fn(&str) -> Option<String>) {
+        if columns.is_empty() {
+            return;
+        }
         let is_chosen: Vec<bool> = (0..self.columns.len()).map(|column| columns.contains(&column)).collect();
         let is_chosen = is_chosen.as_slice();
-        for row in self.rows.iter_mut().filter(|_| !columns.is_empty()) {
+        for row in &mut self.rows {
             for (column, cell) in &mut row.cells {
                 if is_chosen[*column]
                     && let Some(text) = new(cell)
@@ -283,10 +297,11 @@ impl Sheet {
 
     /// Returns those of these columns in which a cell may have a byte that passes a test.
     pub(super) fn with_byte(&self, columns: &[usize], passes: impl Fn(u8) -> bool) -> Vec<usize> {
-        let has_one = |column: &usize| {
+        let mut found = columns.to_vec();
+        found.retain(|column| {
             (0..=u8::MAX).any(|byte| self.alphabets[*column][usize::from(byte)] && passes(byte))
-        };
-        columns.iter().copied().filter(has_one).collect()
+        });
+        found
     }
 
     /// Returns the cells of a column, without nil.

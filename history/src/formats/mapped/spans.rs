@@ -14,8 +14,43 @@ use rustc_hash::FxHashMap;
 /// The number of characters of a cell that a message shows.
 const SHOWN_CHARACTERS: usize = 60;
 
-/// The start of an operation, and its end; `None` if it never returned.
-pub(super) type Span = (Moment, Option<Moment>);
+/// When an operation ran.
+#[derive(Clone, Copy)]
+pub(super) struct Span {
+    pub start: Moment,
+    /// The end; `None` if the operation never returned.
+    pub end: Option<Moment>,
+}
+
+/// A change from one unit of time to another. Both are given in nanoseconds.
+#[derive(Clone, Copy)]
+struct Conversion {
+    from: i128,
+    to: i128,
+}
+
+impl Conversion {
+    const NONE: Conversion = Conversion { from: 1, to: 1 };
+
+    fn apply(self, time: Moment) -> Moment {
+        let Conversion { from, to } = self;
+        if from >= to { time.saturating_mul(from / to) } else { time / (to / from) }
+    }
+}
+
+/// A duration as the file has it.
+#[derive(Clone, Copy)]
+struct Duration {
+    number: Moment,
+    /// Converts the number to the unit of the file's times.
+    conversion: Conversion,
+}
+
+impl Duration {
+    fn in_unit_of_times(self) -> Moment {
+        self.conversion.apply(self.number)
+    }
+}
 
 /// Returns whether these fields say when each operation began and ended.
 pub(super) fn are_known(fields: &Fields<'_>) -> bool {
@@ -32,8 +67,11 @@ pub(super) fn of(
     mapping: &Mapping,
 ) -> Result<Vec<Span>, ReadError> {
     if fields.has(Role::Start) && fields.has(Role::End) {
-        let units = named_unit(fields, Role::End).zip(named_unit(fields, Role::Start)).unwrap_or((1, 1));
-        entries.iter().map(|entry| by_both_times(entry, fields, units)).collect()
+        let conversion = match (named_unit(fields, Role::End), named_unit(fields, Role::Start)) {
+            (Some(from), Some(to)) => Conversion { from, to },
+            _ => Conversion::NONE,
+        };
+        entries.iter().map(|entry| by_both_times(entry, fields, conversion)).collect()
     } else {
         by_durations(entries, fields, mapping)
     }
@@ -72,33 +110,33 @@ pub(super) fn unreadable_field(
     let mut columns = dates::columns_for(fields.sheet, &roles, mapping);
     columns.retain(|column| !fields.is_used(*column));
 
-    // A field such as `completed` may also hold a truth value.
-    let is_odd =
-        |cell: &&str| cell.contains(|c: char| c.is_ascii_digit()) && times::parse(word(cell)).is_none();
-    entries.iter().find_map(|entry| {
-        let odd =
-            |column: &usize| Some((&fields.sheet.columns[*column], entry.row.cell(*column).filter(is_odd)?));
-        columns.iter().find_map(odd).map(|(path, cell)| unreadable(entry, path, cell))
-    })
+    for entry in entries {
+        for &column in &columns {
+            // A field such as `completed` may also hold a truth value, which has no digits.
+            if let Some(cell) = entry.row.cell(column)
+                && cell.contains(|c: char| c.is_ascii_digit())
+                && times::parse(word(cell)).is_none()
+            {
+                return Some(unreadable(entry, &fields.sheet.columns[column], cell));
+            }
+        }
+    }
+    None
 }
 
-/// Converts a time from the first unit to the second.
-fn converted(time: Moment, (from, to): (i128, i128)) -> Moment {
-    if from >= to { time.saturating_mul(from / to) } else { time / (to / from) }
-}
-
-fn by_both_times(entry: &Entry<'_>, fields: &Fields<'_>, units: (i128, i128)) -> Result<Span, ReadError> {
+/// Returns the span of a record with a start and an end. `conversion` gives the end the unit of the start.
+fn by_both_times(entry: &Entry<'_>, fields: &Fields<'_>, conversion: Conversion) -> Result<Span, ReadError> {
     let start = entry.time(fields, Role::Start).ok_or_else(|| no_time(entry, fields, Role::Start))?;
     let end = match entry.time(fields, Role::End) {
         None if fields.cell(entry.row, Role::End).is_some_and(|end| end != "\"\"") => {
             return Err(no_time(entry, fields, Role::End));
         }
         // A call that never returned has no end, or 0 or -1, or the largest integer.
-        end => end.filter(|end| *end != Moment::from(i64::MAX) * ONE).map(|end| converted(end, units)),
+        end => end.filter(|end| *end != Moment::from(i64::MAX) * ONE).map(|end| conversion.apply(end)),
     };
     match end {
         Some(end) if end < start && end > 0 => Err(garbled(entry, "the operation ends before it starts")),
-        end => Ok((start, end.filter(|end| *end >= start))),
+        end => Ok(Span { start, end: end.filter(|end| *end >= start) }),
     }
 }
 
@@ -119,7 +157,8 @@ fn named_unit(fields: &Fields<'_>, role: Role) -> Option<i128> {
     let name = vocabulary::plain(path);
     // The last letter of `start_ts` is no unit.
     let is_unit = !name.ends_with("ts") || name.ends_with("starts");
-    vocabulary::split_unit(&name).filter(|_| is_unit && !has_dates(fields, role)).map(|(_, unit)| unit)
+    let (_, unit) = vocabulary::split_unit(&name)?;
+    if is_unit && !has_dates(fields, role) { Some(unit) } else { None }
 }
 
 fn has_dates(fields: &Fields<'_>, role: Role) -> bool {
@@ -133,12 +172,13 @@ fn has_dates(fields: &Fields<'_>, role: Role) -> bool {
 
 /// Returns the largest power of ten, up to 1, of which all these times are multiples.
 fn resolution(times: impl Iterator<Item = Moment>) -> Moment {
-    times.fold(ONE, |mut step, time| {
+    let mut step = ONE;
+    for time in times {
         while time % step != 0 {
             step /= 10;
         }
-        step
-    })
+    }
+    step
 }
 
 /// Returns spans from a duration and one time. Both were rounded, so the other time is moved outwards by
@@ -150,45 +190,50 @@ fn by_durations(
 ) -> Result<Vec<Span>, ReadError> {
     // With an end, time runs backwards here.
     let (role, sign) = if fields.has(Role::Start) { (Role::Start, 1) } else { (Role::End, -1) };
-    let time = |entry: &&Entry<'_>| {
-        entry.time(fields, role).map(|time| sign * time).ok_or_else(|| no_time(entry, fields, role))
+    let mut known = Vec::with_capacity(entries.len());
+    for entry in entries {
+        let time = entry.time(fields, role).ok_or_else(|| no_time(entry, fields, role))?;
+        known.push(sign * time);
+    }
+
+    let time_unit = if has_dates(fields, role) {
+        Some(ONE)
+    } else {
+        named_unit(fields, role).or_else(|| times::unit_since_1970(known.iter().map(|time| sign * time)))
     };
-    let known = entries.iter().map(time).collect::<Result<Vec<Moment>, _>>()?;
-    let since_1970 = || times::unit_since_1970(known.iter().map(|time| sign * time));
-    let time_unit = has_dates(fields, role).then_some(ONE).or(named_unit(fields, role)).or_else(since_1970);
     let field_unit = named_unit(fields, Role::Duration);
-    let duration = |entry: &&Entry<'_>| duration(entry, fields, mapping, field_unit, time_unit);
-    let durations = entries.iter().map(duration).collect::<Result<Vec<_>, _>>()?;
-    let steps = durations.iter().flatten();
-    let own = resolution(steps.clone().map(|(number, _)| *number));
-    let slack = resolution(known.iter().copied())
-        .max(steps.map(|(_, units)| converted(own, *units)).min().unwrap_or(0));
+    let mut durations = Vec::with_capacity(entries.len());
+    for entry in entries {
+        durations.push(duration(entry, fields, mapping, field_unit, time_unit)?);
+    }
+
+    // The slack is the coarser one of the resolutions of times and of durations.
+    let given = durations.iter().flatten();
+    let step = resolution(given.clone().map(|duration| duration.number));
+    let duration_step = given.map(|duration| duration.conversion.apply(step)).min().unwrap_or(0);
+    let slack = resolution(known.iter().copied()).max(duration_step);
+
     let mut order: Vec<usize> = (0..entries.len()).collect();
-    order.sort_by_key(|at| {
-        (known[*at], durations[*at].map_or(Moment::MAX, |(number, units)| converted(number, units)))
-    });
-    let mut spans = vec![(0, None); entries.len()];
+    order.sort_by_key(|at| (known[*at], durations[*at].map_or(Moment::MAX, Duration::in_unit_of_times)));
+
+    let mut spans = vec![Span { start: 0, end: None }; entries.len()];
+    // The known time of each client's next operation.
     let mut next = FxHashMap::default();
     for at in order.into_iter().rev() {
         let following = entries[at].client.and_then(|client| next.insert(client, known[at]));
-        let other = durations[at].map(|(number, units)| {
-            let exact = known[at].saturating_add(converted(number, units));
-            following
-                .filter(|following| *following >= exact)
-                .unwrap_or(Moment::MAX)
-                .min(exact.saturating_add(slack))
+        let other = durations[at].map(|duration| {
+            let exact = known[at].saturating_add(duration.in_unit_of_times());
+            let limit = following.filter(|following| *following >= exact).unwrap_or(Moment::MAX);
+            limit.min(exact.saturating_add(slack))
         });
         spans[at] = match other {
-            _ if sign > 0 => (known[at], other),
-            Some(other) => (-other, Some(-known[at])),
+            _ if sign > 0 => Span { start: known[at], end: other },
+            Some(other) => Span { start: -other, end: Some(-known[at]) },
             None => return Err(garbled(entries[at], "it has neither a start nor a duration")),
         };
     }
     Ok(spans)
 }
-
-/// A number, its unit, and the unit of the times of its file.
-type Duration = (Moment, (i128, i128));
 
 /// Returns the duration of a record; `None` if it has none, or a negative one. `field_unit` is the unit in
 /// its field's name.
@@ -209,9 +254,9 @@ fn duration(
     let number = times::parse(number).ok_or_else(|| {
         garbled(entry, "its duration is neither a number nor one with a unit, such as 1.5ms")
     })?;
-    let units = match (unit.or(mapping.unit), time_unit.or(mapping.unit)) {
-        (None, None) => (1, 1),
-        (Some(unit), Some(time_unit)) => (unit, time_unit),
+    let conversion = match (unit.or(mapping.unit), time_unit.or(mapping.unit)) {
+        (None, None) => Conversion::NONE,
+        (Some(from), Some(to)) => Conversion { from, to },
         _ => {
             let roles = if unit.is_none() { [Role::Duration; 2] } else { [Role::Start, Role::End] };
             let name = quoted(roles.iter().find_map(|role| fields.path(*role)).unwrap_or_default());
@@ -221,5 +266,8 @@ fn duration(
             )));
         }
     };
-    Ok((number >= 0).then_some((number, units)))
+    if number < 0 {
+        return Ok(None);
+    }
+    Ok(Some(Duration { number, conversion }))
 }

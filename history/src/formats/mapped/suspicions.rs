@@ -7,11 +7,12 @@ use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Kind, Role};
 use super::super::{Mapping, Suspicion};
 use super::keys;
-use super::sheet::word;
+use super::sheet::{Row, word};
 use super::timeline::Operation;
 use super::values::{Values, is_error};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hash;
 
 /// The number of fields without a role that are examined.
 const EXAMINED_FIELDS: usize = 20;
@@ -60,15 +61,41 @@ pub(super) fn find<'f>(
     let codes = file.codes();
     let alone = all.chunks(1).chain(codes.chunks(1));
     let choices = alone.chain(kinds.iter().map(Vec::as_slice)).chain([codes.as_slice(), all.as_slice()]);
-    let suspicions = choices.filter(|hints| !hints.is_empty()).map(|hints| file.suspicion(hints));
+
+    let mut suspicions = Vec::new();
     let mut seen = FxHashSet::default();
-    suspicions.filter(|suspicion| seen.insert(suspicion.option.clone())).collect()
+    for hints in choices.filter(|hints| !hints.is_empty()) {
+        let suspicion = file.suspicion(hints);
+        if seen.insert(suspicion.option.clone()) {
+            suspicions.push(suspicion);
+        }
+    }
+    suspicions
 }
 
 fn is_count(function: &str) -> bool {
     matches!(function.as_bytes(), b"inc" | b"increment" | b"dec" | b"decrement")
 }
 
+/// Whether a word that reads returned could stand for nil. In Jepsen, a number never does.
+fn could_be_nil(word: &str, is_jepsen: bool) -> bool {
+    match word.parse::<f64>() {
+        Ok(number) if number.is_finite() => !is_jepsen && number <= 0.0,
+        _ => !word.is_empty() && word != "nil" && (word == "{}" || !word.starts_with(['[', '{', '#'])),
+    }
+}
+
+/// Whether some operations have a text in a column, and others of the same function have none. Each
+/// operation is given by its function and its completion.
+fn has_messages(column: usize, operations: &[(&str, &Row)]) -> bool {
+    let mut has_text = FxHashMap::default();
+    operations.iter().any(|(function, row)| {
+        let is_text = row.cell(column).is_some_and(|cell| cell.starts_with(['"', ':']) && is_error(cell));
+        *has_text.entry(function).or_insert(is_text) != is_text
+    })
+}
+
+/// A file that is searched for hints.
 struct File<'a, 'f> {
     values: &'a Values<'f>,
     operations: &'a [Operation<'f>],
@@ -79,7 +106,6 @@ struct File<'a, 'f> {
 impl<'f> File<'_, 'f> {
     fn suspicion(&self, hints: &[Hint<'f>]) -> Suspicion {
         let fields = self.values.fields;
-        let path = |role| fields.path(role).unwrap_or_default();
         let mut mapping = self.mapping.clone();
         let mut entries = Vec::new();
         let mut denials = Vec::new();
@@ -120,21 +146,25 @@ impl<'f> File<'_, 'f> {
                     ("nil".to_owned(), "nil", format!("nil={}", quoted(error)))
                 }
                 Hint::Sums => {
-                    mapping.fields.insert(Role::Result, vec![path(Role::Value).to_owned()]);
-                    ("result".to_owned(), path(Role::Value), format!("value={}", quoted(path(Role::Value))))
+                    let path = fields.path(Role::Value).unwrap_or_default();
+                    mapping.fields.insert(Role::Result, vec![path.to_owned()]);
+                    ("result".to_owned(), path, format!("value={}", quoted(path)))
                 }
             };
             entries.push(format!("{name}={}", quoted(text)));
             denials.push(denial);
         }
+
         if !parts.is_empty() {
-            let own = fields.key_parts().iter().map(|column| fields.sheet.columns[*column].as_str());
-            parts.retain(|part| *part != path(Role::Key));
-            let joined = parts.into_iter().chain(own).collect::<Vec<_>>().join("+");
+            let known = fields.key_parts().iter().map(|column| fields.sheet.columns[*column].as_str());
+            let key_path = fields.path(Role::Key).unwrap_or_default();
+            parts.retain(|part| *part != key_path);
+            let joined = parts.into_iter().chain(known).collect::<Vec<_>>().join("+");
             entries.insert(0, format!("key={}", quoted(&joined)));
             mapping.fields.insert(Role::Key, vec![joined]);
         }
         denials.dedup();
+
         let is_compound = hints.iter().filter(|hint| !matches!(hint, Hint::ErrorBeatsType(_))).count() > 1;
         let is_likely = matches!(hints, [Hint::PartOfKey(part)] if vocabulary::names_object(part));
         Suspicion {
@@ -157,41 +187,60 @@ impl<'f> File<'_, 'f> {
     /// Suspects the fields that divide the operations on one key among several objects, such as a bucket.
     fn parts_of_key(&self) -> Vec<Hint<'f>> {
         let fields = self.values.fields;
-        let operations = self.operations;
-        let is_unread = self.values.name_objects && !fields.is_given(Role::Key);
-        let unread = fields.path(Role::Key).filter(|_| is_unread).map(Hint::PartOfKey);
-        if fields.unused().next().is_none() {
-            return Vec::from_iter(unread);
+        let mut hints = Vec::new();
+        if fields.unused().next().is_some() {
+            let keys: Vec<_> = self
+                .operations
+                .iter()
+                .map(|operation| (keys::key(self.values, operation), self.values.named_object(operation)))
+                .collect();
+            let undivided = keys.iter().collect::<FxHashSet<_>>().len();
+            let parts = self.unused(|column| self.divides(*column, &keys, undivided));
+            hints.extend(parts.map(Hint::PartOfKey));
         }
-        let key = |operation| (keys::key(self.values, operation), self.values.named_object(operation));
-        let keys: Vec<_> = operations.iter().map(key).collect();
-        let undivided = keys.iter().collect::<FxHashSet<_>>().len();
-        let is_part = |column: &usize| {
-            // Completions of Jepsen often have remarks, but not all of them.
-            let mut ok =
-                operations.iter().filter_map(|operation| operation.done).filter(|done| done.kind == Kind::Ok);
-            let has_remarks = self.is_jepsen && ok.any(|done| done.row.cell(*column).is_none());
-            let part = |operation: &Operation<'f>| match has_remarks {
-                true => operation.first.row.cell(*column),
-                false => operation.field(*column),
-            };
-            let objects = operations.iter().map(part).zip(&keys).collect::<FxHashSet<_>>().len();
-            // A field that differs in all operations is their id, unless its name says otherwise.
-            let is_name = vocabulary::names_object(&fields.sheet.columns[*column]);
-            (undivided + 1..operations.len() + usize::from(is_name)).contains(&objects)
-        };
-        self.unused(is_part).map(Hint::PartOfKey).chain(unread).collect()
+
+        // Where values name objects, a field that was only guessed to be the key is not read.
+        if self.values.name_objects
+            && !fields.is_given(Role::Key)
+            && let Some(path) = fields.path(Role::Key)
+        {
+            hints.push(Hint::PartOfKey(path));
+        }
+        hints
+    }
+
+    /// Whether a column divides the operations among more than `undivided` objects. `keys` has the key of
+    /// each operation.
+    fn divides(&self, column: usize, keys: &[impl Hash + Eq], undivided: usize) -> bool {
+        // Completions of Jepsen often have remarks, but not all of them.
+        let mut ok = self
+            .operations
+            .iter()
+            .filter_map(|operation| operation.done)
+            .filter(|done| done.kind == Kind::Ok);
+        let has_remarks = self.is_jepsen && ok.any(|done| done.row.cell(column).is_none());
+        let parts = self.operations.iter().map(|operation| {
+            if has_remarks { operation.first.row.cell(column) } else { operation.field(column) }
+        });
+        let objects = parts.zip(keys).collect::<FxHashSet<_>>().len();
+
+        // A field that differs in all operations is their id, unless its name says otherwise.
+        let is_id = objects == self.operations.len()
+            && !vocabulary::names_object(&self.values.fields.sheet.columns[column]);
+        objects > undivided && !is_id
     }
 
     /// Suspects that results are wrapped, and that errors which were taken for nil mean something else.
     fn notations(&self) -> Vec<Hint<'f>> {
         let is_open = !self.is_jepsen && self.mapping.unwraps.is_none();
-        let wrapped = if is_open && !self.values.wrapped(self.operations).is_empty() {
-            Some(Hint::Wrapped)
-        } else {
-            None
-        };
-        wrapped.into_iter().chain(self.values.absent_errors.first().cloned().map(Hint::NotNil)).collect()
+        let mut hints = Vec::new();
+        if is_open && !self.values.wrapped(self.operations).is_empty() {
+            hints.push(Hint::Wrapped);
+        }
+        if let Some(error) = self.values.absent_errors.first() {
+            hints.push(Hint::NotNil(error.clone()));
+        }
+        hints
     }
 
     /// Suspects the numbers that changes return, if they look like codes or counts: they differ, and one is
@@ -204,24 +253,34 @@ impl<'f> File<'_, 'f> {
         let mut codes: BTreeMap<&str, BTreeSet<(i64, &str)>> = BTreeMap::new();
         for operation in self.operations.iter().filter(|operation| self.values.kind(operation) == Kind::Ok) {
             let function = operation.first.function;
-            let result = operation.done.and_then(|done| self.values.fields.cell(done.row, Role::Result));
-            let code = result
-                .map(word)
-                .filter(|code| !vocabulary::has_result(function) && self.values.said(code).is_none());
+            let Some(result) = operation.completion_cell(self.values.fields, Role::Result) else { continue };
+            let code = word(result);
+            if vocabulary::has_result(function) || self.values.said(code).is_some() {
+                continue;
+            }
             // A result that repeats the argument is no sign of a failure.
-            let code =
-                code.filter(|code| self.values.verdict(operation).is_some() || !code.starts_with(['0', '-']));
-            let code = code.and_then(|code| Some((code.parse().ok()?, code)));
-            codes.entry(function).or_default().extend(code);
+            if self.values.verdict(operation).is_none() && code.starts_with(['0', '-']) {
+                continue;
+            }
+            if let Ok(number) = code.parse() {
+                codes.entry(function).or_default().insert((number, code));
+            }
         }
         codes.retain(|function, codes| {
             !is_count(function)
                 && codes.first().is_some_and(|(least, _)| *least < 0 || *least == 0 && codes.len() > 1)
         });
-        let is_suspect = |codes: &BTreeSet<_>, number: i64| number <= 0 || codes.len() <= MAX_SUSPECTS;
-        let suspects =
-            codes.values().flat_map(|codes| codes.iter().filter(|(number, _)| is_suspect(codes, *number)));
-        suspects.map(|(_, code)| Hint::Failure(code)).take(MAX_FIELDS).collect()
+
+        let mut hints = Vec::new();
+        for codes in codes.values() {
+            for &(number, code) in codes {
+                if number <= 0 || codes.len() <= MAX_SUSPECTS {
+                    hints.push(Hint::Failure(code));
+                }
+            }
+        }
+        hints.truncate(MAX_FIELDS);
+        hints
     }
 
     /// Suspects the results of reads that nothing wrote. In Jepsen, a number before the first write is an
@@ -230,11 +289,7 @@ impl<'f> File<'_, 'f> {
         if !self.mapping.absent.is_empty() || self.values.fields.sheet.has_initial {
             return Vec::new();
         }
-        let could_be_nil = |word: &String| match word.parse::<f64>() {
-            Ok(number) if number.is_finite() => !self.is_jepsen && number <= 0.0,
-            _ => !word.is_empty() && word != "nil" && (word == "{}" || !word.starts_with(['[', '{', '#'])),
-        };
-        let words = self.values.unwritten(self.operations, could_be_nil);
+        let words = self.values.unwritten(self.operations, |word| could_be_nil(word, self.is_jepsen));
         // Where there are many, reads compose what was written, and only the first can precede all writes.
         let count = if words.len() > MAX_SUSPECTS { 1 } else { MAX_SUSPECTS };
         words.into_iter().take(count).map(Hint::Nil).collect()
@@ -245,9 +300,9 @@ impl<'f> File<'_, 'f> {
         if self.mapping.error_texts.is_some() || self.is_jepsen {
             return Vec::new();
         }
-        let is_error =
-            |word: &String| !vocabulary::means_absent(word) && vocabulary::error_text(word).is_some();
-        let words = self.values.unwritten(self.operations, is_error);
+        let words = self.values.unwritten(self.operations, |word| {
+            !vocabulary::means_absent(word) && vocabulary::error_text(word).is_some()
+        });
         let mut texts: Vec<_> = words.iter().filter_map(|word| vocabulary::error_text(word)).collect();
         texts.sort_unstable();
         texts.dedup();
@@ -267,23 +322,20 @@ impl<'f> File<'_, 'f> {
         let ok = self.operations.iter().filter(|operation| values.kind(operation) == Kind::Ok);
         let ok: Vec<_> =
             ok.filter_map(|operation| Some((operation.first.function, operation.done?.row))).collect();
-        let is_message = |column: &usize| {
-            let mut has_text = FxHashMap::default();
-            ok.iter().any(|(function, row)| {
-                let is_text =
-                    row.cell(*column).is_some_and(|cell| cell.starts_with(['"', ':']) && is_error(cell));
-                *has_text.entry(function).or_insert(is_text) != is_text
-            })
-        };
-        let mut hints: Vec<_> =
-            self.unused(is_message).filter(|_| !fields.has(Role::Error)).map(Hint::ErrorField).collect();
+        let mut hints = Vec::new();
+        if !fields.has(Role::Error) {
+            hints.extend(self.unused(|column| has_messages(*column, &ok)).map(Hint::ErrorField));
+        }
+
         let has_message = !hints.is_empty() || self.has_unclear_results();
-        let doubtful =
+        let mut doubtful =
             ok.iter().filter(|(_, row)| has_message || fields.cell(row, Role::Error).is_some_and(is_error));
-        let kind = doubtful.filter_map(|(_, row)| fields.cell(row, Role::Type).map(word)).next();
-        let is_open =
-            |kind: &&str| !self.mapping.kinds.contains_key(*kind) && vocabulary::kind(kind) == Some(Kind::Ok);
-        hints.extend(kind.filter(is_open).map(|kind| Hint::ErrorBeatsType(kind.to_owned())));
+        if let Some(kind) = doubtful.find_map(|(_, row)| fields.cell(row, Role::Type).map(word))
+            && !self.mapping.kinds.contains_key(kind)
+            && vocabulary::kind(kind) == Some(Kind::Ok)
+        {
+            hints.push(Hint::ErrorBeatsType(kind.to_owned()));
+        }
         hints
     }
 
@@ -304,11 +356,14 @@ impl<'f> File<'_, 'f> {
         let is_open = !fields.has(Role::Result)
             && !fields.is_given(Role::Value)
             && fields.path(Role::Value).is_some_and(|path| path.starts_with(['v', 'V']));
-        let has_sum = |operation: &Operation<'_>| {
+        if !is_open {
+            return Vec::new();
+        }
+        let has_sum = self.operations.iter().any(|operation| {
             is_count(operation.first.function)
                 && !operation.has_call()
                 && operation.cell(fields, Role::Value).is_some()
-        };
-        Vec::from_iter((is_open && self.operations.iter().any(has_sum)).then_some(Hint::Sums))
+        });
+        if has_sum { vec![Hint::Sums] } else { Vec::new() }
     }
 }

@@ -5,6 +5,7 @@ use super::super::vocabulary::{Kind, Role};
 use super::super::{Mapping, OtherReading, ReadError};
 use super::fields::Fields;
 use super::meaning::Entry;
+use super::spans::Span;
 use super::{Notes, spans, unclear};
 use crate::Malformed;
 use crate::formats::jepsen::order::IndexOrder;
@@ -26,7 +27,12 @@ pub(super) struct Operation<'e> {
 impl<'e> Operation<'e> {
     /// Returns the cell with this role, of the invocation or else of the completion.
     pub fn cell(&self, fields: &Fields<'_>, role: Role) -> Option<&'e str> {
-        fields.cell(self.first.row, role).or_else(|| fields.cell(self.done?.row, role))
+        fields.cell(self.first.row, role).or_else(|| self.completion_cell(fields, role))
+    }
+
+    /// Returns the cell of the completion that has this role.
+    pub fn completion_cell(&self, fields: &Fields<'_>, role: Role) -> Option<&'e str> {
+        fields.cell(self.done?.row, role)
     }
 
     /// Returns the cell in this column, of the invocation or else of the completion.
@@ -54,10 +60,34 @@ pub(super) struct Timeline<'e> {
     pub steps: Vec<Step>,
 }
 
+/// A client, and the number of one of its lanes. See [`Timeline::by_time`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Lane<'e> {
+    client: &'e str,
+    number: usize,
+}
+
+/// The start, the end and the lane of an operation.
+struct Placement<'e> {
+    start: Moment,
+    end: Moment,
+    lane: Option<Lane<'e>>,
+}
+
+/// A step, with what sorts it.
+#[derive(Clone, Copy)]
+struct RankedStep {
+    time: Moment,
+    /// Orders the steps of one time.
+    rank: u8,
+    operation: usize,
+    is_call: bool,
+}
+
 /// Returns the time of an invocation or a completion that has a record of its own.
 fn time_of(entry: &Entry<'_>, fields: &Fields<'_>) -> Option<Moment> {
-    let own = if entry.kind == Kind::Invoke { Role::Start } else { Role::End };
-    entry.time(fields, Role::Time).or_else(|| entry.time(fields, own))
+    let role = if entry.kind == Kind::Invoke { Role::Start } else { Role::End };
+    entry.time(fields, Role::Time).or_else(|| entry.time(fields, role))
 }
 
 fn impossible(entry: &Entry<'_>, what: &str) -> ReadError {
@@ -86,6 +116,7 @@ impl<'e> Timeline<'e> {
         } else if has_calls || spans::are_known(fields) {
             fields.note_unused(entries, notes);
         }
+
         let mut timeline = if has_calls {
             if !fields.has(Role::Process) && !is_jepsen {
                 return Err(
@@ -101,7 +132,9 @@ impl<'e> Timeline<'e> {
                 operations: entries.iter().map(|entry| alone(entry, fields)).collect(),
                 steps: steps.collect(),
             }
-        } else if let Some(time) = fields.path(Role::Time).filter(|_| fields.has(Role::Duration)) {
+        } else if fields.has(Role::Duration)
+            && let Some(time) = fields.path(Role::Time)
+        {
             let [start, end] = ["start", "end"].map(|role| option(&[format!("{role}={}", quoted(time))]));
             return Err(unclear(format!(
                 "add {start} if that is the time when an operation began, or {end} if it ended then"
@@ -111,14 +144,15 @@ impl<'e> Timeline<'e> {
         } else {
             let why = "no record is an invocation, so each needs a start and an end";
             let roles = [Role::Start, Role::End];
-            return Err(match entries.first().filter(|_| fields.path(Role::Type) == Some("type")) {
-                Some(first) => impossible(
-                    first,
-                    &format!("completes a call that it never made; {why}: {}", fields.advice(&roles)),
-                ),
-                None => fields.missing(why, &roles),
-            });
+            if fields.path(Role::Type) == Some("type")
+                && let Some(first) = entries.first()
+            {
+                let what = format!("completes a call that it never made; {why}: {}", fields.advice(&roles));
+                return Err(impossible(first, &what));
+            }
+            return Err(fields.missing(why, &roles));
         };
+
         if entries.iter().any(|entry| entry.function.is_empty()) {
             timeline.steps.retain(|step| !timeline.operations[step.operation].first.function.is_empty());
         }
@@ -137,11 +171,13 @@ impl<'e> Timeline<'e> {
             ));
         }
         let entries: Vec<&Entry<'_>> = entries.iter().filter(|entry| !entry.function.is_empty()).collect();
-        let spans = spans::of(&entries, fields, mapping)?.into_iter().zip(entries);
-        let spans = spans.map(|((start, end), entry)| {
-            (Operation { done: end.map(|_| entry), ..alone(entry, fields) }, start, end)
-        });
-        Timeline::by_time(spans.collect())
+        let spans = spans::of(&entries, fields, mapping)?;
+        let mut operations = Vec::with_capacity(entries.len());
+        for (entry, span) in entries.into_iter().zip(spans) {
+            let done = if span.end.is_some() { Some(entry) } else { None };
+            operations.push((Operation { done, ..alone(entry, fields) }, span));
+        }
+        Timeline::by_time(operations)
     }
 
     /// Orders a file with one record for each invocation and each completion.
@@ -162,29 +198,41 @@ impl<'e> Timeline<'e> {
                 .find(|two| time_of(&two[0], fields) > time_of(&two[1], fields))
                 .map(|two| two[1].row.line),
         };
-        let by_time = || Timeline::sorted(entries, fields);
         let timeline = match (mapping.order, contradiction) {
-            (Some(Order::Time), _) => by_time()?,
+            (Some(Order::Time), _) => Timeline::sorted(entries, fields)?,
             (Some(Order::File), _) => in_file?,
             (None, None) => {
                 let timeline = in_file?;
-                notes.warnings.extend(index?.map(str::to_owned));
+                if let Some(warning) = index? {
+                    notes.warnings.push(warning.to_owned());
+                }
                 timeline
             }
             (None, Some(line)) => {
-                let other = |chosen, entry| Some(OtherReading { chosen, entry, is_as_likely: is_stated });
                 let in_file = in_file.and_then(|timeline| index.map(|_| timeline));
                 // Sorting must not turn a completion into that of a call before the file.
-                let by_time = by_time()
+                let by_time = Timeline::sorted(entries, fields)
                     .ok()
                     .filter(|sorted| in_file.as_ref().map_or(true, |file| sorted.cut() <= file.cut()));
                 let (timeline, used) = match (in_file, by_time) {
                     (Ok(timeline), Some(_)) if is_stated => {
-                        notes.other = other("order=file", "order=time");
+                        notes.other = Some(OtherReading {
+                            chosen: "order=file",
+                            entry: "order=time",
+                            is_as_likely: true,
+                        });
                         (timeline, "that of the file (--map order=file)")
                     }
                     (in_file, Some(timeline)) => {
-                        notes.other = other("order=time", "order=file").filter(|_| in_file.is_ok());
+                        notes.other = if in_file.is_ok() {
+                            Some(OtherReading {
+                                chosen: "order=time",
+                                entry: "order=file",
+                                is_as_likely: is_stated,
+                            })
+                        } else {
+                            None
+                        };
                         (timeline, "that of the times, as if all came from one clock (--map order=time)")
                     }
                     (in_file, None) => {
@@ -197,6 +245,7 @@ impl<'e> Timeline<'e> {
                 timeline
             }
         };
+
         if timeline.cut() > 0 {
             notes.is_excerpt = true;
             let cut = timeline.cut();
@@ -221,6 +270,7 @@ impl<'e> Timeline<'e> {
         let mut operations = Vec::<Operation<'e>>::new();
         let mut steps = Vec::new();
         let mut early = Vec::new();
+        // The open call of each client that has had a record, if there is one.
         let mut open: FxHashMap<Option<&str>, Option<usize>> = FxHashMap::default();
         for entry in entries {
             let is_call = entry.kind == Kind::Invoke;
@@ -232,7 +282,9 @@ impl<'e> Timeline<'e> {
                     why: "the record has no :process".to_owned(),
                 });
             }
-            let operation = match (open.insert(entry.client, is_call.then_some(next)), is_call) {
+            let now_open = if is_call { Some(next) } else { None };
+            let was_open = open.insert(entry.client, now_open);
+            let operation = match (was_open, is_call) {
                 (Some(Some(call)), true) => {
                     let line = operations[call].first.row.line;
                     let advice = "complete that one first, with the type info if its outcome is unknown";
@@ -279,12 +331,13 @@ impl<'e> Timeline<'e> {
         let mut order = TimeOrder::default();
         let mut starts = vec![None; self.operations.len()];
         for step in &self.steps {
-            let (Some(time), operation) = (step.time, &self.operations[step.operation]) else { continue };
-            match operation.done.filter(|_| !step.is_call) {
-                Some(done) => {
+            let Some(time) = step.time else { continue };
+            let operation = &self.operations[step.operation];
+            match operation.done {
+                Some(done) if !step.is_call => {
                     order.completion(done.row.line, starts[step.operation].unwrap_or(time), time, is_stated)
                 }
-                None => order.invocation(operation.first.row.line, time, is_stated),
+                _ => order.invocation(operation.first.row.line, time, is_stated),
             }
             starts[step.operation] = Some(time);
         }
@@ -293,27 +346,34 @@ impl<'e> Timeline<'e> {
 
     /// Pairs and orders records by their times.
     fn sorted(entries: &'e [Entry<'e>], fields: &Fields<'_>) -> Result<Timeline<'e>, ReadError> {
-        let timed = |entry: &'e Entry<'e>| match time_of(entry, fields) {
-            Some(time) => Ok((time, entry)),
-            None => Err(ReadError::Garbled {
-                line: entry.row.line,
-                why: "the record has no time to order it by".to_owned(),
-            }),
-        };
-        let mut timed = entries.iter().map(timed).collect::<Result<Vec<_>, _>>()?;
+        let mut timed = Vec::with_capacity(entries.len());
+        for entry in entries {
+            let Some(time) = time_of(entry, fields) else {
+                let why = "the record has no time to order it by".to_owned();
+                return Err(ReadError::Garbled { line: entry.row.line, why });
+            };
+            timed.push((time, entry));
+        }
+
         // Exports often have the newest record first.
-        if timed.is_sorted_by(|a, b| a.0 >= b.0) && !timed.is_sorted_by_key(|(time, _)| *time) {
+        if timed.is_sorted_by(|(earlier, _), (later, _)| earlier >= later)
+            && !timed.is_sorted_by_key(|(time, _)| *time)
+        {
             timed.reverse();
         }
         timed.sort_by_key(|(time, _)| *time);
         let first = timed.first().map_or(0, |(time, _)| *time);
         let paired = Timeline::in_order(timed.into_iter().map(|(_, entry)| entry), fields)?;
-        let span = |operation: Operation<'e>| {
-            let start = time_of(operation.first, fields).filter(|_| operation.has_call()).unwrap_or(first);
+
+        let mut operations = Vec::with_capacity(paired.operations.len());
+        for operation in paired.operations {
+            // A call that was cut off began before all others.
+            let start =
+                if operation.has_call() { time_of(operation.first, fields).unwrap_or(first) } else { first };
             let end = operation.done.and_then(|done| time_of(done, fields));
-            (operation, start, end)
-        };
-        Timeline::by_time(paired.operations.into_iter().map(span).collect())
+            operations.push((operation, Span { start, end }));
+        }
+        Timeline::by_time(operations)
     }
 
     /// Orders operations by their start and end. Those that touch at one time are concurrent, as in
@@ -322,60 +382,67 @@ impl<'e> Timeline<'e> {
     /// A client has one lane for each of its calls that overlap, and each lane is a process. At any time only
     /// one lane may end a call and begin the next: with two, any order of the four steps would put a call of
     /// one before a call of the other.
-    fn by_time(mut spans: Vec<(Operation<'e>, Moment, Option<Moment>)>) -> Result<Timeline<'e>, ReadError> {
-        spans.sort_by(|a, b| {
-            a.1.cmp(&b.1).then_with(|| a.2.unwrap_or(Moment::MAX).cmp(&b.2.unwrap_or(Moment::MAX)))
-        });
+    fn by_time(mut spans: Vec<(Operation<'e>, Span)>) -> Result<Timeline<'e>, ReadError> {
+        spans.sort_by_key(|(_, span)| (span.start, span.end.unwrap_or(Moment::MAX)));
+
+        // The end of the last call in each lane of each client.
         let mut lanes: FxHashMap<&str, Vec<Moment>> = FxHashMap::default();
-        let mut turns: FxHashMap<Moment, (&str, usize)> = FxHashMap::default();
+        // The lane that ends a call and begins the next at each time.
+        let mut turns: FxHashMap<Moment, Lane<'_>> = FxHashMap::default();
         let mut operations = Vec::with_capacity(spans.len());
         let mut places = Vec::with_capacity(spans.len());
         let has_locks = spans
             .iter()
             .any(|(operation, ..)| matches!(operation.first.function.as_bytes(), b"acquire" | b"lock"));
-        for (number, (mut operation, start, end)) in spans.into_iter().enumerate() {
+        for (number, (mut operation, Span { start, end })) in spans.into_iter().enumerate() {
             let lane = operation.first.client.map(|client| {
                 let ends = lanes.entry(client).or_default();
-                let mut is_free = |lane: &usize| {
-                    ends[*lane] < start
-                        || ends[*lane] == start
-                            && *turns.entry(start).or_insert((client, *lane)) == (client, *lane)
-                };
-                let lane = (0..ends.len()).find(&mut is_free).unwrap_or(ends.len());
-                ends.resize(ends.len().max(lane + 1), start);
-                ends[lane] = end.unwrap_or(start);
-                (client, lane)
+                let free = (0..ends.len()).find(|&number| {
+                    let lane = Lane { client, number };
+                    ends[number] < start
+                        || ends[number] == start && *turns.entry(start).or_insert(lane) == lane
+                });
+                let number = free.unwrap_or(ends.len());
+                ends.resize(ends.len().max(number + 1), start);
+                ends[number] = end.unwrap_or(start);
+                Lane { client, number }
             });
             match lane {
-                Some((_, 0)) => {}
+                Some(Lane { number: 0, .. }) => {}
                 _ if has_locks => {
                     return Err(impossible(
                         operation.first,
                         "has no name, or calls that overlap, so the holder of a lock is unknown",
                     ));
                 }
-                Some((client, lane)) => operation.process = Some(format!("\"{client}#{}\"", lane + 1).into()),
+                Some(lane) => {
+                    operation.process = Some(format!("\"{}#{}\"", lane.client, lane.number + 1).into())
+                }
                 None => operation.process = Some(number.to_string().into()),
             }
             // A call that never returned gets a completion of unknown outcome, which frees its lane.
-            places.push((start, end.unwrap_or(start), lane));
+            places.push(Placement { start, end: end.unwrap_or(start), lane });
             operations.push(operation);
         }
 
         // At one time, calls come first, then the steps of the lane that has the turn, and then completions.
         let mut steps = Vec::with_capacity(2 * places.len());
-        for (operation, (start, end, lane)) in places.into_iter().enumerate() {
-            let mut add = |time: Moment, is_call: bool| {
+        for (operation, Placement { start, end, lane }) in places.into_iter().enumerate() {
+            for (time, is_call) in [(start, true), (end, false)] {
                 let has_turn = !turns.is_empty() && lane.is_some() && turns.get(&time) == lane.as_ref();
-                let rank = if has_turn { 1 } else { 2 * u8::from(!is_call) };
-                steps.push((time, rank, operation, is_call));
-            };
-            add(start, true);
-            add(end, false);
+                let rank = if has_turn {
+                    1
+                } else if is_call {
+                    0
+                } else {
+                    2
+                };
+                steps.push(RankedStep { time, rank, operation, is_call });
+            }
         }
-        sort_nearly_sorted(&mut steps, |a, b| a.0 < b.0 || a.0 == b.0 && a.1 < b.1);
+        sort_nearly_sorted(&mut steps, |a, b| a.time < b.time || a.time == b.time && a.rank < b.rank);
 
-        let steps = steps.into_iter().map(|(time, _, operation, is_call)| Step {
+        let steps = steps.into_iter().map(|RankedStep { time, operation, is_call, .. }| Step {
             operation,
             is_call,
             time: Some(time),
@@ -393,7 +460,8 @@ fn sort_nearly_sorted<T: Copy>(items: &mut [T], is_less: impl Fn(&T, &T) -> bool
         let mut at = next;
         while at > 0 && moves_left > 0 && is_less(&item, &items[at - 1]) {
             items[at] = items[at - 1];
-            (at, moves_left) = (at - 1, moves_left - 1);
+            at -= 1;
+            moves_left -= 1;
         }
         items[at] = item;
     }
@@ -425,7 +493,7 @@ fn check_index(entries: &[Entry<'_>]) -> Result<Option<&'static str>, ReadError>
         let checked = order.check(index, &SourceProcess::Name(entry.client.unwrap_or_default().to_owned()));
         checked.map_err(|why| ReadError::Garbled { line: entry.row.line, why })?;
     }
-    Ok(order.is_per_process().then_some(IndexOrder::PER_PROCESS))
+    if order.is_per_process() { Ok(Some(IndexOrder::PER_PROCESS)) } else { Ok(None) }
 }
 
 #[cfg(test)]

@@ -24,7 +24,10 @@ fn amount(text: &str) -> Option<(i128, i128)> {
 
         // The comma of `1,200 ms` may separate thousands.
         let is_clear = number.split_once(',').is_none_or(|(whole, rest)| rest.len() != 3 || whole == "0");
-        sum = sum.checked_add(times::parse(number).filter(|_| is_clear)?.checked_mul(unit)? / ONE)?;
+        if !is_clear {
+            return None;
+        }
+        sum = sum.checked_add(times::parse(number)?.checked_mul(unit)? / ONE)?;
 
         rest = after.trim_start();
         if rest.is_empty() {
@@ -36,13 +39,11 @@ fn amount(text: &str) -> Option<(i128, i128)> {
 /// Rewrites columns whose times are compared with each other, unless some of these times have no unit.
 pub(super) fn rewrite(sheet: &mut Sheet, columns: &[usize]) {
     let mut coarsest = None;
-    // These stand for a call that never returned.
-    for text in columns
-        .iter()
-        .flat_map(|column| sheet.cells(*column))
-        .map(word)
-        .filter(|it| !matches!(*it, "0" | "-1"))
-    {
+    for text in columns.iter().flat_map(|column| sheet.cells(*column)).map(word) {
+        // These stand for a call that never returned.
+        if matches!(text, "0" | "-1") {
+            continue;
+        }
         match amount(text) {
             Some((_, unit)) => coarsest = coarsest.max(Some(unit.min(ONE))),
             None if times::parse(text).is_some() => return,
@@ -51,9 +52,11 @@ pub(super) fn rewrite(sheet: &mut Sheet, columns: &[usize]) {
     }
     let Some(unit) = coarsest else { return };
 
-    // No locale has nine digits after a separator of thousands.
-    let number = |(time, _): (i128, i128)| format!("{}.{:09}", time / unit, time % unit * (ONE / unit));
-    sheet.rewrite(columns, |cell| amount(word(cell)).map(number));
+    sheet.rewrite(columns, |cell| {
+        let (time, _) = amount(word(cell))?;
+        // No locale has nine digits after a separator of thousands.
+        Some(format!("{}.{:09}", time / unit, time % unit * (ONE / unit)))
+    });
     sheet.units.extend(columns.iter().map(|column| (*column, unit)));
 }
 

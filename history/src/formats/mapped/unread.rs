@@ -12,6 +12,12 @@ use super::{Notes, versions};
 /// The number of fields that are examined and named.
 const MAX_FIELDS: usize = 20;
 
+/// Returns the cells of a column in invocations and successes.
+fn cells<'e>(column: usize, entries: &'e [Entry<'_>]) -> impl Iterator<Item = &'e str> {
+    let counted = entries.iter().filter(|entry| matches!(entry.kind, Kind::Invoke | Kind::Ok | Kind::Return));
+    counted.filter_map(move |entry| entry.row.cell(column))
+}
+
 /// Notes all fields of invocations and successes that have no role and are not known to be harmless.
 pub(super) fn note(
     values: &Values<'_>,
@@ -21,11 +27,8 @@ pub(super) fn note(
     notes: &mut Notes,
 ) {
     let fields = values.fields;
-    let counted =
-        || entries.iter().filter(|entry| matches!(entry.kind, Kind::Invoke | Kind::Ok | Kind::Return));
-    let cells = |column: usize| counted().filter_map(move |entry| entry.row.cell(column));
     let mut others = Vec::new();
-    for column in fields.unread().filter(|column| cells(*column).next().is_some()).take(MAX_FIELDS) {
+    for column in fields.unread().filter(|column| cells(*column, entries).next().is_some()).take(MAX_FIELDS) {
         let path = &fields.sheet.columns[column];
         let name = quoted(path);
         let ignore = [format!("ignore={name}")];
@@ -35,12 +38,7 @@ pub(super) fn note(
             notes.suspect(mapping, &[format!("version={name}")], &ignore, true);
         }
 
-        let is_requested = |entry: &Entry<'_>| {
-            entry.kind == Kind::Invoke
-                && vocabulary::has_result(entry.function)
-                && entry.row.cell(column).is_some()
-        };
-        let is_weakened = cells(column).any(|cell| !vocabulary::is_strict(word(cell)));
+        let is_weakened = cells(column, entries).any(|cell| !vocabulary::is_strict(word(cell)));
         let effect = if vocabulary::limits_lifetime(path) {
             if is_weakened && may_have_expired(values, operations) {
                 Some("may let a value or a lock expire")
@@ -48,13 +46,12 @@ pub(super) fn note(
                 None
             }
         } else if vocabulary::rank(path, Role::Version).is_some() {
-            if entries.iter().any(is_requested) { Some("may request an old version") } else { None }
+            let is_requested = entries.iter().any(|entry| entry.is_read_call_with(column));
+            if is_requested { Some("may request an old version") } else { None }
+        } else if vocabulary::qualifies_call(path) && is_weakened {
+            Some("may change what a call promises")
         } else {
-            if vocabulary::qualifies_call(path) && is_weakened {
-                Some("may change what a call promises")
-            } else {
-                None
-            }
+            None
         };
         match effect {
             Some(effect) => notes.guesses.push(format!(
@@ -76,10 +73,10 @@ fn may_have_expired(values: &Values<'_>, operations: &[Operation<'_>]) -> bool {
     operations.iter().any(|operation| match operation.first.function {
         "read" | "get" => {
             let result = values.result(operation).and_then(|result| values.as_written(result));
-            let is_missing = |result: &str| {
-                matches!(&*values.bare(result), "" | "nil" | "0") || result.starts_with(['[', '#'])
-            };
-            values.kind(operation) == Kind::Ok && result.is_none_or(|result| is_missing(&result))
+            values.kind(operation) == Kind::Ok
+                && result.is_none_or(|result| {
+                    matches!(&*values.bare(&result), "" | "nil" | "0") || result.starts_with(['[', '#'])
+                })
         }
         "cas" => values.argument(operation).is_some_and(|argument| argument.contains("[nil ")),
         function => !vocabulary::is_of_register(function),

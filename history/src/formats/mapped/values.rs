@@ -7,7 +7,7 @@ use super::fields::Fields;
 use super::notation::Results;
 use super::sheet::word;
 use super::timeline::Operation;
-use super::{Notes, flags, unclear};
+use super::{Notes, envelopes, flags, unclear};
 use crate::formats::syntax::lexer::Tape;
 use rustc_hash::FxHashMap;
 use std::borrow::Cow;
@@ -42,7 +42,7 @@ pub(super) struct Values<'f> {
 
 pub(super) type Cell<'c> = Option<Cow<'c, str>>;
 
-/// Whether an error is one: programs without null write the zero of a type instead.
+/// Whether a cell reports an error. Programs without null write the zero of a type if there is no error.
 pub(super) fn is_error(cell: &str) -> bool {
     let is_success = cell != "true" && vocabulary::kind(word(cell)) == Some(Kind::Ok);
     !is_success
@@ -75,44 +75,17 @@ impl<'f> Values<'f> {
                     && operation.has_call()
                     && value.is_some_and(|value| value.ends_with(" nil]") && value != "[nil nil]")
         });
-        let is_write = |operation: &&Operation<'_>| {
-            matches!(operation.first.function, "write" | "put" | "add" | "append")
-        };
-        let mut written =
-            operations.iter().filter(is_write).filter_map(|write| write.cell(fields, Role::Value)).peekable();
+        let mut written = operations
+            .iter()
+            .filter(|operation| matches!(operation.first.function, "write" | "put" | "add" | "append"))
+            .filter_map(|write| write.cell(fields, Role::Value))
+            .peekable();
         values.is_keyed = (!fields.has(Role::Key) || values.is_inside_key())
             && written.peek().is_some()
             && written.all(|value| values.pair(value).is_some());
-        let is_read = |operation: &&Operation<'_>| {
-            vocabulary::has_no_argument(operation.first.function) && values.kind(operation) == Kind::Ok
-        };
-        let reads = || operations.iter().filter(is_read);
-        let is_nil = |result: Cell<'_>| result.is_none_or(|result| result.ends_with(" nil]"));
-        if reads().all(|read| is_nil(values.result(read))) {
-            let is_result = |column: &usize| {
-                reads().any(|read| read.done.is_some_and(|done| done.row.cell(*column).is_some()))
-                    && !reads().any(|read| read.has_call() && read.first.row.cell(*column).is_some())
-            };
-            if let Some(column) = fields.unused().find(is_result) {
-                let name = quoted(&fields.sheet.columns[column]);
-                let result = option(&[fields.entry(Role::Result, column)]);
-                let ignore = option(&[format!("ignore={name}")]);
-                return Err(unclear(format!(
-                    "no read has a value, but reads have the field {name:?}: add {result} if it is their result, or else {ignore}"
-                )));
-            }
-        }
-        let differs = |read: &Operation<'_>| {
-            let result = read.done.and_then(|done| fields.cell(done.row, Role::Result));
-            result.zip(values.returned(read)).is_some_and(|(result, value)| result != value)
-        };
-        if let Some(path) =
-            fields.path(Role::Result).filter(|_| !fields.is_given(Role::Result) && reads().any(differs))
-        {
-            let result = option(&[format!("result={}", quoted(path))]);
-            let ignore = option(&[format!("ignore={}", quoted(path))]);
-            notes.guesses.push(format!("reads have both a value and a different {path:?}, and the value counts: add {result} or {ignore}"));
-        }
+
+        values.check_reads_have_results(operations)?;
+        values.note_results_beside_values(operations, notes);
         values.note_results_of_changes(operations, notes);
         values.guess_absent(operations, mapping, notes);
         if mapping.unwraps == Some(true) {
@@ -121,12 +94,72 @@ impl<'f> Values<'f> {
         Ok(values)
     }
 
+    /// Returns the reads that succeeded.
+    fn reads<'o, 'c>(&self, operations: &'o [Operation<'c>]) -> impl Iterator<Item = &'o Operation<'c>> {
+        operations.iter().filter(|operation| {
+            vocabulary::has_no_argument(operation.first.function) && self.kind(operation) == Kind::Ok
+        })
+    }
+
+    /// Fails if all reads return nil, while their completions alone have a field without a role.
+    fn check_reads_have_results(&self, operations: &[Operation<'_>]) -> Result<(), ReadError> {
+        let are_all_nil = self
+            .reads(operations)
+            .all(|read| self.result(read).is_none_or(|result| result.ends_with(" nil]")));
+        if !are_all_nil {
+            return Ok(());
+        }
+
+        let fields = self.fields;
+        for column in fields.unused() {
+            let is_in_completions = self
+                .reads(operations)
+                .any(|read| read.done.is_some_and(|done| done.row.cell(column).is_some()));
+            if is_in_completions
+                && !self
+                    .reads(operations)
+                    .any(|read| read.has_call() && read.first.row.cell(column).is_some())
+            {
+                let name = quoted(&fields.sheet.columns[column]);
+                let result = option(&[fields.entry(Role::Result, column)]);
+                let ignore = option(&[format!("ignore={name}")]);
+                return Err(unclear(format!(
+                    "no read has a value, but reads have the field {name:?}: add {result} if it is their result, or else {ignore}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes a guess if a read returns one thing as its value and another in the field guessed for results.
+    fn note_results_beside_values(&self, operations: &[Operation<'_>], notes: &mut Notes) {
+        let fields = self.fields;
+        let Some(path) = fields.path(Role::Result) else { return };
+        if fields.is_given(Role::Result) {
+            return;
+        }
+
+        let differs = self.reads(operations).any(|read| {
+            match (read.completion_cell(fields, Role::Result), self.returned(read)) {
+                (Some(result), Some(value)) => result != value,
+                _ => false,
+            }
+        });
+        if differs {
+            let result = option(&[format!("result={}", quoted(path))]);
+            let ignore = option(&[format!("ignore={}", quoted(path))]);
+            notes.guesses.push(format!("reads have both a value and a different {path:?}, and the value counts: add {result} or {ignore}"));
+        }
+    }
+
+    /// Returns what the mapping alone says about values.
     fn as_mapped(fields: &'f Fields<'f>, mapping: &Mapping) -> Values<'f> {
+        // A word that is the type of some record is not meant as the result of a change.
         let mut kinds = mapping.kinds.clone();
-        let is_type = |name: &str| {
-            fields.sheet.rows.iter().any(|row| fields.cell(row, Role::Type).map(word) == Some(name))
-        };
-        kinds.retain(|name, _| !is_type(name));
+        kinds.retain(|name, _| {
+            !fields.sheet.rows.iter().any(|row| fields.cell(row, Role::Type).map(word) == Some(name.as_str()))
+        });
+
         Values {
             fields,
             is_keyed: false,
@@ -152,7 +185,10 @@ impl<'f> Values<'f> {
 
     /// Returns the object that the argument of an operation names.
     pub fn named_object(&self, operation: &Operation<'_>) -> Option<String> {
-        self.items(&self.argument(operation).filter(|_| self.is_keyed)?)?.into_iter().next()
+        if !self.is_keyed {
+            return None;
+        }
+        self.items(&self.argument(operation)?)?.into_iter().next()
     }
 
     /// Returns what the result of a change says about its outcome.
@@ -169,13 +205,12 @@ impl<'f> Values<'f> {
         if unclear > 0 {
             notes.warnings.push(format!("{unclear} changes have a result that does not say whether they succeeded, and count as unknown"));
         }
-        let is_unchecked = |operation: &&Operation<'_>| {
-            let is_data = |result: &str| self.said(result).is_none() && result != "0";
-            let is_lock = matches!(operation.first.function, "acquire" | "lock" | "");
-            !is_lock && self.kind(operation) == Kind::Ok && self.verdict(operation).is_some_and(is_data)
-        };
-        let unchecked: BTreeSet<&str> =
-            operations.iter().filter(is_unchecked).map(|operation| operation.first.function).collect();
+
+        let unchecked: BTreeSet<&str> = operations
+            .iter()
+            .filter(|operation| self.returns_unchecked_data(operation))
+            .map(|operation| operation.first.function)
+            .collect();
         for function in unchecked {
             notes
                 .warnings
@@ -183,17 +218,20 @@ impl<'f> Values<'f> {
         }
     }
 
+    /// Whether a successful change returned something other than its outcome, such as the old value.
+    fn returns_unchecked_data(&self, operation: &Operation<'_>) -> bool {
+        let is_lock = matches!(operation.first.function, "acquire" | "lock" | "");
+        !is_lock
+            && self.kind(operation) == Kind::Ok
+            && self.verdict(operation).is_some_and(|result| self.said(result).is_none() && result != "0")
+    }
+
     /// Returns the items of a cell, if it is a list.
     pub fn items(&self, cell: &str) -> Option<Vec<String>> {
         let [b'[', ..] = cell.as_bytes() else { return None };
         let mut tape = Tape::default();
         tape.parse_form(cell.as_bytes(), self.fields.sheet.syntax).ok()?;
-        let text = |at| {
-            let mut text = Vec::new();
-            tape.write(at, &mut text, &|_, _| None);
-            String::from_utf8_lossy(&text).into_owned()
-        };
-        Some(tape.inside(tape.root()).map(text).collect())
+        Some(tape.inside(tape.root()).map(|item| envelopes::text(&tape, item)).collect())
     }
 
     pub fn pair(&self, cell: &str) -> Option<[String; 2]> {
@@ -208,33 +246,22 @@ impl<'f> Values<'f> {
             return None;
         }
         match self.pair(argument) {
-            Some([key, value]) => {
-                if value == "nil" || self.is_keyed && !operation.has_call() {
-                    Some(key)
-                } else {
-                    None
-                }
-            }
-            None => {
-                if self.is_keyed {
-                    Some(argument.to_owned())
-                } else {
-                    None
-                }
-            }
+            Some([key, value]) if value == "nil" || self.is_keyed && !operation.has_call() => Some(key),
+            None if self.is_keyed => Some(argument.to_owned()),
+            _ => None,
         }
     }
 
     /// Returns the value of the invocation.
     pub fn argument<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
-        let cell = |role| self.fields.cell(operation.first.row, role);
-        let value = cell(Role::Value);
-        let from = cell(Role::From);
-        let to = cell(Role::To);
+        let row = operation.first.row;
+        let value = self.fields.cell(row, Role::Value);
+        let from = self.fields.cell(row, Role::From);
+        let to = self.fields.cell(row, Role::To);
         let function = operation.first.function;
         let is_atom = !value.is_some_and(is_collection);
         match function.as_bytes() {
-            // The most common cases of those below.
+            // A shortcut for the most common cases of the match below.
             b"write" | b"put" if value.is_some() => return value.map(Cow::Borrowed),
             b"read" | b"get" if is_atom && !self.is_keyed => return None,
             _ => {}
@@ -246,11 +273,12 @@ impl<'f> Values<'f> {
                     || to.is_some()
                     || value.is_some_and(|value| !value.starts_with('[')) && self.fields.has(Role::From) =>
             {
-                let from = from.or(value.filter(|_| to.is_some() && !self.fields.has(Role::From)));
-                Some(
-                    format!("[{} {}]", from.filter(|from| *from != "\"\"").unwrap_or("nil"), to.or(value)?)
-                        .into(),
-                )
+                // Beside a field for the new value alone, the value of the record is the expected one.
+                let expected =
+                    if to.is_some() && !self.fields.has(Role::From) { from.or(value) } else { from };
+                let expected = expected.filter(|expected| *expected != "\"\"").unwrap_or("nil");
+                let new = to.or(value)?;
+                Some(format!("[{expected} {new}]").into())
             }
             ("transfer", Some(from), Some(to)) => {
                 Some(format!(r#"{{"from" {from} "to" {to} "amount" {}}}"#, value?).into())
@@ -261,34 +289,37 @@ impl<'f> Values<'f> {
                     && !value.is_some_and(|value| value.contains("[[")) =>
             {
                 // A register with versions is read as `[key [nil nil]]`.
-                let placeholder =
-                    value.filter(|value| value.ends_with("nil nil]") || value.ends_with("nil nil]]"));
-                placeholder
-                    .map(Cow::Borrowed)
-                    .or_else(|| Some(format!("[{} nil]", self.read_key(operation)?).into()))
+                if let Some(value) = value
+                    && (value.ends_with("nil nil]") || value.ends_with("nil nil]]"))
+                {
+                    return Some(Cow::Borrowed(value));
+                }
+                Some(format!("[{} nil]", self.read_key(operation)?).into())
             }
-            ("txn", ..) => value.or(cell(Role::Result)).map(Cow::Borrowed),
+            ("txn", ..) => value.or(self.fields.cell(row, Role::Result)).map(Cow::Borrowed),
             _ => value.or(to).map(Cow::Borrowed),
         }
     }
 
     /// Returns the value of a completion, unless it only repeats that of the invocation.
     fn returned<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
-        let value = self.fields.cell(operation.done?.row, Role::Value);
-        value.filter(|_| value != self.fields.cell(operation.first.row, Role::Value))
+        let value = operation.completion_cell(self.fields, Role::Value);
+        if value == self.fields.cell(operation.first.row, Role::Value) { None } else { value }
     }
 
     /// Returns the result of an operation that has one.
     pub fn result<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
-        let cell = |role| self.fields.cell(operation.done?.row, role);
+        let value = operation.completion_cell(self.fields, Role::Value);
         if self.has_only_types {
-            return cell(Role::Value).map(Cow::Borrowed);
+            return value.map(Cow::Borrowed);
         }
-        let is_missing = cell(Role::Found).is_some_and(|found| matches!(word(found), "false" | "f" | "0"));
+
+        let found = operation.completion_cell(self.fields, Role::Found);
+        let is_missing = found.is_some_and(|found| matches!(word(found), "false" | "f" | "0"));
         // Where one record has both, its value is the argument.
         let is_argument =
             !operation.has_call() && self.fields.has(Role::Result) && operation.first.function != "txn";
-        let result = match cell(Role::Result) {
+        let result = match operation.completion_cell(self.fields, Role::Result) {
             _ if is_missing || self.found_nothing(operation) => None,
             Some(result) if self.fields.is_given(Role::Result) || self.returned(operation).is_none() => {
                 Some(result)
@@ -296,37 +327,42 @@ impl<'f> Values<'f> {
             None if is_argument
                 && !self.is_keyed
                 && self.fields.has(Role::Start)
-                && cell(Role::Value).is_some_and(|value| matches!(value, "0" | "\"\"")) =>
+                && matches!(value, Some("0" | "\"\"")) =>
             {
                 None
             }
-            _ => return cell(Role::Value).map(Cow::Borrowed),
+            _ => return value.map(Cow::Borrowed),
         };
-        let key = self.read_key(operation).filter(|_| vocabulary::has_no_argument(operation.first.function));
-        match key
-            .filter(|key| result.and_then(|result| self.pair(result)).is_none_or(|[first, _]| first != *key))
+
+        // If the argument of a read names its object, then the result must name that object, too.
+        if vocabulary::has_no_argument(operation.first.function)
+            && let Some(key) = self.read_key(operation)
+            && result.and_then(|result| self.pair(result)).is_none_or(|[first, _]| first != key)
         {
-            Some(key) => Some(format!("[{key} {}]", result.unwrap_or("nil")).into()),
-            None => result.map(Cow::Borrowed),
+            return Some(format!("[{key} {}]", result.unwrap_or("nil")).into());
         }
+        result.map(Cow::Borrowed)
     }
 
     /// Returns the result of a change, which says at most whether it succeeded.
     pub fn verdict<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
         let row = operation.done?.row;
         let (path, result) = self.fields.named_cell(row, Role::Result)?;
-        let is_part =
-            |role| self.fields.named_cell(row, role).is_some_and(|(inner, _)| inner.starts_with(path));
-        if result.starts_with('{') && Role::DETAILS.into_iter().any(is_part) {
+        // A map whose fields have roles of their own is no verdict as a whole.
+        if result.starts_with('{')
+            && Role::DETAILS.into_iter().any(|role| {
+                self.fields.named_cell(row, role).is_some_and(|(inner, _)| inner.starts_with(path))
+            })
+        {
             return None;
         }
-        let is_echo =
-            || operation.cell(self.fields, Role::Value) == Some(result) && operation.first.function != "cas";
-        if !vocabulary::has_result(operation.first.function) && !word(result).is_empty() && !is_echo() {
-            Some(result)
-        } else {
-            None
+        if vocabulary::has_result(operation.first.function) || word(result).is_empty() {
+            return None;
         }
+
+        let is_echo =
+            operation.cell(self.fields, Role::Value) == Some(result) && operation.first.function != "cas";
+        if is_echo { None } else { Some(result) }
     }
 
     /// Whether a change has a result that is not known to mean success, and no type that says so.
@@ -337,21 +373,19 @@ impl<'f> Values<'f> {
 
     /// Returns the result of a change if it is not known to mean success.
     pub fn unclear_result<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
-        let could_deny = |result: &str| {
-            result.starts_with(['"', ':']) || result.contains("false") || operation.first.function == "cas"
-        };
-        self.verdict(operation).filter(|result| self.said(result).is_none() && could_deny(result))
+        let result = self.verdict(operation)?;
+        let could_deny =
+            result.starts_with(['"', ':']) || result.contains("false") || operation.first.function == "cas";
+        if could_deny && self.said(result).is_none() { Some(result) } else { None }
     }
 
     fn has_error_text(&self, operation: &Operation<'_>) -> bool {
-        let is_error = |result: Cow<'_, str>| {
-            let lower = result.to_lowercase();
-            self.error_texts.iter().any(|text| lower.contains(text))
-                && !self.absent.contains(&self.bare(&result))
-        };
-        !self.error_texts.is_empty()
-            && vocabulary::has_result(operation.first.function)
-            && self.result(operation).is_some_and(is_error)
+        if self.error_texts.is_empty() || !vocabulary::has_result(operation.first.function) {
+            return false;
+        }
+        let Some(result) = self.result(operation) else { return false };
+        let lower = result.to_lowercase();
+        self.error_texts.iter().any(|text| lower.contains(text)) && !self.absent.contains(&self.bare(&result))
     }
 
     /// Returns how an operation ended: only what says "done" is ok, and only what says "certainly not done" a
@@ -385,26 +419,35 @@ impl<'f> Values<'f> {
     /// Returns the type and the value of the completion.
     pub fn outcome<'c>(&self, operation: &Operation<'c>) -> (&'static str, Cell<'c>) {
         let function = operation.first.function;
-        let cell = |role| self.fields.cell(operation.done?.row, role);
-        let value = || {
-            let is_composed =
-                self.argument(operation).as_deref() != self.fields.cell(operation.first.row, Role::Value);
-            cell(Role::Value).filter(|_| !is_composed).map(Cow::Borrowed)
-        };
         match self.kind(operation) {
             Kind::Ok if vocabulary::has_result(function) => {
                 ("ok", self.result(operation).and_then(|result| self.as_written(result)))
             }
             Kind::Ok if matches!(function.as_bytes(), b"acquire" | b"lock") => {
-                let is_flag = |result: &str| {
-                    self.kinds.contains_key(result) || !self.kinds.is_empty() && matches!(result, "0" | "1")
-                };
-                let token = cell(Role::Result).filter(|result| !is_flag(word(result)));
-                ("ok", token.map(Cow::Borrowed).or_else(value))
+                let token = operation.completion_cell(self.fields, Role::Result);
+                match token {
+                    Some(token) if !self.is_flag(word(token)) => ("ok", Some(Cow::Borrowed(token))),
+                    _ => ("ok", self.completion_value(operation)),
+                }
             }
-            Kind::Ok => ("ok", value()),
-            Kind::Fail => ("fail", value()),
-            _ => ("info", value()),
+            Kind::Ok => ("ok", self.completion_value(operation)),
+            Kind::Fail => ("fail", self.completion_value(operation)),
+            _ => ("info", self.completion_value(operation)),
         }
+    }
+
+    /// Whether the mapping makes this result of an acquisition a report of its outcome, and so no token.
+    fn is_flag(&self, result: &str) -> bool {
+        self.kinds.contains_key(result) || !self.kinds.is_empty() && matches!(result, "0" | "1")
+    }
+
+    /// Returns the value of the completion, unless the argument was composed from several fields.
+    fn completion_value<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
+        let is_composed =
+            self.argument(operation).as_deref() != self.fields.cell(operation.first.row, Role::Value);
+        if is_composed {
+            return None;
+        }
+        operation.completion_cell(self.fields, Role::Value).map(Cow::Borrowed)
     }
 }

@@ -23,23 +23,18 @@ fn number(cell: &str) -> Option<u64> {
 
 /// Whether a column can have the versions of registers: numbers in completions, which are not all the same.
 pub(super) fn fits(column: usize, entries: &[Entry<'_>]) -> bool {
-    let is_of_register = |entry: &Entry<'_>| {
+    let are_of_registers = entries.iter().all(|entry| {
         vocabulary::is_of_register(entry.function)
             || entry.function.is_empty()
             || entry.function == "txn" && entry.kind != Kind::Invoke
-    };
+    });
     let successes = entries.iter().filter(|entry| matches!(entry.kind, Kind::Ok | Kind::Return));
     let versions: Option<FxHashSet<u64>> =
         successes.filter_map(|entry| entry.row.cell(column)).map(number).collect();
-    // A read that names a version requests an old one.
-    let is_requested = |entry: &Entry<'_>| {
-        entry.kind == Kind::Invoke
-            && vocabulary::has_result(entry.function)
-            && entry.row.cell(column).is_some()
-    };
-    entries.iter().all(is_of_register)
-        && entries.iter().any(|entry| vocabulary::is_of_register(entry.function))
-        && !entries.iter().any(is_requested)
+    are_of_registers
+&& entries.iter().any(|entry| vocabulary::is_of_register(entry.function))
+// A read that names a version requests an old one.
+&& !entries.iter().any(|entry| entry.is_read_call_with(column))
         && versions.is_some_and(|versions| versions.len() > 1)
 }
 
@@ -62,6 +57,13 @@ impl Versioned<'_> {
     }
 }
 
+/// Two operations whose versions cannot both be right.
+struct Violation {
+    register: usize,
+    name: &'static str,
+    explanation: String,
+}
+
 /// Checks the versions of a file, if it has some.
 pub(super) fn check(
     values: &Values<'_>,
@@ -81,7 +83,9 @@ pub(super) fn check(
         if operation.first.function == "delete" {
             deleted.insert(register);
         }
-        all.extend(versioned(values, operation, register).map(|one| (at, one)));
+        if let Some(one) = versioned(values, operation, register) {
+            all.insert(at, one);
+        }
     }
     // Programs without null write 0 for a missing version.
     if !all.values().any(|one| one.version == 0 && !one.is_read) {
@@ -104,7 +108,7 @@ pub(super) fn check(
     // A deletion may begin the count anew.
     let is_proven = writes_agree
         && all.values().any(|one| !one.is_read)
-        && found.iter().any(|(register, ..)| !deleted.contains(register));
+        && found.iter().any(|violation| !deleted.contains(&violation.register));
     let doubt = if !is_given && !is_proven && !found.is_empty() {
         Some(format!(
             "if the field {name:?} is a version that rises with each write, add {given}, or else {ignore}"
@@ -112,9 +116,11 @@ pub(super) fn check(
     } else {
         None
     };
-    let found =
-        found.into_iter().filter(|(register, ..)| is_given || !is_proven || !deleted.contains(register));
-    let violations = found.take(MAX_VIOLATIONS).map(|(_, name, explanation)| (name, explanation)).collect();
+    let found = found
+        .into_iter()
+        .filter(|violation| is_given || !is_proven || !deleted.contains(&violation.register));
+    let violations =
+        found.take(MAX_VIOLATIONS).map(|violation| (violation.name, violation.explanation)).collect();
     Some(VersionCheck { operations: all.len(), violations, doubt })
 }
 
@@ -133,13 +139,12 @@ fn versioned<'e>(values: &Values<'_>, operation: &Operation<'e>, register: usize
     Some(Versioned { register, version, value, is_read, client: operation.first.client, line: done.row.line })
 }
 
-/// Returns the register, the name and the explanation of each violation among the operations that `counts`
-/// selects.
+/// Returns the violations among the operations that `counts` selects.
 fn violations(
     timeline: &Timeline<'_>,
     all: &FxHashMap<usize, Versioned<'_>>,
     counts: impl Fn(&Versioned<'_>) -> bool,
-) -> Vec<(usize, &'static str, String)> {
+) -> Vec<Violation> {
     let mut newest: FxHashMap<usize, &Versioned<'_>> = FxHashMap::default();
     let mut first: FxHashMap<(usize, u64), &Versioned<'_>> = FxHashMap::default();
     let mut found = Vec::new();
@@ -147,24 +152,21 @@ fn violations(
         let Some(one) = all.get(&step.operation).filter(|one| counts(one)) else { continue };
         if !step.is_call {
             let newest = newest.entry(one.register).or_insert(one);
-            *newest = if one.version > newest.version { one } else { *newest };
+            if one.version > newest.version {
+                *newest = one;
+            }
             continue;
         }
 
         let same = *first.entry((one.register, one.version)).or_insert(one);
         if let Some(newer) = newest.get(&one.register).filter(|newest| newest.version > one.version) {
             let name = if one.is_read { "stale read" } else { "falling version" };
-            found.push((
-                one.register,
-                name,
-                format!("The {}. But before it began, the {}.", one.describe(), newer.describe()),
-            ));
+            let explanation =
+                format!("The {}. But before it began, the {}.", one.describe(), newer.describe());
+            found.push(Violation { register: one.register, name, explanation });
         } else if same.value != one.value {
-            found.push((
-                one.register,
-                "version with two values",
-                format!("The {}, but the {}.", same.describe(), one.describe()),
-            ));
+            let explanation = format!("The {}, but the {}.", same.describe(), one.describe());
+            found.push(Violation { register: one.register, name: "version with two values", explanation });
         }
     }
     found

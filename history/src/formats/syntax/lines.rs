@@ -11,14 +11,22 @@ pub(crate) fn scan<T: Send>(
     parse: impl Fn(&[u8]) -> Result<Option<T>, String> + Sync,
     receive: impl FnMut(usize, T) -> Result<(), ReadError>,
 ) -> Result<(), ReadError> {
-    let parse = |(): &mut (), text: &mut &[u8]| {
-        let length = text.iter().position(|byte| *byte == b'\n').map_or(text.len(), |end| end + 1);
-        let (line, rest) = text.split_at(length);
-        *text = rest;
-        match length as u64 >= MAX_LINE_BYTES {
-            true => Err(Stop::Invalid { why: TOO_LONG.to_owned() }),
-            false => parse(line).map_err(|why| Stop::Invalid { why }),
-        }
-    };
-    pieces::scan_lines(source, 0, parse, receive).map(drop)
+    pieces::scan_lines(
+        source,
+        0,
+        |(): &mut (), text: &mut &[u8]| parse(take_line(text)?).map_err(|why| Stop::Invalid { why }),
+        receive,
+    )?;
+    Ok(())
+}
+
+/// Removes the first line from a text, and returns it with its line end.
+fn take_line<'t>(text: &mut &'t [u8]) -> Result<&'t [u8], Stop> {
+    let length = text.iter().position(|byte| *byte == b'\n').map_or(text.len(), |end| end + 1);
+    let (line, rest) = text.split_at(length);
+    *text = rest;
+    if length as u64 >= MAX_LINE_BYTES {
+        return Err(Stop::Invalid { why: TOO_LONG.to_owned() });
+    }
+    Ok(line)
 }

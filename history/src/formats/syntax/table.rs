@@ -73,7 +73,6 @@ fn has_records(lines: &[&str]) -> bool {
 /// Returns the place of the first line of logfmt and its number of pairs; `None` if these lines are no
 /// logfmt.
 fn first_pairs(lines: &[&str]) -> Option<(usize, usize)> {
-    let is_preamble = |line: &str| line.trim().is_empty() || line.starts_with('#') || line.starts_with("```");
     let at = lines.iter().position(|line| !is_preamble(line))?;
     let (names, _) = pairs(lines[at])?;
     // A title may be a pair, such as Excel's `sep=;`, or several.
@@ -84,15 +83,21 @@ fn first_pairs(lines: &[&str]) -> Option<(usize, usize)> {
     }
 }
 
+/// Whether a line is empty, a comment or a fence of Markdown.
+fn is_preamble(line: &str) -> bool {
+    line.trim().is_empty() || line.starts_with('#') || line.starts_with("```")
+}
+
 /// Splits a line of logfmt into its names and values; `None` if it is something else.
 fn pairs(line: &str) -> Option<(Vec<String>, Vec<String>)> {
     let mut names = Vec::new();
     let mut values = Vec::new();
     let mut rest = line.trim();
     while !rest.is_empty() {
-        let is_name =
-            |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_-.@".contains(c));
-        let (name, after) = rest.split_once('=').filter(|(name, _)| is_name(name))?;
+        let (name, after) = rest.split_once('=')?;
+        if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "_-.@".contains(c)) {
+            return None;
+        }
         let (value, length) = if after.starts_with('"') {
             let mut strings = serde_json::Deserializer::from_str(after).into_iter::<String>();
             (strings.next()?.ok()?, strings.byte_offset())
@@ -107,6 +112,23 @@ fn pairs(line: &str) -> Option<(Vec<String>, Vec<String>)> {
     Some((names, values))
 }
 
+fn garbled(line: usize, why: &str) -> ReadError {
+    ReadError::Garbled { line, why: why.to_owned() }
+}
+
+/// Passes the cells on a line to `rows` as a record.
+fn add_record(
+    line: usize,
+    names: &Names,
+    cells: &[Cell<'_>],
+    tape: &mut Tape,
+    rows: &mut dyn Rows,
+) -> Result<(), ReadError> {
+    let record = record(names, cells, tape).map_err(|why| garbled(line, &why))?;
+    tape.parse_form(&record, Syntax::Json).map_err(|why| garbled(line, &why))?;
+    rows.add(line, tape)
+}
+
 /// Passes each line of logfmt after the line `last` to `rows` as a record. `bytes` has the first of them.
 fn each_of_pairs(
     source: &mut impl BufRead,
@@ -117,20 +139,17 @@ fn each_of_pairs(
     let mut tape = Tape::default();
     loop {
         last += 1;
-        let garbled = |why: String| ReadError::Garbled { line: last, why };
-        let text = str::from_utf8(&bytes).map_err(|_| garbled(NOT_UTF8.to_owned()))?;
+        let text = str::from_utf8(&bytes).map_err(|_| garbled(last, NOT_UTF8))?;
         // Nothing shows whether a last line without its end is complete.
         if !text.ends_with('\n') && !text.trim().is_empty() {
             return Ok(Some(Torn { line: last, bytes: bytes.len() }));
         }
         let (names, values) = pairs(text).ok_or_else(|| {
-            garbled("it does not consist of pairs name=value, as the first line does".to_owned())
+            garbled(last, "it does not consist of pairs name=value, as the first line does")
         })?;
         if !names.is_empty() {
             let values: Vec<Cell<'_>> = values.into_iter().map(Cell::Owned).collect();
-            let record = record(&Names::of(&names), &values, &mut tape).map_err(garbled)?;
-            tape.parse_form(&record, Syntax::Json).map_err(garbled)?;
-            rows.add(last, &tape)?;
+            add_record(last, &Names::of(&names), &values, &mut tape, rows)?;
         }
         if read_line(source, last, &mut bytes)? == 0 {
             return Ok(None);
@@ -191,20 +210,21 @@ fn each_row(
     let mut line = 0;
     while read_line(source, last, &mut bytes)? > 0 {
         last += 1;
-        let text = str::from_utf8(&bytes)
-            .map_err(|_| ReadError::Garbled { line: last, why: NOT_UTF8.to_owned() })?;
+        let text = str::from_utf8(&bytes).map_err(|_| garbled(last, NOT_UTF8))?;
         let continues = !row.is_empty();
-        line = if continues { line } else { last };
-        let garbled = |why: String| ReadError::Garbled { line, why };
+        if !continues {
+            line = last;
+        }
         row.push_str(text);
         if row.len() as u64 >= MAX_LINE_BYTES {
-            return Err(garbled(TOO_LONG.to_owned()));
+            return Err(garbled(line, TOO_LONG));
         }
         // Only an odd number of quotes can end a quoted cell.
         let is_open = continues && text.matches('"').count() % 2 == 0;
-        let Some(cells) = (!is_open).then(|| cells::split(&row, header.separator)).flatten() else {
+        if is_open {
             continue;
-        };
+        }
+        let Some(cells) = cells::split(&row, header.separator) else { continue };
 
         let is_ended = matches!(row.as_bytes(), [.., b'\n' | b'\r']);
         if is_decoration(&cells) || titles.contains(&row.trim().trim_start_matches('\u{feff}')) {
@@ -217,21 +237,21 @@ fn each_row(
             if let Some(atoms) = cells::atoms(&names, &cells) {
                 rows.add_atoms(line, &names.fields, atoms)?;
             } else {
-                let record = record(&names, &cells, &mut tape).map_err(garbled)?;
-                tape.parse_form(&record, Syntax::Json).map_err(garbled)?;
-                rows.add(line, &tape)?;
+                add_record(line, &names, &cells, &mut tape, rows)?;
             }
             let is_closed = is_ended || row.trim_end().ends_with(['"', '|', '│']);
-            layout.open_column = header.names.get(cells.len() - 1).filter(|_| !is_closed).cloned();
+            layout.open_column = if is_closed { None } else { header.names.get(cells.len() - 1).cloned() };
         }
         row.clear();
     }
 
-    match row.is_empty() {
-        true => Ok(layout),
-        false if !row.contains('\n') => Ok(Layout { torn: Some(Torn { line, bytes: row.len() }), ..layout }),
-        false => Err(ReadError::Garbled { line, why: "a quote is not closed".to_owned() }),
+    if row.contains('\n') {
+        return Err(garbled(line, "a quote is not closed"));
     }
+    if !row.is_empty() {
+        layout.torn = Some(Torn { line, bytes: row.len() });
+    }
+    Ok(layout)
 }
 
 /// Whether a row is empty, a rule, a fence of Markdown, or the count of rows that `psql` prints.
@@ -242,10 +262,18 @@ fn is_decoration(cells: &[impl AsRef<str>]) -> bool {
         return false;
     }
 
-    let is_count = |only: &str| only.starts_with('(') && (only.ends_with(" rows)") || only == "(1 row)");
-    let is_rule = |cell: &str| cell.chars().all(|c| "-+:=".contains(c) || ('─'..='╿').contains(&c));
-    matches!(cells, [only] if is_count(only.as_ref()) || only.as_ref().starts_with("```"))
-        || cells.iter().all(|cell| is_rule(cell.as_ref()))
+    if let [only] = cells {
+        let only = only.as_ref();
+        let is_count = only.starts_with('(') && (only.ends_with(" rows)") || only == "(1 row)");
+        if is_count || only.starts_with("```") {
+            return true;
+        }
+    }
+    cells.iter().all(|cell| is_rule(cell.as_ref()))
+}
+
+fn is_rule(cell: &str) -> bool {
+    cell.chars().all(|c| "-+:=".contains(c) || ('─'..='╿').contains(&c))
 }
 
 /// Returns the first text of a row that cannot be an operation: a note, a comment or a total.
@@ -253,18 +281,25 @@ fn remark<'c>(cells: &'c [Cell<'_>], columns: usize, named: &[String]) -> Option
     let mut filled = cells.iter().map(|cell| &**cell).filter(|cell| !cell.is_empty());
     let first = filled.next()?;
     let count = 1 + filled.clone().count();
-    let is_number = |cell: &str| matches!(cell.as_bytes(), [b'0'..=b'9' | b'-', ..]);
-    let is_total = count < columns && filled.all(is_number) && vocabulary::is_total(first);
+    let is_total = count < columns
+        && filled.all(|cell| matches!(cell.as_bytes(), [b'0'..=b'9' | b'-', ..]))
+        && vocabulary::is_total(first);
     if first.starts_with("# ") || first == "#" && count == 1 {
         return Some(first);
     }
 
-    let has_meaning = |cell: &Cell<'_>| {
-        let is_row = SEPARATORS.iter().any(|other| cell.matches(*other).count() + 1 >= columns);
-        is_row
-            || named.iter().any(|name| name == cell)
-            || vocabulary::function(cell).is_some()
-            || vocabulary::kind(cell).is_some()
-    };
-    if (count <= 2 || is_total) && !cells.iter().any(has_meaning) { Some(first) } else { None }
+    if (count <= 2 || is_total) && !cells.iter().any(|cell| has_meaning(cell, columns, named)) {
+        Some(first)
+    } else {
+        None
+    }
+}
+
+/// Whether a cell could belong to an operation, or is a whole row with another separator.
+fn has_meaning(cell: &str, columns: usize, named: &[String]) -> bool {
+    let is_row = SEPARATORS.iter().any(|other| cell.matches(*other).count() + 1 >= columns);
+    is_row
+        || named.iter().any(|name| name == cell)
+        || vocabulary::function(cell).is_some()
+        || vocabulary::kind(cell).is_some()
 }

@@ -18,11 +18,16 @@ pub(crate) fn is_date(text: &str) -> bool {
 
 /// Returns the unit of these times in nanoseconds, if their size shows that they count from 1970.
 pub(crate) fn unit_since_1970(times: impl Iterator<Item = Moment> + Clone) -> Option<i128> {
-    let (first, last) = times.clone().min().zip(times.max())?;
-    let fits = |per_second: &Moment| {
-        (ONE..10 * ONE).contains(&(first / ONE / per_second)) && last - first < first / 100
-    };
-    [1, 1_000, 1_000_000, ONE].into_iter().find(fits).map(|per_second| ONE / per_second)
+    let first = times.clone().min()?;
+    let last = times.max()?;
+    for per_second in [1, 1_000, 1_000_000, ONE] {
+        // These seconds are the years from 2001 to 2286, and a file covers only a small part of them.
+        let seconds = first / ONE / per_second;
+        if (1_000_000_000..10_000_000_000).contains(&seconds) && last - first < first / 100 {
+            return Some(ONE / per_second);
+        }
+    }
+    None
 }
 
 /// Parses a number, or a date with a time of day. A date without an offset counts as UTC.
@@ -40,7 +45,8 @@ fn natural(mut digits: &[u8]) -> Option<u64> {
         return None;
     }
     while let [digit @ b'0'..=b'9', rest @ ..] = digits {
-        (number, digits) = (number * 10 + (*digit - b'0') as u64, rest);
+        number = number * 10 + (*digit - b'0') as u64;
+        digits = rest;
     }
     if digits.is_empty() { Some(number) } else { None }
 }
@@ -116,32 +122,43 @@ fn usual_date(text: &[u8]) -> Option<Moment> {
 fn parse_any(text: &str) -> Option<Moment> {
     if is_date(text) {
         let text = text.trim_end_matches(" UTC");
-        let civil = || Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
-        return text.parse::<Timestamp>().ok().or_else(civil).map(Timestamp::as_nanosecond);
+        let timestamp = match text.parse::<Timestamp>() {
+            Ok(timestamp) => timestamp,
+            Err(_) => Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok()?,
+        };
+        return Some(timestamp.as_nanosecond());
     }
+
     let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
-    let exact = || format!("{whole}{:0<9}", fraction.get(..9).unwrap_or(fraction)).parse().ok();
-    let rounded = || {
-        text.parse::<f64>().ok().filter(|number| number.abs() < 1e20).map(|number| (number * 1e9) as Moment)
-    };
     let is_plain = fraction.bytes().all(|byte| byte.is_ascii_digit()) && (1..=20).contains(&whole.len());
-    if is_plain { exact().or_else(rounded) } else { rounded() }
+    if is_plain && let Ok(exact) = format!("{whole}{:0<9}", fraction.get(..9).unwrap_or(fraction)).parse() {
+        return Some(exact);
+    }
+
+    let number: f64 = text.parse().ok()?;
+    if number.abs() < 1e20 { Some((number * 1e9) as Moment) } else { None }
 }
 
 /// Returns what converts the times of a file to nanoseconds, given its first and its last time. The size of a
 /// time since 1970 shows its unit, and it counts from the first. Other times have `unit`, in nanoseconds.
 pub(crate) fn to_nanoseconds([first, last]: [Moment; 2], unit: i128) -> impl Fn(Moment) -> i64 {
-    let (zero, unit) = unit_since_1970([first, last].into_iter()).map_or((0, unit), |unit| (first, unit));
+    let (zero, unit) = match unit_since_1970([first, last].into_iter()) {
+        Some(unit) => (first, unit),
+        None => (0, unit),
+    };
     let divisor = ONE / unit;
     move |time| i64::try_from((time - zero) / divisor).unwrap_or(i64::MAX)
 }
 
 /// Returns the date and time near the beginning of a line of a log, in nanoseconds since 1970.
 pub(crate) fn in_log_prefix(line: &[u8]) -> Option<i64> {
-    let is_date = |date: &[u8]| matches!(date, [b'1' | b'2', _, _, _, b'-', _, _, b'-']);
-    let rest = &line[line.windows(8).take(24).position(is_date)?..];
-    let of_time = |byte: &&u8| byte.is_ascii_digit() || b":,.".contains(byte);
-    let length = 11 + rest.get(11..)?.iter().take_while(of_time).count();
+    const DATE_LENGTH: usize = "2031-04-05T".len();
+    let start =
+        line.windows(8).take(24).position(|date| matches!(date, [b'1' | b'2', _, _, _, b'-', _, _, b'-']))?;
+    let rest = &line[start..];
+    let clock =
+        rest.get(DATE_LENGTH..)?.iter().take_while(|byte| byte.is_ascii_digit() || b":,.".contains(byte));
+    let length = DATE_LENGTH + clock.count();
     let civil = jiff::fmt::temporal::DateTimeParser::new().parse_datetime(&rest[..length]).ok()?;
     Offset::UTC.to_timestamp(civil).ok()?.as_nanosecond().try_into().ok()
 }
@@ -178,7 +195,8 @@ impl TimeOrder {
 
     /// Adds the next record, the completion of a call that began at `start`.
     pub fn completion(&mut self, line: usize, start: i128, time: i128, is_stated: bool) {
-        if time < if is_stated { self.finished } else { self.invoked } {
+        let earliest = if is_stated { self.finished } else { self.invoked };
+        if time < earliest {
             self.contradiction.get_or_insert(line);
         }
         self.completed = self.completed.max(time);

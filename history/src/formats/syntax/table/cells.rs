@@ -49,7 +49,10 @@ fn any_cell(text: &str, separator: char) -> Option<(Cell<'_>, Option<&str>)> {
 /// Returns the same as [`any_cell`] without copying; `None` if the cell has padding, or quotes other than
 /// around it.
 fn simple_cell(text: &str, separator: char) -> Option<(Cell<'_>, Option<&str>)> {
-    let (bytes, '\0'..='\x7f') = (text.as_bytes(), separator) else { return None };
+    if !separator.is_ascii() {
+        return None;
+    }
+    let bytes = text.as_bytes();
     let (start, stop) = match bytes {
         [b' ' | b'=', ..] => return None,
         [b'"', ..] => (1, b'"'),
@@ -80,18 +83,19 @@ pub(super) struct Names {
 
 impl Names {
     pub fn of(header: &[String]) -> Names {
-        let is_unnamed = |name: &String| name.is_empty() || name == "#" || name.starts_with("Unnamed: ");
-        let field = |(name, number): (&String, usize)| {
-            if is_unnamed(name) {
-                return format!("column_{number}");
-            }
-            let quoted = string(name.trim_start_matches(':'));
-            quoted[1..quoted.len() - 1].to_owned()
-        };
-        Names {
-            fields: header.iter().zip(1..).map(field).collect(),
-            is_unnamed: header.iter().map(is_unnamed).collect(),
+        let mut names = Names { fields: Vec::new(), is_unnamed: Vec::new() };
+        for (name, number) in header.iter().zip(1..) {
+            let is_unnamed = name.is_empty() || name == "#" || name.starts_with("Unnamed: ");
+            let field = if is_unnamed {
+                format!("column_{number}")
+            } else {
+                let quoted = string(name.trim_start_matches(':'));
+                quoted[1..quoted.len() - 1].to_owned()
+            };
+            names.fields.push(field);
+            names.is_unnamed.push(is_unnamed);
         }
+        names
     }
 
     /// Whether a cell is left out. Data frames number their rows in the first column.
@@ -155,10 +159,9 @@ fn collection(cell: &str, tape: &mut Tape) -> Option<Vec<u8>> {
         None => return None,
     }
     let mut text = Vec::new();
-    let word = |word: &[u8], is_string: bool| {
-        if !is_string { Some(atom_or_nil(String::from_utf8_lossy(word).trim_matches('\''))) } else { None }
-    };
-    tape.write(tape.root(), &mut text, &word);
+    tape.write(tape.root(), &mut text, &|word, is_string| {
+        if is_string { None } else { Some(atom_or_nil(String::from_utf8_lossy(word).trim_matches('\''))) }
+    });
     Some(text)
 }
 
@@ -187,7 +190,8 @@ fn is_number(cell: &str) -> bool {
     let mut whole = 0;
     let mut rest = bytes;
     while let [b'0'..=b'9' | b'-', after @ ..] = rest {
-        (rest, whole) = (after, whole + 1);
+        rest = after;
+        whole += 1;
     }
 
     match rest {

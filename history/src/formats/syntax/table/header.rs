@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 pub(super) const SEARCHED_LINES: usize = 50;
 /// The least number of columns of a table.
 const MIN_COLUMNS: usize = 3;
+/// The largest number of lines that one row may span.
+const MAX_LINES_OF_ROW: usize = 8;
 
 /// The header of a table.
 #[derive(Debug)]
@@ -31,17 +33,41 @@ struct Row {
     lines: usize,
 }
 
+impl Row {
+    /// Joins `count` lines, from the one at `at` on; `None` if they are too few, or end inside quotes.
+    fn of_lines(lines: &[&str], at: usize, count: usize) -> Option<Row> {
+        let parts = lines.get(at..at + count)?.iter().map(|line| line.trim_end()).collect::<Vec<_>>();
+        let text = if count == 1 { lines[at].to_owned() } else { parts.join(" ") };
+        let separator = separator(&text);
+        let cells = cells::split(&text, separator)?.into_iter().map(Cell::into_owned).collect();
+        Some(Row { cells, separator, lines: at + count })
+    }
+
+    fn has_data(&self) -> bool {
+        self.cells.iter().any(|cell| is_data(cell))
+    }
+
+    fn is_comment(&self) -> bool {
+        // `#` alone names the column that numbers the rows.
+        self.cells[0].starts_with('#') && self.cells[0].len() > 1
+    }
+
+    /// Whether this row could name groups of the columns in the row below it.
+    fn has_groups_for(&self, below: &Row) -> bool {
+        let filled = self.cells.iter().filter(|cell| !cell.is_empty()).count();
+        self.separator == below.separator && filled > 1 && !self.has_data()
+    }
+}
+
 /// Returns the header of a table that begins with these lines. `named` are the fields that the user named.
 pub(super) fn find(lines: &[&str], named: &[String]) -> Option<Header> {
     let rows = rows(lines);
     let mut best: Option<((usize, usize), Header)> = None;
-    for (at, row) in rows.iter().enumerate().filter(|(_, row)| !row.cells.iter().any(|cell| is_data(cell))) {
-        let is_groups = |above: &&Row| {
-            let filled = above.cells.iter().filter(|cell| !cell.is_empty()).count();
-            above.separator == row.separator && filled > 1 && above.cells.iter().all(|cell| !is_data(cell))
+    for (at, row) in rows.iter().enumerate().filter(|(_, row)| !row.has_data()) {
+        let names = match rows[..at].last() {
+            Some(above) if above.has_groups_for(row) => merged(&above.cells, &row.cells),
+            _ => row.cells.clone(),
         };
-        let groups = at.checked_sub(1).map(|above| &rows[above]).filter(is_groups);
-        let names = groups.map_or_else(|| row.cells.clone(), |groups| merged(&groups.cells, &row.cells));
 
         let different = names.iter().filter(|name| is_name(name)).collect::<BTreeSet<_>>().len();
         let roles = roles(&names, named);
@@ -69,19 +95,14 @@ fn rows(lines: &[&str]) -> Vec<Row> {
     let mut rows = Vec::new();
     let mut at = 0;
     while at < lines.len() {
-        let joined = |count: usize| {
-            let text = lines.get(at..at + count)?.iter().map(|line| line.trim_end()).collect::<Vec<_>>();
-            let text = if count == 1 { lines[at].to_owned() } else { text.join(" ") };
-            let separator = separator(&text);
-            let cells = cells::split(&text, separator)?.into_iter().map(Cell::into_owned).collect();
-            Some(Row { cells, separator, lines: at + count })
+        let Some(row) = (1..=MAX_LINES_OF_ROW).find_map(|count| Row::of_lines(lines, at, count)) else {
+            at += 1;
+            continue;
         };
-        let row = (1..=8).find_map(joined);
-        at = row.as_ref().map_or(at + 1, |row| row.lines);
-
-        // `#` alone names the column that numbers the rows.
-        let is_comment = |row: &Row| row.cells[0].starts_with('#') && row.cells[0].len() > 1;
-        rows.extend(row.filter(|row| !is_decoration(&row.cells) && !is_comment(row)));
+        at = row.lines;
+        if !is_decoration(&row.cells) && !row.is_comment() {
+            rows.push(row);
+        }
     }
     rows
 }
@@ -99,10 +120,16 @@ fn is_data(cell: &str) -> bool {
 
 /// Returns the number of roles that these names suggest, if they are enough for a header.
 fn roles(names: &[String], named: &[String]) -> usize {
-    let names = || names.iter().filter(|name| is_name(name));
-    let role = |name: &String| Role::ALL.into_iter().find(|role| vocabulary::rank(name, *role).is_some());
-    let usual = names().filter_map(role).collect::<BTreeSet<_>>().len();
-    let count = usual + names().filter(|name| role(name).is_none() && named.contains(name)).count();
+    let mut usual = BTreeSet::new();
+    let mut named_by_user = 0;
+    for name in names.iter().filter(|name| is_name(name)) {
+        if let Some(role) = Role::ALL.into_iter().find(|role| vocabulary::rank(name, *role).is_some()) {
+            usual.insert(role);
+        } else if named.contains(name) {
+            named_by_user += 1;
+        }
+    }
+    let count = usual.len() + named_by_user;
     if count >= MIN_COLUMNS { count } else { 0 }
 }
 
@@ -110,18 +137,22 @@ fn roles(names: &[String], named: &[String]) -> usize {
 /// row.
 fn merged(groups: &[String], names: &[String]) -> Vec<String> {
     let mut group = "";
-    let name = |at: usize| {
-        let [above, name] = [groups, names].map(|row| row.get(at).map_or("", String::as_str));
-        group = if above.is_empty() { group } else { above };
+    let mut merged = Vec::new();
+    for at in 0..groups.len().max(names.len()) {
+        let above = groups.get(at).map_or("", String::as_str);
+        let name = names.get(at).map_or("", String::as_str);
+        if !above.is_empty() {
+            group = above;
+        }
         let is_repeated = names.iter().filter(|other| *other == name).count() > 1;
-        match name {
+        merged.push(match name {
             // pandas invents names for empty cells.
             _ if name.is_empty() || name.starts_with("Unnamed: ") => above.to_owned(),
             _ if is_repeated && !group.is_empty() => format!("{group}.{name}"),
             _ => name.to_owned(),
-        }
-    };
-    (0..groups.len().max(names.len())).map(name).collect()
+        });
+    }
+    merged
 }
 
 /// Returns the unit of time in a cell such as `[ms]`.
@@ -138,7 +169,9 @@ fn is_units(cells: &[String]) -> bool {
 impl Header {
     fn add_units(&mut self, units: &Row) {
         for (name, cell) in self.names.iter_mut().zip(&units.cells) {
-            name.extend(unit(cell).map(|unit| format!("_{unit}")));
+            if let Some(unit) = unit(cell) {
+                *name = format!("{name}_{unit}");
+            }
         }
         self.lines = units.lines;
     }
