@@ -37,9 +37,9 @@ impl CorruptedLogs {
                 Ok(Fault::Damage { nodes: victims, damage })
             }
             Fault::Members { join, leave } => {
-                let stays = |node: &&NodeId| !leave.contains(node);
-                let corrupted = self.0.keys().filter(|node| nodes.contains(node)).filter(stays).count();
-                let size = nodes.iter().filter(stays).count() + join.len();
+                let corrupted =
+                    self.0.keys().filter(|node| nodes.contains(node) && !leave.contains(node)).count();
+                let size = nodes.iter().filter(|node| !leave.contains(node)).count() + join.len();
                 if !leave.is_empty() && corrupted > minority(size) {
                     return Err(format!(
                         "{corrupted} of the {size} remaining nodes would have corrupted logs, too many for a quorum"
@@ -55,7 +55,9 @@ impl CorruptedLogs {
     pub(crate) fn record_skipped(&mut self, fault: &Fault) {
         if let Fault::Damage { nodes, damage: FileCorruption::Rot { .. } } = fault {
             self.0.retain(|node, faults| {
-                *faults -= u32::from(nodes.contains(node));
+                if nodes.contains(node) {
+                    *faults -= 1;
+                }
                 *faults > 0
             });
         }

@@ -239,10 +239,28 @@ impl Draw<'_> {
 /// given stay unset.
 fn draw_any_variant(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let all = draw.given.description.variants;
-    let open = || if draw.is_sure || all.is_empty() { all.first() } else { rng.pick(all) };
-    let variant = draw.given.variant.or_else(open).map_or("", |variant| variant.name);
+    let variant = match draw.given.variant {
+        Some(given) => Some(given),
+        None if draw.is_sure => all.first(),
+        None => rng.pick(all),
+    };
+    let variant = variant.map_or("", |variant| variant.name);
 
     Intent { parameters: draw.given.parameters.clone().drawn(rng), ..draw.intent(variant) }
+}
+
+impl Draw<'_> {
+    /// Returns the name of the given variant. Without one, it chooses among the variants for swarms: the
+    /// first for a sure fault, and a random one for another.
+    pub(crate) fn usual_variant(&self, rng: &mut Rng) -> &'static str {
+        if let Some(given) = self.given.variant {
+            return given.name;
+        }
+        let usual: Vec<_> =
+            self.given.description.variants.iter().filter(|variant| variant.is_in_swarms).collect();
+        let chosen = if self.is_sure { usual.first() } else { rng.pick(&usual) };
+        chosen.map_or("", |variant| variant.name)
+    }
 }
 
 fn record_as_open(intent: &Intent, nodes: Vec<NodeId>) -> Fault {

@@ -27,13 +27,22 @@ pub struct Executor {
     series: Vec<(Time, Fault)>,
     /// The steps that are due and wait for a place.
     at_places: Vec<Strike>,
-    /// The strikes that have hit, each with the time of its fault and its node, ascending.
-    struck: Vec<(Time, Strike, NodeId)>,
+    /// The strikes that have hit, ascending by the time of their faults.
+    struck: Vec<Struck>,
     /// The kinds of faults that were injected, and not repaired since.
     in_force: BTreeSet<Kind>,
     corrupted: CorruptedLogs,
     rng: Rng,
     begin: Time,
+}
+
+/// A strike that has hit, and whose fault is still to come.
+#[derive(Debug)]
+struct Struck {
+    /// When the fault is due.
+    at: Time,
+    strike: Strike,
+    node: NodeId,
 }
 
 /// The state of a cluster as the harness currently observes it, from which the nodes to affect are chosen.
@@ -114,8 +123,11 @@ fn reported_as(trigger: Trigger) -> Option<MessageKind> {
 impl Executor {
     /// Creates an executor for a plan with times that count from `begin`. `rng` chooses the nodes to affect.
     pub fn new(plan: Plan, begin: Time, rng: Rng) -> Executor {
-        let due = |step: Step| Step { at: begin + Duration::from_nanos(step.at.0), ..step };
-        let steps = plan.0.into_iter().map(due).collect();
+        let steps = plan
+            .0
+            .into_iter()
+            .map(|step| Step { at: begin + Duration::from_nanos(step.at.0), ..step })
+            .collect();
         Executor {
             steps,
             waiting: Vec::new(),
@@ -151,9 +163,10 @@ impl Executor {
     /// Returns the time at which the next fault or repair is due; `Time::NEVER` if all others wait for an
     /// event, or if the plan has ended.
     pub fn next_due(&self) -> Time {
-        let step = self.steps.front().map(|step| step.at);
-        let series = self.series.first().map(|(at, _)| *at);
-        step.into_iter().chain(series).chain(self.struck.first().map(|it| it.0)).min().unwrap_or(Time::NEVER)
+        let step = self.steps.front().map_or(Time::NEVER, |step| step.at);
+        let series = self.series.first().map_or(Time::NEVER, |(at, _)| *at);
+        let struck = self.struck.first().map_or(Time::NEVER, |struck| struck.at);
+        step.min(series).min(struck)
     }
 
     /// Returns the next step, with its time on the recorder's clock.
@@ -163,7 +176,7 @@ impl Executor {
 
     /// Delays all steps that have not begun. Series go on.
     pub fn postpone(&mut self, by: Duration) {
-        for step in self.steps.iter_mut() {
+        for step in &mut self.steps {
             step.at = step.at + by;
         }
     }
@@ -196,7 +209,8 @@ impl Executor {
         &self.at_places
     }
 
-    /// Takes a strike that has just hit at a node: one of those, or one from elsewhere.
+    /// Takes a strike that has just hit at a node: one of [`Executor::awaited_places`], or one from
+    /// elsewhere.
     pub fn strike(&mut self, strike: &Strike, node: NodeId, now: Time) {
         self.at_places.retain(|waiting| waiting.to_string() != strike.to_string());
         if strike.at.of_role().is_none() {
@@ -207,8 +221,9 @@ impl Executor {
             self.series.insert(self.series.partition_point(|(at, _)| *at <= end), (end, repair));
         }
         if !strike.is_hold() {
-            self.struck.push((now + strike.at.after.unwrap_or_default(), strike.clone(), node));
-            self.struck.sort_by_key(|(at, ..)| *at);
+            let at = now + strike.at.after.unwrap_or_default();
+            self.struck.push(Struck { at, strike: strike.clone(), node });
+            self.struck.sort_by_key(|struck| struck.at);
         }
     }
 
@@ -224,12 +239,12 @@ impl Executor {
         // recovered.
         let is_alone =
             matches!(fault.intent.of, Some(Selector::One | Selector::Minority | Selector::MinorityThird));
-        let is_in_the_way = |kind: &Kind| {
-            describe(kind).conflicts_with(fault.intent.description)
-                && describe(kind).effect != Effect::Unknown
-        };
+        let has_conflict =
+            self.in_force.iter().map(describe).any(|other| {
+                other.conflicts_with(fault.intent.description) && other.effect != Effect::Unknown
+            });
         let lacks_others = view.nodes.iter().any(|other| *other != node && !view.serving.contains(other));
-        let is_refused = is_alone && (lacks_others || self.in_force.iter().any(is_in_the_way));
+        let is_refused = is_alone && (lacks_others || has_conflict);
 
         if matches!(fault.intent.of, None | Some(Selector::One | Selector::These(_))) {
             fault.intent = fault.intent.of(Selector::Subject);
@@ -280,8 +295,8 @@ impl Executor {
                 .series
                 .first()
                 .is_some_and(|(at, _)| self.steps.front().is_none_or(|step| *at <= step.at));
-            if self.struck.first().is_some_and(|(at, ..)| *at <= view.now) {
-                let (_, strike, node) = self.struck.remove(0);
+            if self.struck.first().is_some_and(|struck| struck.at <= view.now) {
+                let Struck { strike, node, .. } = self.struck.remove(0);
                 self.inject_struck(strike, node, view, &mut actions);
             } else if is_series_next {
                 let (_, fault) = self.series.remove(0);
@@ -310,12 +325,12 @@ impl Executor {
     pub fn end(&mut self) -> Vec<Due> {
         self.steps.clear();
         self.struck.clear();
-        // Only strikes have their repairs there.
+        // Only strikes have their repairs among the series.
         let repairs = self
             .series
             .drain(..)
             .filter(|(_, fault)| matches!(fault, Fault::Repair(_)))
-            .map(|it| Due::Inject(it.1));
+            .map(|(_, repair)| Due::Inject(repair));
         let waiting =
             self.waiting.drain(..).map(|(step, _)| step).chain(self.at_places.drain(..).map(step_of));
         waiting.map(|step| unmet(&step, "the main phase ended")).chain(repairs).collect()
@@ -333,8 +348,8 @@ impl Executor {
         match step.when {
             None => self.inject(&step.action, None, view, actions),
             Some(Trigger::Place(at)) => {
-                for it in step.action.intent() {
-                    self.await_place(it.clone().into(), at, view.now);
+                if let Some(intent) = step.action.intent() {
+                    self.await_place(intent.clone().into(), at, view.now);
                 }
             }
             Some(trigger) => {
@@ -383,7 +398,9 @@ impl Executor {
             Ok(series) => {
                 self.in_force.insert(action.kind());
                 let mut series = series.into_iter();
-                actions.extend(series.next().map(|(_, first)| Due::Inject(first)));
+                if let Some((_, first)) = series.next() {
+                    actions.push(Due::Inject(first));
+                }
                 self.series.extend(series.map(|(after, fault)| (view.now + after, fault)));
                 self.series.sort_by_key(|(at, _)| *at);
             }
@@ -417,7 +434,7 @@ fn step_of(Strike { from, fault, at }: Strike) -> Step {
 
 /// Returns the action that records a fault as skipped, because its event did not happen before `end`.
 fn unmet(step: &Step, end: &str) -> Due {
-    let event = step.when.map_or_else(String::new, |trigger| trigger.to_string());
+    let event = step.when.map(|trigger| trigger.to_string()).unwrap_or_default();
     Due::Skip(step.action.without_victims(), format!("no {event} event before {end}"))
 }
 

@@ -49,7 +49,8 @@ impl Intent {
     /// Sets the nodes, unless the variant leaves no choice.
     #[must_use]
     pub fn of(self, selector: Selector) -> Intent {
-        Intent { of: self.takes_nodes().then_some(selector), ..self }
+        let of = if self.takes_nodes() { Some(selector) } else { None };
+        Intent { of, ..self }
     }
 
     /// Sets a parameter.

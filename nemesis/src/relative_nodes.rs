@@ -26,9 +26,21 @@ pub enum RelativeNodes {
     LeaderMinority,
 }
 
+/// Parses the number of a follower, which counts from 1.
+fn number(digits: &str) -> Option<u8> {
+    digits.parse().ok().filter(|number| *number > 0)
+}
+
+/// Returns the nodes that an id stands for. `order` has the leader, and then its followers.
+fn absolute(id: NodeId, order: &[NodeId]) -> Vec<NodeId> {
+    match RelativeNodes::of(id) {
+        Some(relative) => relative.among(order).to_vec(),
+        None => vec![id],
+    }
+}
+
 impl RelativeNodes {
     pub fn parse(word: &str) -> Option<RelativeNodes> {
-        let number = |digits: &str| digits.parse().ok().filter(|number| *number > 0);
         Some(match word {
             "leader" | "coordinator" | "primary" => RelativeNodes::Leader,
             "leader-minority" => RelativeNodes::LeaderMinority,
@@ -50,15 +62,13 @@ impl RelativeNodes {
         })
     }
 
-    /// Returns what an id stands for; `None` for that of a node.
+    /// Returns what an id stands for; `None` for the id of a real node.
     pub fn of(NodeId(id): NodeId) -> Option<RelativeNodes> {
-        let number = |base| u8::try_from(id.checked_sub(base)?).ok();
         match id {
             LEADER => Some(RelativeNodes::Leader),
             LEADER_MINORITY => Some(RelativeNodes::LeaderMinority),
-            _ => number(LEADER)
-                .map(RelativeNodes::Follower)
-                .or(number(FOLLOWERS_FROM).map(RelativeNodes::FollowersFrom)),
+            FOLLOWERS_FROM.. => u8::try_from(id - FOLLOWERS_FROM).ok().map(RelativeNodes::FollowersFrom),
+            _ => u8::try_from(id.checked_sub(LEADER)?).ok().map(RelativeNodes::Follower),
         }
     }
 
@@ -98,20 +108,22 @@ impl Intent {
         let leader =
             order.iter().position(|node| context.primaries.contains(node)).ok_or("no node is leader")?;
         order.rotate_left(leader);
-        let nodes =
-            |id: NodeId| RelativeNodes::of(id).map_or(vec![id], |relative| relative.among(&order).to_vec());
 
         let mut intent = self.clone();
         if let Some(Selector::These(listed)) = &mut intent.of {
-            *listed = listed.iter().copied().flat_map(nodes).collect();
+            *listed = listed.iter().flat_map(|id| absolute(*id, &order)).collect();
         }
 
         let parameter = self.description.parameters.iter().find(|parameter| parameter.unit == Unit::Links);
-        if let Some((parameter, relative)) = parameter.zip(self.parameters.links()) {
+        if let Some(parameter) = parameter
+            && let Some(relative) = self.parameters.links()
+        {
             let mut links = Links::new();
             for (senders, receivers) in relative {
-                for from in nodes((*senders).into()) {
-                    links.extend(nodes((*receivers).into()).into_iter().map(|to| (from.into(), to.into())));
+                for from in absolute((*senders).into(), &order) {
+                    for to in absolute((*receivers).into(), &order) {
+                        links.insert((from.into(), to.into()));
+                    }
                 }
             }
             intent.parameters.set(parameter, Setting::Links(links));

@@ -83,7 +83,9 @@ impl Request {
         let Intent { kind, description, of, parameters, .. } = &self.intent;
         let variant = self.intent.variant_name();
 
-        if let Some(of) = of.as_ref().filter(|_| !self.intent.takes_nodes()) {
+        if !self.intent.takes_nodes()
+            && let Some(of) = of
+        {
             return Err(format!("the variant {variant} takes no selector of nodes: remove \"{of}\""));
         }
         if *of == Some(Selector::Subject) && self.when.is_none() {
@@ -95,12 +97,9 @@ impl Request {
 
         let mut given = description.parameters.iter().filter(|parameter| parameters.get(parameter).is_some());
         if let Some(parameter) = given.find(|parameter| !parameter.variants.contains(&variant)) {
-            let named = |variant: &&str| {
-                if variant.is_empty() { kind.to_string() } else { format!("{kind}:{variant}") }
-            };
-            let others: Vec<String> = parameter.variants.iter().map(named).collect();
+            let others: Vec<String> = parameter.variants.iter().map(|other| self.name_with(other)).collect();
             let name = parameter.name;
-            let this = named(&variant);
+            let this = self.name_with(variant);
             return Err(format!(
                 "{name} does not apply to {this}: remove it, or use {}",
                 others.join(" or ")
@@ -108,6 +107,12 @@ impl Request {
         }
 
         (description.check)(&self.intent)
+    }
+
+    /// Returns the kind of this fault with a variant, as the notation writes them.
+    fn name_with(&self, variant: &str) -> String {
+        let kind = &self.intent.kind;
+        if variant.is_empty() { kind.to_string() } else { format!("{kind}:{variant}") }
     }
 
     /// Draws an intent that takes effect in any cluster, for a fault that lasts until the user repairs it.

@@ -53,6 +53,18 @@ const NAMED: [(&str, Selector); 7] = [
     ("subject", Selector::Subject),
 ];
 
+fn draw_nodes(nodes: &[NodeId], count: usize, rng: &mut Rng) -> Vec<NodeId> {
+    let mut drawn = nodes.to_vec();
+    rng.shuffle(&mut drawn);
+    drawn.truncate(count);
+    drawn
+}
+
+/// Returns the wanted nodes that are among the members.
+fn among(members: &[NodeId], wanted: &[NodeId]) -> Vec<NodeId> {
+    members.iter().filter(|node| wanted.contains(node)).copied().collect()
+}
+
 impl Selector {
     /// Returns the nodes that this selector chooses in a cluster in this state, ascending. `rng` draws random
     /// nodes.
@@ -62,29 +74,22 @@ impl Selector {
     /// was killed" must be reliable.
     pub fn resolve(&self, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Vec<NodeId>, String> {
         let nodes = context.nodes;
-        let some = |count: usize, rng: &mut Rng| {
-            let mut drawn = nodes.to_vec();
-            rng.shuffle(&mut drawn);
-            drawn.truncate(count);
-            drawn
-        };
-        let known = |wanted: &[NodeId]| nodes.iter().filter(|node| wanted.contains(node)).copied().collect();
         let count = self.size_among(nodes.len()).unwrap_or_default();
 
         let (mut chosen, why_none): (Vec<NodeId>, _) = match self {
             Selector::One | Selector::Majority | Selector::MinorityThird => {
-                (some(count, rng), "the cluster has no node")
+                (draw_nodes(nodes, count, rng), "the cluster has no node")
             }
-            Selector::Minority => (some(count, rng), "the cluster is too small for a minority"),
+            Selector::Minority => (draw_nodes(nodes, count, rng), "the cluster is too small for a minority"),
             Selector::Primaries if context.primaries.is_empty() => (Vec::new(), "no node is leader"),
-            Selector::Primaries => (known(context.primaries), "no leader is a member of the cluster"),
+            Selector::Primaries => (among(nodes, context.primaries), "no leader is a member of the cluster"),
             Selector::Subject if context.subject.is_none() => (Vec::new(), "no event was awaited"),
             Selector::Subject => (
-                known(context.subject.as_slice()),
+                among(nodes, context.subject.as_slice()),
                 "the node of the event is no longer a member of the cluster",
             ),
             Selector::All => (nodes.to_vec(), "the cluster has no node"),
-            Selector::These(these) => (known(these), "none of these nodes is a member of the cluster"),
+            Selector::These(these) => (among(nodes, these), "none of these nodes is a member of the cluster"),
         };
 
         chosen.sort_unstable();

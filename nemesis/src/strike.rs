@@ -32,7 +32,9 @@ impl Strike {
             // Some races need the fault while the thread stands, and others after it has done its harm.
             let after = if rng.coin(0.5) { held * 9 / 10 } else { held + rng.between(1, 350) };
             at.held = Some(Duration::from_millis(held));
-            at.after = at.after.or((!is_hold).then_some(Duration::from_millis(after)));
+            if !is_hold && at.after.is_none() {
+                at.after = Some(Duration::from_millis(after));
+            }
         }
         Strike { from, fault, at }
     }
@@ -42,9 +44,8 @@ impl Strike {
     /// # Errors
     /// If it lacks its time or its place, or its fault is invalid.
     pub fn parse(text: &str, registry: &Registry) -> Result<Strike, String> {
-        let wrong = || format!("{text}: expected TIME:FAULT@PLACE, such as 2s:kill@function:flush");
-        let (time, fault) = text.split_once(':').ok_or_else(wrong)?;
-        let from = crate::duration(time.trim()).map_err(|_| wrong())?;
+        let (time, fault) = text.split_once(':').ok_or_else(|| no_strike(text))?;
+        let from = crate::duration(time.trim()).map_err(|_| no_strike(text))?;
 
         // The text alone decides what it leaves open, so that other strikes do not change that.
         let mut rng = Rng::new(0).split(text);
@@ -53,7 +54,7 @@ impl Strike {
             Some(fault @ Request { when: Some(Trigger::Place(at)), weight: 1, .. }) => {
                 Ok(Strike::new(from, fault.clone(), *at, &mut rng))
             }
-            _ => Err(wrong()),
+            _ => Err(no_strike(text)),
         }
     }
 
@@ -71,13 +72,18 @@ impl Strike {
     #[must_use]
     pub fn lasting(mut self, time: Duration) -> Strike {
         let time = Duration::from_millis(time.as_millis().max(1) as u64);
-        self.fault.lasting = (!self.is_hold()).then_some(DurationRange { low: time, high: time });
+        self.fault.lasting =
+            if self.is_hold() { None } else { Some(DurationRange { low: time, high: time }) };
         self
     }
 
     pub(crate) fn draw_duration(&self, rng: &mut Rng) -> Duration {
         self.fault.lasting.map_or(USUAL_DURATION, |range| range.draw(rng))
     }
+}
+
+fn no_strike(text: &str) -> String {
+    format!("{text}: expected TIME:FAULT@PLACE, such as 2s:kill@function:flush")
 }
 
 /// As [`Strike::parse`] reads it. Nodes have their numbers.

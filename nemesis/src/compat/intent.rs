@@ -220,17 +220,17 @@ impl Shape {
     }
 
     fn intent(&self) -> crate::intent::Intent {
-        let intent = |variant| any(FaultKind::Partition).variant(variant);
+        let partition = any(FaultKind::Partition);
         match self {
-            Shape::Halves => intent("halves"),
-            Shape::Bridge => intent("bridge"),
-            Shape::MajoritiesRing => intent("ring"),
-            Shape::Isolate(of) => intent("isolate").of(of.clone()),
-            Shape::Apart(of) => intent("apart").of(of.clone()),
-            Shape::Mute(of) => intent("mute").of(of.clone()),
-            Shape::Deaf(of) => intent("deaf").of(of.clone()),
+            Shape::Halves => partition.variant("halves"),
+            Shape::Bridge => partition.variant("bridge"),
+            Shape::MajoritiesRing => partition.variant("ring"),
+            Shape::Isolate(of) => partition.variant("isolate").of(of.clone()),
+            Shape::Apart(of) => partition.variant("apart").of(of.clone()),
+            Shape::Mute(of) => partition.variant("mute").of(of.clone()),
+            Shape::Deaf(of) => partition.variant("deaf").of(of.clone()),
             Shape::Grudge(grudge) => {
-                intent("grudge").with(&partition::DROP, Setting::Links(links_of(grudge)))
+                partition.variant("grudge").with(&partition::DROP, Setting::Links(links_of(grudge)))
             }
         }
     }
@@ -370,11 +370,15 @@ fn corruption(damage: &FileCorruption) -> crate::intent::Intent {
 
 /// Returns the intent that records this fault.
 fn unpacked(OpenFault { kind, variant, parameters, .. }: OpenFault) -> crate::intent::Intent {
-    let intent = faults::any(kind).variant(variant.as_deref().unwrap_or_default());
-    let described = intent.description.parameters.iter();
-    let settings =
-        described.filter_map(|it| Some((it, Setting::of_recorded(it.unit, parameters.get(it.name)?)?)));
-    settings.fold(intent, |intent, (parameter, setting)| intent.with(parameter, setting))
+    let mut intent = faults::any(kind).variant(variant.as_deref().unwrap_or_default());
+    for parameter in intent.description.parameters {
+        if let Some(recorded) = parameters.get(parameter.name)
+            && let Some(setting) = Setting::of_recorded(parameter.unit, recorded)
+        {
+            intent = intent.with(parameter, setting);
+        }
+    }
+    intent
 }
 
 impl From<&Action> for Intent {
@@ -407,11 +411,12 @@ impl From<&Action> for Intent {
                 _ => Shape::Grudge(parameters.links().map(grudge_of).unwrap_or_default()),
             }),
             (Fault::Kill { .. }, "") => Intent::Kill(of),
-            (Fault::Kill { .. }, _) => {
-                let [times, down_ms, up_ms] =
-                    [&processes::TIMES, &processes::DOWN, &processes::UP].map(|it| parameters.number(it));
-                Intent::Restart { of, times, down_ms, up_ms }
-            }
+            (Fault::Kill { .. }, _) => Intent::Restart {
+                of,
+                times: parameters.number(&processes::TIMES),
+                down_ms: parameters.number(&processes::DOWN),
+                up_ms: parameters.number(&processes::UP),
+            },
             (Fault::Terminate { .. }, _) => Intent::Terminate(of),
             (Fault::Crash { unsynced: None, .. }, _) => Intent::Crash(of),
             (Fault::Crash { unsynced: Some(unsynced), .. }, _) => Intent::PowerCut { of, unsynced },

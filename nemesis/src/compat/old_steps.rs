@@ -72,53 +72,85 @@ const MAX_REPETITIONS: u32 = 10_000;
 /// If the step is invalid in a cluster of `nodes` nodes, with the reason.
 pub(crate) fn check(step: &PlanStep, nodes: u16) -> Result<(), String> {
     if let Some(flap) = step.intent.as_flap() {
-        return check_times("times", flap.times).and_then(|()| check_times("every_ms", flap.every_ms));
+        check_times("times", flap.times)?;
+        return check_times("every_ms", flap.every_ms);
     }
-    let in_time = step.when.is_some();
+
+    let waits = step.when.is_some();
+    if let Some(of) = selector(&step.intent) {
+        check_selector(of, waits, nodes)?;
+    }
     let is_at_call = matches!(step.when, Some(AwaitedEvent::Received(name)) if history::internal::CallTrigger::named(&name.to_string()).is_some());
-    let nodes_of = |of: &Selector| match of {
-        Selector::Subject if !in_time => {
-            Err("the selector subject needs an event to wait for: [time, \"new_leader\", …]".to_owned())
-        }
-        Selector::These(these) if these.is_empty() => Err("the list of nodes is empty".to_owned()),
-        Selector::These(these) => these.iter().try_for_each(|node| check_node(*node, nodes)),
-        _ => Ok(()),
-    };
     match &step.intent {
-        Intent::Partition(shape) => match shape {
-            Shape::Isolate(of) | Shape::Apart(of) | Shape::Mute(of) | Shape::Deaf(of) => nodes_of(of),
-            Shape::Grudge(grudge) => {
-                if grudge.values().all(Vec::is_empty) {
-                    return Err("the grudge cuts no link: list senders to cut off for some node".to_owned());
-                }
-                let named = grudge.keys().chain(grudge.values().flatten());
-                named.filter(|node| **node != NodeId::CLIENTS).try_for_each(|node| check_node(*node, nodes))
+        Intent::Partition(Shape::Grudge(grudge)) => {
+            if grudge.values().all(Vec::is_empty) {
+                return Err("the grudge cuts no link: list senders to cut off for some node".to_owned());
             }
-            Shape::Halves | Shape::Bridge | Shape::MajoritiesRing => Ok(()),
-        },
-        Intent::Kill(of) | Intent::Terminate(of) | Intent::Crash(of) | Intent::Pause(of) => nodes_of(of),
-        Intent::PowerCut { of, .. } => nodes_of(of),
-        Intent::Disk { of, .. } | Intent::Pressure { of, .. } | Intent::Damage { of, .. } => nodes_of(of),
-        Intent::Restart { of, times, .. } => nodes_of(of).and_then(|()| check_times("times", *times)),
-        Intent::Packets { of, trouble } => nodes_of(of).and_then(|()| check_link_fault(trouble)),
+            let named = grudge.keys().chain(grudge.values().flatten());
+            check_nodes(named.copied().filter(|node| *node != NodeId::CLIENTS), nodes)
+        }
+        Intent::Restart { times, .. } => check_times("times", *times),
+        Intent::Packets { trouble, .. } => check_link_fault(trouble),
         Intent::Clock { jump_ms: 0, rate_ppm: 1_000_000, .. } => {
             Err("the clock does not change: set jump_ms, or a rate_ppm other than 1000000".to_owned())
         }
-        Intent::Clock { of, rate_ppm, .. } => nodes_of(of).and_then(|()| check_rate(*rate_ppm)),
+        Intent::Clock { rate_ppm, .. } => check_rate(*rate_ppm),
         Intent::Strobe { jump_ms: 0, .. } => Err("jump_ms must not be 0".to_owned()),
-        Intent::Strobe { of, every_ms, times, .. } => nodes_of(of)
-            .and_then(|()| check_times("times", *times))
-            .and_then(|()| check_times("every_ms", *every_ms)),
+        Intent::Strobe { every_ms, times, .. } => {
+            check_times("times", *times)?;
+            check_times("every_ms", *every_ms)
+        }
         // A shrunk run has exact faults at its crash points.
-        Intent::Fault(_) if in_time && !is_at_call => {
+        Intent::Fault(_) if waits && !is_at_call => {
             Err("the intent `fault` cannot wait for an event: remove the event".to_owned())
         }
         // Nodes may join before the step is due, so its nodes cannot be validated here.
         Intent::Members(_) | Intent::Fault(Fault::Members { .. }) => Ok(()),
-        Intent::Fault(fault) => fault.victims().into_iter().try_for_each(|node| check_node(node, nodes)),
-        Intent::Repair(_) if in_time => Err("a repair cannot wait for an event".to_owned()),
-        Intent::Repair(_) => Ok(()),
+        Intent::Fault(fault) => check_nodes(fault.victims(), nodes),
+        Intent::Repair(_) if waits => Err("a repair cannot wait for an event".to_owned()),
+        _ => Ok(()),
     }
+}
+
+/// Returns the selector that must be checked in an intent.
+fn selector(intent: &Intent) -> Option<&Selector> {
+    match intent {
+        // A fault that changes no clock is refused for that reason, whatever its nodes are.
+        Intent::Clock { jump_ms: 0, rate_ppm: 1_000_000, .. } | Intent::Strobe { jump_ms: 0, .. } => None,
+        Intent::Partition(Shape::Isolate(of) | Shape::Apart(of) | Shape::Mute(of) | Shape::Deaf(of))
+        | Intent::Kill(of)
+        | Intent::Terminate(of)
+        | Intent::Crash(of)
+        | Intent::Pause(of)
+        | Intent::PowerCut { of, .. }
+        | Intent::Disk { of, .. }
+        | Intent::Pressure { of, .. }
+        | Intent::Damage { of, .. }
+        | Intent::Restart { of, .. }
+        | Intent::Packets { of, .. }
+        | Intent::Clock { of, .. }
+        | Intent::Strobe { of, .. } => Some(of),
+        Intent::Partition(_) | Intent::Members(_) | Intent::Fault(_) | Intent::Repair(_) => None,
+    }
+}
+
+/// Checks a selector for a cluster of `nodes` nodes. `waits` is whether its step waits for an event.
+fn check_selector(of: &Selector, waits: bool, nodes: u16) -> Result<(), String> {
+    match of {
+        Selector::Subject if !waits => {
+            Err("the selector subject needs an event to wait for: [time, \"new_leader\", …]".to_owned())
+        }
+        Selector::These(these) if these.is_empty() => Err("the list of nodes is empty".to_owned()),
+        Selector::These(these) => check_nodes(these.iter().copied(), nodes),
+        _ => Ok(()),
+    }
+}
+
+fn check_nodes(named: impl IntoIterator<Item = NodeId>, nodes: u16) -> Result<(), String> {
+    for node in named {
+        check_node(node, nodes)?;
+    }
+    Ok(())
 }
 
 fn check_times(name: &str, number: u32) -> Result<(), String> {

@@ -53,13 +53,13 @@ impl FaultTable {
         let mut name = self.variant.map(|name| typed::name(&name));
         let flaps = name.take_if(|name| kind == FaultKind::Partition && name == FLAP).is_some();
         let variant = name.map(|name| variant_named(kind, &name)).transpose()?;
-        let range = |written: Option<Notation<NumberRange>>| written.map(|Notation(range)| range);
+        let usual_every_ms = if flaps { Some(USUAL_EVERY_MS) } else { None };
         let numbers = FaultParameters {
             trouble: self.trouble.map(|Notation(trouble)| trouble),
             only: self.only.or(self.own),
             jump_ms: range(self.jump_ms),
             rate_ppm: range(self.rate_ppm),
-            every_ms: range(self.every_ms).or(flaps.then_some(USUAL_EVERY_MS)),
+            every_ms: range(self.every_ms).or(usual_every_ms),
             times: range(self.times),
             down_ms: range(self.down_ms),
             up_ms: range(self.up_ms),
@@ -76,7 +76,8 @@ impl FaultTable {
             lasting: self.lasting.map(|Notation(span)| span),
             parameters: numbers,
         };
-        spec.check().map(|()| spec)
+        spec.check()?;
+        Ok(spec)
     }
 }
 
@@ -132,10 +133,18 @@ fn variant_named(kind: FaultKind, name: &str) -> Result<FaultVariant, String> {
 }
 
 fn grudge(written: BTreeMap<String, Vec<Notation<NodeId>>>) -> Result<BTreeMap<NodeId, Vec<NodeId>>, String> {
-    let row = |(receiver, senders): (String, Vec<Notation<NodeId>>)| {
-        Ok((typed::name(&receiver).parse()?, senders.into_iter().map(|Notation(node)| node).collect()))
-    };
-    written.into_iter().map(row).collect()
+    let mut grudge = BTreeMap::new();
+    for (receiver, senders) in written {
+        grudge.insert(
+            typed::name(&receiver).parse()?,
+            senders.into_iter().map(|Notation(node)| node).collect(),
+        );
+    }
+    Ok(grudge)
+}
+
+fn range(written: Option<Notation<NumberRange>>) -> Option<NumberRange> {
+    written.map(|Notation(range)| range)
 }
 
 impl FaultParameters {

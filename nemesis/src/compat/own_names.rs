@@ -22,19 +22,22 @@ pub struct OwnNames {
 impl OwnNames {
     /// Returns a list for `--nemesis` as [`FaultSpec::parse_list`](crate::FaultSpec::parse_list) reads it.
     pub fn to_parsed(&self, list: &str) -> String {
-        let item = |item: &str| {
-            let (words, event) = item.trim().split_once('@').unzip();
-            let words = words.unwrap_or(item.trim());
-            let is_trigger = self.triggers.iter().any(|name| Some(&**name) == event);
-            let event = event.map(|event| format!("{}{event}", if is_trigger { TRIGGER } else { "@" }));
-            let words = match self.faults.get(words.split(':').next().unwrap_or_default()) {
-                Some(of) if !words.contains(':') && event.is_none() => format!("{PREFIX}{words}:{of}"),
-                Some(_) => format!("{PREFIX}{words}"),
-                None => words.to_owned(),
-            };
-            words + &event.unwrap_or_default()
+        list.split(',').map(|item| self.item_to_parsed(item.trim())).collect::<Vec<_>>().join(",")
+    }
+
+    fn item_to_parsed(&self, item: &str) -> String {
+        let (words, event) = match item.split_once('@') {
+            Some((words, event)) if self.triggers.iter().any(|name| name == event) => {
+                (words, format!("{TRIGGER}{event}"))
+            }
+            Some((words, event)) => (words, format!("@{event}")),
+            None => (item, String::new()),
         };
-        list.split(',').map(item).collect::<Vec<_>>().join(",")
+        match self.faults.get(words.split(':').next().unwrap_or_default()) {
+            Some(of) if !words.contains(':') && event.is_empty() => format!("{PREFIX}{words}:{of}"),
+            Some(_) => format!("{PREFIX}{words}{event}"),
+            None => format!("{words}{event}"),
+        }
     }
 
     /// Returns a list of printed [`FaultSpec`](crate::FaultSpec)s as the user types it.

@@ -14,67 +14,79 @@ pub fn to_numbers(list: &str, roles: &Roles) -> Result<String, String> {
     if roles.is_empty() {
         return Ok(list.to_owned());
     }
-    let item = |item: &str| expand(item.trim(), roles).map_err(|why| format!("{}: {why}", item.trim()));
-    Ok(list.split(',').map(item).collect::<Result<Vec<_>, _>>()?.concat().join(","))
+    let mut expanded = Vec::new();
+    for item in list.split(',').map(str::trim) {
+        expanded.extend(expand(item, roles).map_err(|why| format!("{item}: {why}"))?);
+    }
+    Ok(expanded.join(","))
 }
 
 fn expand(item: &str, roles: &Roles) -> Result<Vec<String>, String> {
     let (words, event) = item.split_at(item.find('@').unwrap_or(item.len()));
     let mut words: Vec<String> = words.split(':').map(str::to_owned).collect();
     let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == words[0]);
-    let is_variant =
-        |word: &str| kind.is_some_and(|kind| FaultVariant::of(kind).any(|(_, name, _)| name == word));
+
+    // The position of the last word that names nodes, and these nodes.
     let mut chosen: Option<(usize, Vec<NodeId>)> = None;
     for (at, word) in words.iter_mut().enumerate().skip(1) {
+        let is_variant =
+            kind.is_some_and(|kind| FaultVariant::of(kind).any(|(_, name, _)| name == word.as_str()));
         if let Some((left, right)) = word.split_once('/') {
-            let side = |side: &str| {
-                nodes(side, roles).map(|nodes| numbers(&nodes)).ok_or_else(|| unknown(side, roles))
-            };
-            *word = format!("{}/{}", side(left)?, side(right)?);
+            let left = nodes(left, roles).ok_or_else(|| unknown(left, roles))?;
+            let right = nodes(right, roles).ok_or_else(|| unknown(right, roles))?;
+            *word = format!("{}/{}", numbers(&left), numbers(&right));
         } else if let Some(nodes) = nodes(word, roles) {
-            if is_variant(word) {
+            if is_variant {
                 return Err(format!("{word} is both a variant of this fault and a role; rename the role"));
             }
             *word = numbers(&nodes);
             chosen = Some((at, nodes));
-        } else if kind.is_some()
-            && !is_variant(word)
-            && !word.contains('=')
-            && word.parse::<Selector>().is_err()
-        {
+        } else if kind.is_some() && !is_variant && !word.contains('=') && word.parse::<Selector>().is_err() {
             return Err(unknown(word, roles));
         }
     }
-    let size = chosen.as_ref().map_or(0, |(_, nodes)| nodes.len());
-    let share = |(at, word): (usize, &String)| Some((at, word.parse::<Selector>().ok()?.size_among(size)?));
-    let share = words.iter().enumerate().find_map(share);
-    let Some(((place, nodes), (selector, count))) = chosen.zip(share) else {
-        return Ok(vec![words.join(":") + event]);
-    };
+
+    let Some((place, nodes)) = chosen else { return Ok(vec![words.join(":") + event]) };
+    let size = nodes.len();
+    let share = words
+        .iter()
+        .enumerate()
+        .find_map(|(at, word)| Some((at, word.parse::<Selector>().ok()?.size_among(size)?)));
+    let Some((selector, count)) = share else { return Ok(vec![words.join(":") + event]) };
     if count == 0 {
         return Err(format!("{size} nodes have no minority; use `one`"));
     }
-    let choice = |first: usize| {
+
+    let starts = if count == size { 1 } else { size };
+    let mut items = Vec::new();
+    for first in 0..starts {
         let mut some: Vec<NodeId> = nodes.iter().cycle().skip(first).take(count).copied().collect();
         some.sort_unstable();
         let mut words = words.clone();
         words[place] = numbers(&some);
         words.remove(selector);
-        words.join(":") + event
-    };
-    Ok((0..if count == size { 1 } else { size }).map(choice).collect())
+        items.push(words.join(":") + event);
+    }
+    Ok(items)
 }
 
 /// Returns the nodes of a word such as `db+app1+n4`; `None` if it is something else.
 fn nodes(word: &str, roles: &Roles) -> Option<Vec<NodeId>> {
-    let part = |part: &str| roles.select(part).or_else(|| Some(vec![part.parse().ok()?]));
-    Some(word.split('+').map(part).collect::<Option<Vec<_>>>()?.concat())
+    let mut nodes = Vec::new();
+    for part in word.split('+') {
+        match roles.select(part) {
+            Some(selected) => nodes.extend(selected),
+            None => nodes.push(part.parse().ok()?),
+        }
+    }
+    Some(nodes)
 }
 
 fn numbers(nodes: &[NodeId]) -> String {
-    let number =
-        |node: &NodeId| if *node == NodeId::CLIENTS { node.to_string() } else { format!("n{}", node.0) };
-    nodes.iter().map(number).collect::<Vec<_>>().join("+")
+    let names = nodes
+        .iter()
+        .map(|node| if *node == NodeId::CLIENTS { node.to_string() } else { format!("n{}", node.0) });
+    names.collect::<Vec<_>>().join("+")
 }
 
 fn unknown(word: &str, roles: &Roles) -> String {
@@ -84,18 +96,25 @@ fn unknown(word: &str, roles: &Roles) -> String {
 
 /// Returns a list for `--nemesis` with roles and names in place of the numbers of nodes.
 pub fn to_names(list: &str, roles: &Roles) -> String {
-    let named = |piece: &str| {
-        let (word, end) = piece.split_at(piece.trim_end_matches([',', ':', '@', '/']).len());
-        let nodes: Vec<NodeId> = word.split('+').map(str::parse).collect::<Result<_, _>>().ok()?;
-        let role = roles.iter().find(|(_, all)| **all == nodes).map(|(role, _)| role.to_owned());
-        Some(
-            role.unwrap_or_else(|| nodes.iter().map(|node| roles.name(*node)).collect::<Vec<_>>().join("+"))
-                + end,
-        )
-    };
-    list.split_inclusive([',', ':', '@', '/'])
-        .map(|piece| named(piece).unwrap_or_else(|| piece.to_owned()))
-        .collect()
+    const SEPARATORS: [char; 4] = [',', ':', '@', '/'];
+    let mut named = String::new();
+    for piece in list.split_inclusive(SEPARATORS) {
+        let (word, end) = piece.split_at(piece.trim_end_matches(SEPARATORS).len());
+        match word.split('+').map(str::parse).collect::<Result<Vec<NodeId>, _>>() {
+            Ok(nodes) => named.push_str(&names(&nodes, roles)),
+            Err(_) => named.push_str(word),
+        }
+        named.push_str(end);
+    }
+    named
+}
+
+/// Returns the name of the role that has exactly these nodes, or else the name of each node.
+fn names(nodes: &[NodeId], roles: &Roles) -> String {
+    match roles.iter().find(|(_, all)| **all == *nodes) {
+        Some((role, _)) => role.to_owned(),
+        None => nodes.iter().map(|node| roles.name(*node)).collect::<Vec<_>>().join("+"),
+    }
 }
 
 #[cfg(test)]

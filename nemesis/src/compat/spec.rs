@@ -116,6 +116,10 @@ impl From<FaultKind> for FaultSpec {
     }
 }
 
+fn supports(abilities: &Abilities, kind: FaultKind) -> bool {
+    abilities.faults.get(&kind).is_some_and(Result::is_ok)
+}
+
 impl FaultSpec {
     /// Parses the argument of `--nemesis` for a cluster with these abilities: `none`; `all`, which is every
     /// kind that the cluster supports and a correct system survives; or a list separated by commas.
@@ -130,19 +134,24 @@ impl FaultSpec {
     /// # Errors
     /// If an item is invalid, with the valid words.
     pub fn parse_list(list: &str, abilities: &Abilities) -> Result<Vec<FaultSpec>, String> {
-        let can = |kind: &FaultKind| abilities.faults.get(kind).is_some_and(Result::is_ok);
-
-        let own =
+        let custom =
             list.split(',').filter_map(|item| item.trim().strip_prefix(PREFIX)?.split([':', '@']).next());
-        let own = own.map(|name| (name.to_owned(), String::new())).collect();
+        let custom = custom.map(|name| (name.to_owned(), String::new())).collect();
         let selection =
-            Registry::new(own, Vec::new(), Roles::default()).parse_selection(&list.replace(PREFIX, ""));
+            Registry::new(custom, Vec::new(), Roles::default()).parse_selection(&list.replace(PREFIX, ""));
 
         match selection {
-            Ok(Selection::All) => Ok(FaultKind::survivable().filter(can).map(FaultSpec::from).collect()),
+            Ok(Selection::All) => Ok(FaultKind::survivable()
+                .filter(|kind| supports(abilities, *kind))
+                .map(FaultSpec::from)
+                .collect()),
             Ok(Selection::These(requests)) => requests.iter().map(FaultSpec::exactly).collect(),
             Err(FaultError::UnknownKind { name, .. }) => {
-                let names: Vec<&str> = FaultKind::ALL.into_iter().filter(can).map(FaultKind::name).collect();
+                let names: Vec<&str> = FaultKind::ALL
+                    .into_iter()
+                    .filter(|kind| supports(abilities, *kind))
+                    .map(FaultKind::name)
+                    .collect();
                 Err(format!(
                     "unknown kind of fault {name:?}; this cluster supports: {}, all, none",
                     names.join(", ")
@@ -180,7 +189,10 @@ impl FaultSpec {
 
     /// Returns the name of the fault if the user has defined it.
     pub fn own_name(&self) -> Option<String> {
-        self.parameters.only.filter(|_| self.kind == FaultKind::Damage).map(|name| name.to_string())
+        if self.kind != FaultKind::Damage {
+            return None;
+        }
+        self.parameters.only.map(|name| name.to_string())
     }
 
     /// Returns the intent that repairs this fault.
@@ -217,9 +229,9 @@ impl FaultSpec {
                 for (parameter, range) in parameters.ranges() {
                     *range = given.range(parameter);
                 }
-                parameters.every_ms = parameters
-                    .every_ms
-                    .or((intent.variant_name() == FLAP).then_some(partition::USUAL_EVERY_MS));
+                if intent.variant_name() == FLAP {
+                    parameters.every_ms.get_or_insert(partition::USUAL_EVERY_MS);
+                }
                 parameters.grudge = given.links().map(grudge_of);
             }
             Kind::Named(name) | Kind::Own(name) => parameters.only = name.parse().ok(),
@@ -271,7 +283,8 @@ impl From<&FaultSpec> for Request {
             let ranges = given.ranges().map(|(parameter, range)| (parameter, range.map(Setting::Numbers)));
             let links = (&partition::DROP, given.grudge.as_ref().map(links_of).map(Setting::Links));
             for (parameter, setting) in ranges.into_iter().chain([links]) {
-                if let Some((parameter, setting)) = intent.description.parameter(parameter.name).zip(setting)
+                if let Some(setting) = setting
+                    && let Some(parameter) = intent.description.parameter(parameter.name)
                 {
                     intent.parameters.set(parameter, setting);
                 }
@@ -287,19 +300,23 @@ impl fmt::Display for FaultSpec {
         let Request { mut intent, when, .. } = self.into();
         let all: Parameters = std::mem::take(&mut intent.parameters);
 
-        let is_shown = |setting: &&Setting| match setting {
-            Setting::Numbers(range) => {
-                range.low == range.high && [FLAP, "drift"].contains(&intent.variant_name())
-            }
-            _ => true,
-        };
-        let main = intent.variant.and_then(|variant| variant.main);
-        let main = main.and_then(|main| Some((main, all.get(main).filter(is_shown)?.clone())));
-        let sides = all.links().filter(|links| crate::notation::sides(links).is_some());
-        for (parameter, setting) in
-            main.into_iter().chain(sides.map(|it| (&partition::DROP, Setting::Links(it.clone()))))
+        if let Some(main) = intent.variant.and_then(|variant| variant.main)
+            && let Some(setting) = all.get(main)
         {
-            intent.parameters.set(parameter, setting);
+            let is_shown = match setting {
+                Setting::Numbers(range) => {
+                    range.low == range.high && [FLAP, "drift"].contains(&intent.variant_name())
+                }
+                _ => true,
+            };
+            if is_shown {
+                intent.parameters.set(main, setting.clone());
+            }
+        }
+        if let Some(links) = all.links()
+            && crate::notation::sides(links).is_some()
+        {
+            intent.parameters.set(&partition::DROP, Setting::Links(links.clone()));
         }
 
         let prefix = if intent.kind.is_own() { PREFIX } else { "" };

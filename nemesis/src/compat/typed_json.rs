@@ -20,21 +20,27 @@ pub(crate) fn without_comments(text: &str) -> Result<String, String> {
     String::from_utf8(bytes.collect()).map_err(|error| error.to_string())
 }
 
+fn snake_case(name: &str) -> String {
+    typed::name(name).replace('-', "_")
+}
+
+fn normalized_field(key: &str, value: Value) -> (String, Value) {
+    let key = snake_case(key);
+    let value = if VERBATIM.contains(&key.as_str()) { value } else { normalized(value) };
+    (key, value)
+}
+
 /// Returns a value with its names and numbers as Tribunal writes them.
 pub(crate) fn normalized(value: Value) -> Value {
-    let name = |text: &str| typed::name(text).replace('-', "_");
-    let field = |(key, value): (String, Value)| {
-        let key = name(&key);
-        let value = if VERBATIM.contains(&key.as_str()) { value } else { normalized(value) };
-        (key, value)
-    };
     match value {
-        Value::String(text) => Value::String(name(&text)),
+        Value::String(text) => Value::String(snake_case(&text)),
         Value::Number(number) if number.is_f64() => {
             number.as_f64().and_then(typed::whole_float).map_or(Value::Number(number), Value::from)
         }
         Value::Array(items) => items.into_iter().map(normalized).collect(),
-        Value::Object(fields) => Value::Object(fields.into_iter().map(field).collect()),
+        Value::Object(fields) => {
+            Value::Object(fields.into_iter().map(|(key, value)| normalized_field(&key, value)).collect())
+        }
         other => other,
     }
 }

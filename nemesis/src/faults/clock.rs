@@ -44,9 +44,8 @@ pub const TIMES: Parameter = super::TIMES.of(&["strobe"]);
 pub const CORRECT_RATE: i64 = 1_000_000;
 
 fn check(intent: &Intent) -> Result<(), String> {
-    let is = |parameter, number| intent.parameters.range(parameter) == Some(NumberRange::new(number, number));
-    let stays = is(&BY, 0);
-    let is_correct = is(&RATE, CORRECT_RATE);
+    let stays = intent.parameters.range(&BY) == Some(NumberRange::new(0, 0));
+    let is_correct = intent.parameters.range(&RATE) == Some(NumberRange::new(CORRECT_RATE, CORRECT_RATE));
     match intent.variant_name() {
         "jump" | "strobe" if stays => Err("a jump of 0ms changes no clock".to_owned()),
         "drift" if is_correct => {
@@ -105,10 +104,11 @@ fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Resu
 
     let nodes = intent.nodes(context, rng)?;
     let jump_ms = intent.parameters.number::<i64>(&BY);
-    let there_and_back = |number: u32| {
+    let mut series = Vec::new();
+    for number in 0..intent.parameters.number::<u32>(&TIMES) {
         let at = every(intent) * 2 * number;
-        let back = skew(intent, nodes.clone(), jump_ms.saturating_neg());
-        [(at, skew(intent, nodes.clone(), jump_ms)), (at + every(intent), back)]
-    };
-    Ok((0..intent.parameters.number(&TIMES)).flat_map(there_and_back).collect())
+        series.push((at, skew(intent, nodes.clone(), jump_ms)));
+        series.push((at + every(intent), skew(intent, nodes.clone(), jump_ms.saturating_neg())));
+    }
+    Ok(series)
 }

@@ -36,10 +36,10 @@ fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Resu
         ));
     }
 
-    let join = match shrinks {
-        true => Vec::new(),
-        false => vec![*context.spares.first().ok_or("no spare node is left to join")?],
-    };
+    let mut join = Vec::new();
+    if !shrinks {
+        join.push(*context.spares.first().ok_or("no spare node is left to join")?);
+    }
 
     // If the selector chooses several nodes, only the first one leaves.
     let mut leave = if intent.takes_nodes() { intent.nodes(context, rng)? } else { Vec::new() };

@@ -63,12 +63,11 @@ pub fn is_exact(parameters: &Parameters) -> bool {
 }
 
 fn check(intent: &Intent) -> Result<(), String> {
-    let has_effect =
-        |(_, setting): (&str, &Setting)| matches!(setting, Setting::Numbers(range) if range.high > 0);
-    let is_idle = intent.variant.is_none()
-        && !intent.parameters.is_empty()
-        && !intent.parameters.iter().any(has_effect);
-    if is_idle {
+    let has_effect = intent
+        .parameters
+        .iter()
+        .any(|(_, setting)| matches!(setting, Setting::Numbers(range) if range.high > 0));
+    if intent.variant.is_none() && !intent.parameters.is_empty() && !has_effect {
         return Err(
             "the packet fault has no effect: name a variant, or set a parameter as in packets:loss=20%"
                 .to_owned(),
@@ -79,9 +78,10 @@ fn check(intent: &Intent) -> Result<(), String> {
 
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let given = &draw.given.parameters;
-    let parameters = match is_exact(given) {
-        true => given.clone().drawn(rng),
-        false => parameters_of(draw_link_fault(draw.given.variant_name(), given.message(), rng)),
+    let parameters = if is_exact(given) {
+        given.clone().drawn(rng)
+    } else {
+        parameters_of(draw_link_fault(draw.given.variant_name(), given.message(), rng))
     };
 
     // A single node may have no traffic that a fault could affect.

@@ -200,10 +200,14 @@ pub fn links(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Re
 
 /// Returns those links of a grudge that exist among the current members.
 fn given_links(intent: &Intent, nodes: &[NodeId]) -> Vec<Link> {
-    let exists = |end: &End| end.node().is_none_or(|node| nodes.contains(&node));
     let given = intent.parameters.links().into_iter().flatten();
-    let existing = given.filter(|(from, to)| from != to && exists(from) && exists(to));
+    let existing = given.filter(|(from, to)| from != to && exists(*from, nodes) && exists(*to, nodes));
     existing.map(|(from, to)| Link::between(*from, *to)).collect()
+}
+
+/// Whether an end is the clients, or one of these nodes.
+fn exists(end: End, nodes: &[NodeId]) -> bool {
+    end.node().is_none_or(|node| nodes.contains(&node))
 }
 
 /// Returns the links from some nodes to others.
@@ -221,7 +225,11 @@ fn between(left: &[NodeId], right: &[NodeId]) -> Vec<Link> {
 /// symmetric where possible; this one cuts single directions, which works for any number of nodes from three.
 fn majorities_ring(ring: &[NodeId]) -> Vec<Link> {
     let size = ring.len();
-    let senders = |receiver: usize| (majority(size)..size).map(move |step| (receiver + step) % size);
-    let link = |receiver: usize, sender: usize| Link { from: ring[sender], to: ring[receiver] };
-    (0..size).flat_map(|receiver| senders(receiver).map(move |sender| link(receiver, sender))).collect()
+    let mut cut = Vec::new();
+    for receiver in 0..size {
+        for step in majority(size)..size {
+            cut.push(Link { from: ring[(receiver + step) % size], to: ring[receiver] });
+        }
+    }
+    cut
 }

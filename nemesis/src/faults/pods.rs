@@ -28,7 +28,5 @@ pub const PODS: FaultType = FaultType {
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     // A forced deletion breaks the promise of a StatefulSet that each of its pods runs only once. And
     // Kubernetes ends all other variants by itself, but restores no replicas.
-    let usual: Vec<_> = PODS.variants.iter().filter(|variant| variant.is_in_swarms).collect();
-    let open = || if draw.is_sure { usual.first() } else { rng.pick(&usual) }.copied();
-    draw.intent(draw.given.variant.or_else(open).map_or("", |variant| variant.name))
+    draw.intent(draw.usual_variant(rng))
 }

@@ -89,12 +89,13 @@ fn resolve_kill(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) ->
 
     let nodes = intent.nodes(context, rng)?;
     let down = Duration::from_millis(intent.parameters.number(&DOWN));
-    let restart = |number: u32| {
+    let mut series = Vec::new();
+    for number in 0..intent.parameters.number::<u32>(&TIMES) {
         let at = round(intent) * number;
-        let start = history::Fault::Start { nodes: nodes.clone() };
-        [(at, kill(intent, nodes.clone())), (at + down, Fault::Basic(start))]
-    };
-    Ok((0..intent.parameters.number(&TIMES)).flat_map(restart).collect())
+        series.push((at, kill(intent, nodes.clone())));
+        series.push((at + down, Fault::Basic(history::Fault::Start { nodes: nodes.clone() })));
+    }
+    Ok(series)
 }
 
 fn provoke_by_kill(intent: &Intent, trigger: Trigger) -> Option<Intent> {

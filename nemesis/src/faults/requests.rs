@@ -108,17 +108,22 @@ const LONGEST_STATUS: usize = 600;
 const USUAL_SHARE: i64 = 200;
 
 fn check_links(intent: &Intent) -> Result<(), String> {
-    let has_server = |(from, to): &(End, End)| from != to && *to != End::Clients;
-    match intent.parameters.links().is_none_or(|links| links.iter().any(has_server)) {
-        true => Ok(()),
-        false => Err("the links name no server: write the callers first, as in links=clients/n1".to_owned()),
+    if let Some(links) = intent.parameters.links()
+        && !links.iter().any(|(from, to)| from != to && *to != End::Clients)
+    {
+        return Err("the links name no server: write the callers first, as in links=clients/n1".to_owned());
     }
+    Ok(())
+}
+
+fn has(intent: &Intent, parameter: &Parameter) -> bool {
+    intent.parameters.get(parameter).is_some()
 }
 
 fn check(intent: &Intent) -> Result<(), String> {
-    let has = |parameter| intent.parameters.get(parameter).is_some();
-    let needs_http = has(&METHOD) || has(&PATH) || ["status", "twice"].contains(&intent.variant_name());
-    if needs_http && has(&COMMAND) {
+    let needs_http =
+        has(intent, &METHOD) || has(intent, &PATH) || ["status", "twice"].contains(&intent.variant_name());
+    if needs_http && has(intent, &COMMAND) {
         return Err(
             "`command` is for SQL and Redis, and the rest of this fault is for HTTP; use `method`".to_owned()
         );
@@ -126,42 +131,41 @@ fn check(intent: &Intent) -> Result<(), String> {
     if intent.parameters.text(&PATH).is_some_and(|path| !path.starts_with(['/', '*']) || path.contains('?')) {
         return Err("a path begins with / and has no query, as in path=/orders/*".to_owned());
     }
-    check_status(intent).and_then(|()| check_links(intent))
+    check_status(intent)?;
+    check_links(intent)
 }
 
 fn check_status(intent: &Intent) -> Result<(), String> {
-    let [grpc, headers, body] = [&GRPC, &HEADERS, &BODY].map(|it| intent.parameters.text(it));
-    if let Some(name) = grpc.filter(|name| grpc_code(name).is_none()) {
+    if let Some(name) = intent.parameters.text(&GRPC)
+        && grpc_code(name).is_none()
+    {
         return Err(format!("gRPC has no failure {name:?}; use one of: {GRPC_FAILURES}"));
     }
-    if headers.is_some_and(|it| http_headers(it).is_none()) {
+    let headers = intent.parameters.text(&HEADERS);
+    if headers.is_some_and(|headers| http_headers(headers).is_none()) {
         return Err("write headers as in headers=Retry-After=2&Server=gateway, without those of the length and the connection".to_owned());
     }
-    // gRPC escapes all that is not ASCII.
-    let length: usize = headers
-        .into_iter()
-        .chain(body)
-        .flat_map(str::bytes)
-        .map(|it| if it.is_ascii() { 1 } else { 3 })
-        .sum();
-    match length <= LONGEST_STATUS {
-        true => Ok(()),
-        false => Err(format!("shorten the headers and the body to {LONGEST_STATUS} bytes")),
+
+    // gRPC escapes each byte that is not ASCII as three.
+    let body = intent.parameters.text(&BODY);
+    let bytes = headers.unwrap_or_default().bytes().chain(body.unwrap_or_default().bytes());
+    let length: usize = bytes.map(|byte| if byte.is_ascii() { 1 } else { 3 }).sum();
+    if length > LONGEST_STATUS {
+        return Err(format!("shorten the headers and the body to {LONGEST_STATUS} bytes"));
     }
+    Ok(())
 }
 
-/// Takes the given variant, or else the first for a sure fault and one of those for swarms for another. Its
-/// nodes are the given ones, or else the servers of the links, or else `usual`.
+/// Draws a fault of one of the usual variants. Its nodes are the given ones, or else the servers of the
+/// links, or else `usual`.
 fn draw_variant(draw: &Draw<'_>, usual: Selector, rng: &mut Rng) -> Intent {
-    let all: Vec<_> = draw.given.description.variants.iter().filter(|variant| variant.is_in_swarms).collect();
-    let open = || if draw.is_sure { all.first() } else { rng.pick(&all) }.copied();
-    let variant = draw.given.variant.or_else(open).map_or("", |variant| variant.name);
-
-    let servers =
-        |links: &BTreeSet<(End, End)>| links.iter().filter_map(|(_, to)| to.node()).collect::<BTreeSet<_>>();
+    let variant = draw.usual_variant(rng);
     let of = match draw.given.parameters.links() {
         _ if !draw.is_open => draw.of.clone(),
-        Some(links) => Selector::These(Vec::from_iter(servers(links))),
+        Some(links) => {
+            let servers: BTreeSet<_> = links.iter().filter_map(|(_, to)| to.node()).collect();
+            Selector::These(servers.into_iter().collect())
+        }
         None => usual,
     };
     Intent { parameters: draw.given.parameters.clone().drawn(rng), ..draw.intent(variant).of(of) }
@@ -175,14 +179,13 @@ fn draw_connection(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     // A random node might be one that gets no requests.
     let mut intent = draw_variant(draw, Selector::All, rng);
-    let lacks = |intent: &Intent, parameter| intent.parameters.get(parameter).is_none();
 
-    let is_count_open = [&NTH, &TIMES, &SHARE].into_iter().all(|parameter| lacks(&intent, parameter));
+    let is_count_open = !has(&intent, &NTH) && !has(&intent, &TIMES) && !has(&intent, &SHARE);
     if is_count_open && !draw.is_sure && intent.variant_name() != "list" {
         intent = intent.with(&SHARE, USUAL_SHARE);
     }
-    let draws_delay = intent.variant_name() == "delay-reply" && lacks(&intent, &DELAY);
-    if (draws_delay || !lacks(&intent, &SHARE)) && lacks(&intent, &SEED) {
+    let draws_delay = intent.variant_name() == "delay-reply" && !has(&intent, &DELAY);
+    if (draws_delay || has(&intent, &SHARE)) && !has(&intent, &SEED) {
         intent = intent.with(&SEED, rng.below(10_000) as i64);
     }
     intent

@@ -111,13 +111,13 @@ impl NemesisFile {
 const NO_FAULTS: &str = "the file has no faults: list some, as in faults = [\"kill\", \"partition\"]";
 
 fn read_list(written: &Value, registry: &Registry) -> Result<FaultList, String> {
-    let items = written.as_array().map_or(std::slice::from_ref(written), Vec::as_slice);
-    let text = |item: &Value| {
-        item.as_str()
-            .map(str::to_owned)
-            .ok_or_else(|| format!("{item} is no fault: write it in quotation marks, as \"kill:one\""))
-    };
-    let items: Vec<String> = items.iter().map(text).collect::<Result<_, _>>()?;
+    let mut items = Vec::new();
+    for item in written.as_array().map_or(std::slice::from_ref(written), Vec::as_slice) {
+        let Some(text) = item.as_str() else {
+            return Err(format!("{item} is no fault: write it in quotation marks, as \"kill:one\""));
+        };
+        items.push(text);
+    }
 
     if items.is_empty() {
         return Err(NO_FAULTS.to_owned());
@@ -128,11 +128,11 @@ fn read_list(written: &Value, registry: &Registry) -> Result<FaultList, String> 
 /// Returns the faults of an older file. They keep their order and their repetitions, on which its seeds
 /// depend.
 fn of_tables(tables: &[Notation<FaultSpec>], registry: &Registry) -> FaultList {
-    let request = |Notation(spec): &Notation<FaultSpec>| {
+    let requests = tables.iter().map(|Notation(spec)| {
         let request = Request::from(spec);
         Request { when: request.when.map(|written| registry.trigger(written)), ..request }
-    };
-    let faults = Selection::These(tables.iter().map(request).collect());
+    });
+    let faults = Selection::These(requests.collect());
     FaultList { faults, last: Selection::These(Vec::new()), order: Order::default() }
 }
 
@@ -158,8 +158,8 @@ impl NemesisSpec {
     pub fn read(text: &str, interval: Duration) -> Result<NemesisSpec, String> {
         let file = NemesisFile::read(text, &Registry::default())?;
         let schedule = file.schedule(&[], interval);
-        for request in schedule.faults.iter() {
-            FaultSpec::exactly(request).map(drop)?;
+        for request in &schedule.faults {
+            FaultSpec::exactly(request)?;
         }
 
         let plain = Order { together: schedule.order.together, ..Order::default() };

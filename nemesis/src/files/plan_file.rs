@@ -28,6 +28,15 @@ enum Written {
     Object(PlanStep),
 }
 
+impl Written {
+    fn at(&self) -> Time {
+        match self {
+            Written::Step(step) => step.at,
+            Written::Object(step) => step.at,
+        }
+    }
+}
+
 /// What the steps of a plan are read with.
 struct Reader<'r> {
     registry: &'r Registry,
@@ -60,19 +69,20 @@ impl Plan {
 
     fn read_by(reader: Reader<'_>, text: &str) -> Result<Plan, String> {
         let registry = reader.registry;
-        let step = |written| match written {
+        let steps = reader.read(text)?.into_iter().map(|written| match written {
             Written::Step(step) => step,
             Written::Object(old) => {
                 Step { when: old.when.map(|event| registry.trigger(event.into())), ..(&old).into() }
             }
-        };
-        Ok(Plan(reader.read(text)?.into_iter().map(step).collect()))
+        });
+        Ok(Plan(steps.collect()))
     }
 
     /// Returns the text of the plan, with a line for each step.
     pub fn to_json(&self) -> String {
-        let line = |step: &Step| format!("\n  {}", serde_json::json!(step));
-        format!("[{}\n]\n", self.0.iter().map(line).collect::<Vec<_>>().join(","))
+        let lines: Vec<String> =
+            self.0.iter().map(|step| format!("\n  {}", serde_json::json!(step))).collect();
+        format!("[{}\n]\n", lines.join(","))
     }
 }
 
@@ -84,22 +94,27 @@ impl Reader<'_> {
         let mut steps = Vec::new();
         let mut last = Time::ZERO;
         for (index, raw) in list.into_iter().enumerate() {
-            let failed =
-                |why: String| format!("step {} (line {}): {why}", index + 1, line_of(text, raw.get()));
-            let parts =
-                Vec::<Value>::deserialize(raw).map_err(|_| "a step must be a list: [time, fault]".to_owned());
-            let step = parts.and_then(|parts| self.step(parts)).map_err(failed)?;
-
-            let (Written::Step(Step { at, .. }) | Written::Object(PlanStep { at, .. })) = step;
-            if at < last {
-                return Err(failed(format!(
-                    "it is due at {at}, earlier than the step before it, at {last}: sort the steps by time"
-                )));
-            }
-            last = at;
+            let step = self
+                .next_step(raw, last)
+                .map_err(|why| format!("step {} (line {}): {why}", index + 1, line_of(text, raw.get())))?;
+            last = step.at();
             steps.push(step);
         }
         Ok(steps)
+    }
+
+    /// Reads a step that follows one at the time `last`.
+    fn next_step(&mut self, raw: &RawValue, last: Time) -> Result<Written, String> {
+        let parts =
+            Vec::<Value>::deserialize(raw).map_err(|_| "a step must be a list: [time, fault]".to_owned())?;
+        let step = self.step(parts)?;
+        let at = step.at();
+        if at < last {
+            return Err(format!(
+                "it is due at {at}, earlier than the step before it, at {last}: sort the steps by time"
+            ));
+        }
+        Ok(step)
     }
 
     fn step(&mut self, parts: Vec<Value>) -> Result<Written, String> {
@@ -121,23 +136,22 @@ impl Reader<'_> {
             when: event.cloned().map(old_steps::awaited_event).transpose()?,
             intent: old_steps::read_intent(fault.clone()).map_err(|error| error.to_string())?,
         };
-        self.nodes.map_or(Ok(()), |nodes| old_steps::check(&step, nodes))?;
+        if let Some(nodes) = self.nodes {
+            old_steps::check(&step, nodes)?;
+        }
         Ok(Written::Object(step))
     }
 
     fn in_notation(&mut self, at: Time, text: &str) -> Result<Step, String> {
-        // A definition may have a fault that is called so.
-        let is_repair = |word: &str| typed::name(word) == REPAIR;
-        match text
-            .split_once(':')
-            .filter(|(word, _)| is_repair(word))
-            .map(|(_, kind)| self.registry.kind(kind))
+        if let Some((word, kind)) = text.split_once(':')
+            && typed::name(word) == REPAIR
         {
-            Some(Ok(kind)) => return Ok(Step::repair(at, &kind)),
-            Some(Err(error)) if self.registry.kind(REPAIR).is_err() => {
-                return Err(format!("a repair names only a kind, as in repair:kill: {error}"));
+            match self.registry.kind(kind) {
+                Ok(kind) => return Ok(Step::repair(at, &kind)),
+                // A definition may have a fault that is called `repair`.
+                Err(_) if self.registry.kind(REPAIR).is_ok() => {}
+                Err(error) => return Err(format!("a repair names only a kind, as in repair:kill: {error}")),
             }
-            _ => {}
         }
 
         let choices = self.registry.parse(text).map_err(|error| error.to_string())?;
@@ -147,7 +161,9 @@ impl Reader<'_> {
                     "{text}: in a plan, a fault comes once and lasts until its repair; remove weight and lasting"
                 ));
             }
-            self.nodes.map_or(Ok(()), |nodes| request.intent.check_nodes(nodes))?;
+            if let Some(nodes) = self.nodes {
+                request.intent.check_nodes(nodes)?;
+            }
         }
 
         let request = self.rng.pick(&choices).ok_or("it selects no node")?;
@@ -157,8 +173,6 @@ impl Reader<'_> {
 
 /// Reads a number of seconds or nanoseconds, or a duration such as "2.5s".
 fn time(value: &Value) -> Result<Time, String> {
-    let wrong =
-        || format!("{value} is not a time: write a number of seconds, or a duration such as \"2.5s\"");
     match value {
         Value::Number(number) => match (number.as_u64(), number.as_f64()) {
             (_, Some(seconds)) if (0.0..SECONDS_BELOW).contains(&seconds) => {
@@ -169,11 +183,15 @@ fn time(value: &Value) -> Result<Time, String> {
             (None, Some(nanoseconds)) if nanoseconds > 0.0 && nanoseconds < 1e18 => {
                 Ok(Time(nanoseconds as u64))
             }
-            _ => Err(wrong()),
+            _ => Err(no_time(value)),
         },
         Value::String(text) => crate::duration(text).map(|span| Time::ZERO + span),
-        _ => Err(wrong()),
+        _ => Err(no_time(value)),
     }
+}
+
+fn no_time(value: &Value) -> String {
+    format!("{value} is not a time: write a number of seconds, or a duration such as \"2.5s\"")
 }
 
 /// Returns the line on which `part` begins in `text`, from 1.

@@ -40,8 +40,12 @@ impl Selection {
 
     /// Returns whether one of the faults may have this need.
     pub fn needs(&self, need: Need) -> bool {
-        let has_it = |request: &Request| request.intent.description.needs.contains(&need);
-        *self == Selection::All || self.or_all(&[]).iter().any(has_it)
+        match self {
+            Selection::All => true,
+            Selection::These(requests) => {
+                requests.iter().any(|request| request.intent.description.needs.contains(&need))
+            }
+        }
     }
 }
 
@@ -87,7 +91,10 @@ impl Registry {
             }
         }
 
-        if let Some(word) = order.words().first().filter(|_| others.is_empty() && last.is_empty()) {
+        if others.is_empty()
+            && last.is_empty()
+            && let Some(word) = order.words().first()
+        {
             return Err(invalid(format!(
                 "{word} only orders faults; name some, as in all,{word} or kill,partition,{word}"
             )));
@@ -103,8 +110,9 @@ impl Registry {
         }
 
         let faults = self.selection(&others)?;
-        let in_rounds = faults.or_all(&[]).iter().filter(|_| order.rounds);
-        if let Some(timed) = in_rounds.chain(last.or_all(&[])).find(|request| request.has_own_timing()) {
+        let in_rounds = if order.rounds { faults.or_all(&[]) } else { &[] };
+        if let Some(timed) = in_rounds.iter().chain(last.or_all(&[])).find(|request| request.has_own_timing())
+        {
             let fault = self.print(timed);
             return Err(invalid(format!(
                 "{fault}: weight and lasting have no effect with rounds or {AT_END}; remove them"

@@ -16,7 +16,7 @@ pub(crate) use nodes::sides;
 
 use crate::Selector;
 use crate::faults::{self, FAULT_TYPES};
-use crate::parameters::{Parameter, Setting, Unit};
+use crate::parameters::{Setting, Unit};
 use crate::request::Request;
 use cluster::Roles;
 use history::internal::{
@@ -32,7 +32,7 @@ use words::Words;
 #[derive(Debug, Clone, Default)]
 pub struct Registry {
     /// The name of each fault of the definition, with the words that choose its nodes if the user adds none.
-    own: BTreeMap<String, String>,
+    custom: BTreeMap<String, String>,
     triggers: Vec<String>,
     roles: Roles,
     /// Whether unknown names are taken for those of a definition that is not at hand.
@@ -57,7 +57,7 @@ impl Registry {
     /// Creates the registry of a definition. `own` has the name of each of its faults, with the words that
     /// choose the nodes by default.
     pub fn new(own: BTreeMap<String, String>, triggers: Vec<String>, roles: Roles) -> Registry {
-        Registry { own, triggers, roles, accepts_any_name: false }
+        Registry { custom: own, triggers, roles, accepts_any_name: false }
     }
 
     /// Creates a registry for reading a stored plan without its definition.
@@ -68,7 +68,7 @@ impl Registry {
     /// Returns all kinds of faults: Tribunal's, and then those of the definition.
     pub fn kinds(&self) -> impl Iterator<Item = Kind> {
         let built_in = FAULT_TYPES.iter().map(|description| Kind::built_in(description.name));
-        built_in.chain(self.own.keys().cloned().map(Kind::Own))
+        built_in.chain(self.custom.keys().cloned().map(Kind::Own))
     }
 
     /// Returns the kind with this name.
@@ -95,69 +95,92 @@ impl Registry {
     /// If a word is unknown, or words contradict each other.
     pub fn parse(&self, text: &str) -> Result<Vec<Request>, FaultError> {
         let text = text.trim();
-        let (fault, trigger) =
-            text.split_once('@').map_or((text, None), |(fault, trigger)| (fault, Some(trigger)));
-        let (name, rest) = fault.split_once(':').map_or((fault, None), |(name, rest)| (name, Some(rest)));
-        // A fault of the definition can hide the kind `hold`, which a search still needs. It cannot have this
-        // word.
+        let (fault, trigger) = split_off(text, '@');
+        let (name, words) = split_off(fault, ':');
+        // A fault of the definition can hide the kind `hold`, which a search still needs. Such a fault cannot
+        // have the word `for=`.
         let is_hold = name == HOLD && trigger.is_some() && fault.contains(":for=");
         let kind = if is_hold { Kind::built_in(HOLD) } else { self.kind(name)? };
 
-        // `kill@new-leader:one` has the words of its fault after the event.
-        let misplaced = |trigger: &str| {
-            let mut splits = trigger.match_indices(':').map(|(at, _)| trigger.split_at(at));
-            let (event, words) = splits.find(|(event, _)| self.parse_trigger(event).is_ok())?;
-            Some(format!("the event comes last; write {fault}{words}@{event}"))
+        let when = match trigger {
+            Some(trigger) => self.parse_trigger_of(fault, trigger).map(Some),
+            None if kind == Kind::built_in(HOLD) => Ok(PlaceTrigger::named(ANY_PLACE).map(Trigger::Place)),
+            None => Ok(None),
         };
+        let requests = when.and_then(|when| self.parse_words(kind, words, when));
+        requests.map_err(|why| FaultError::Invalid(format!("{text}: {why}")))
+    }
 
-        let requests = || {
-            let when = trigger
-                .map(|trigger| self.parse_trigger(trigger).map_err(|why| misplaced(trigger).unwrap_or(why)));
-            let any_place = if kind == Kind::built_in(HOLD) { PlaceTrigger::named(ANY_PLACE) } else { None };
-            let when = when.transpose()?.or(any_place.map(Trigger::Place));
-            // A fault that waits for a trigger hits the node at which that happens.
-            let usual_nodes = self.own.get(kind.name()).filter(|words| when.is_none() && !words.is_empty());
-
-            let mut words = Words::new(Request { when, ..faults::any(kind).into() }, &self.roles);
-            for word in rest.into_iter().flat_map(|rest| rest.split(':')) {
+    /// Reads the words between the kind of a fault and its trigger.
+    fn parse_words(
+        &self,
+        kind: Kind,
+        text: Option<&str>,
+        when: Option<Trigger>,
+    ) -> Result<Vec<Request>, String> {
+        let usual_nodes = self.custom.get(kind.name()).filter(|words| !words.is_empty());
+        let mut words = Words::new(Request { when, ..faults::any(kind).into() }, &self.roles);
+        if let Some(text) = text {
+            for word in text.split(':') {
                 words.add(word)?;
             }
-            if let Some(usual) = usual_nodes.filter(|_| !words.has_nodes()) {
-                for word in usual.split(':') {
-                    words.add(word)?;
-                }
+        }
+
+        // A fault that waits for a trigger hits the node at which that happens.
+        if when.is_none()
+            && !words.has_nodes()
+            && let Some(usual) = usual_nodes
+        {
+            for word in usual.split(':') {
+                words.add(word)?;
             }
-            words.finish()
-        };
-        requests().map_err(|why| FaultError::Invalid(format!("{text}: {why}")))
+        }
+        words.finish()
+    }
+
+    /// Parses the trigger of a fault. The error has advice if words of the fault follow the event, as in
+    /// `kill@new-leader:one`.
+    fn parse_trigger_of(&self, fault: &str, trigger: &str) -> Result<Trigger, String> {
+        self.parse_trigger(trigger).map_err(|why| {
+            let mut splits = trigger.match_indices(':').map(|(at, _)| trigger.split_at(at));
+            match splits.find(|(event, _)| self.parse_trigger(event).is_ok()) {
+                Some((event, words)) => format!("the event comes last; write {fault}{words}@{event}"),
+                None => why,
+            }
+        })
     }
 
     fn parse_trigger(&self, text: &str) -> Result<Trigger, String> {
         let name = typed::name(text);
-        // Protocols name their messages, so these are not respelt.
-        let event = if name.contains(':') { text.trim() } else { &name }.parse::<AwaitedEvent>();
-        if let Some(call) = CallTrigger::named(&name).filter(|_| !self.triggers.contains(&name)) {
+        let is_custom = self.triggers.contains(&name);
+        if !is_custom && let Some(call) = CallTrigger::named(&name) {
             return Ok(Trigger::Call(call));
         }
-        let place = text
-            .split_once(':')
-            .map_or(name.clone(), |(kind, it)| format!("{}:{}", typed::name(kind), it.trim()));
-        if let Some(at) = PlaceTrigger::named(&place).filter(|_| !self.triggers.contains(&name)) {
+
+        let place = match text.split_once(':') {
+            Some((kind, place)) => format!("{}:{}", typed::name(kind), place.trim()),
+            None => name.clone(),
+        };
+        if !is_custom && let Some(at) = PlaceTrigger::named(&place) {
             return Ok(Trigger::Place(at));
         }
 
-        match event {
+        // Protocols name their messages, so these are not respelt.
+        let event = if name.contains(':') { text.trim() } else { &name };
+        match event.parse::<AwaitedEvent>() {
             Ok(event) => Ok(self.trigger(event.into())),
-            Err(_) if self.accepts_any_name || self.triggers.contains(&name) => {
-                name.parse().map(Trigger::Log)
-            }
+            Err(_) if self.accepts_any_name || is_custom => name.parse().map(Trigger::Log),
             Err(why) => {
                 let calls = Access::ALL.map(|access| CallTrigger { access, nth: None }.to_string());
-                let known =
-                    calls.iter().chain(&self.triggers).fold(why, |known, name| format!("{known}, {name}"));
-                Err(PLACES_IN_CODE.iter().fold(format!("{known}; places: {ANY_PLACE}"), |known, kind| {
-                    format!("{known}, {kind}:NAME")
-                }))
+                let mut known = why;
+                for name in calls.iter().chain(&self.triggers) {
+                    let _ = write!(known, ", {name}");
+                }
+                let _ = write!(known, "; places: {ANY_PLACE}");
+                for kind in PLACES_IN_CODE {
+                    let _ = write!(known, ", {kind}:NAME");
+                }
+                Err(known)
             }
         }
     }
@@ -166,9 +189,13 @@ impl Registry {
     /// name.
     pub(crate) fn trigger(&self, written: Trigger) -> Trigger {
         let Trigger::Message(kind) = written else { return written };
-        let call = CallTrigger::named(&kind.to_string()).map(Trigger::Call);
-        let own = self.triggers.iter().find(|name| **name == kind.to_string());
-        own.and_then(|name| name.parse().ok()).map(Trigger::Log).or(call).unwrap_or(written)
+        let name = kind.to_string();
+        if self.triggers.contains(&name)
+            && let Ok(custom) = name.parse()
+        {
+            return Trigger::Log(custom);
+        }
+        CallTrigger::named(&name).map_or(written, Trigger::Call)
     }
 
     /// Writes a request as [`Registry::parse`] reads it.
@@ -177,18 +204,20 @@ impl Registry {
         let mut text = intent.kind.to_string();
 
         // Links say themselves which variant they are, if only one has links.
-        let implies = |it: &Parameter| it.unit == Unit::Links && it.only_variant().is_some();
-        let is_implied =
-            intent.parameters.links().is_some() && intent.description.parameters.iter().any(implies);
+        let is_implied = intent.parameters.links().is_some()
+            && intent
+                .description
+                .parameters
+                .iter()
+                .any(|parameter| parameter.unit == Unit::Links && parameter.only_variant().is_some());
         let main = intent.variant.and_then(|variant| variant.main);
-        if let Some(variant) = intent.variant.filter(|_| !is_implied) {
-            let value = main.and_then(|main| Some(values::print(main.unit, intent.parameters.get(main)?)));
-            let _ = write!(
-                text,
-                ":{}{}",
-                variant.name,
-                value.map(|value| format!("={value}")).unwrap_or_default()
-            );
+        if !is_implied && let Some(variant) = intent.variant {
+            let _ = write!(text, ":{}", variant.name);
+            if let Some(main) = main
+                && let Some(setting) = intent.parameters.get(main)
+            {
+                let _ = write!(text, "={}", values::print(main.unit, setting));
+            }
         }
 
         let _ = match &intent.of {
@@ -199,8 +228,11 @@ impl Registry {
             None => Ok(()),
         };
 
-        let others =
-            intent.description.parameters.iter().filter(|it| main.is_none_or(|main| main.name != it.name));
+        let others = intent
+            .description
+            .parameters
+            .iter()
+            .filter(|parameter| main.is_none_or(|main| main.name != parameter.name));
         for parameter in others {
             let _ = match intent.parameters.get(parameter) {
                 Some(Setting::Links(links)) => {
@@ -214,14 +246,24 @@ impl Registry {
         }
 
         if request.weight != 1 {
-            text.push_str(&format!(":{}={}", words::WEIGHT, request.weight));
+            let _ = write!(text, ":{}={}", words::WEIGHT, request.weight);
         }
-        text.extend(
-            request.lasting.map(|range| format!(":{}={}", words::LASTING, values::print_durations(range))),
-        );
+        if let Some(range) = request.lasting {
+            let _ = write!(text, ":{}={}", words::LASTING, values::print_durations(range));
+        }
         text.push_str(&places::print(request));
-        text.extend(request.when.map(|trigger| format!("@{trigger}")));
+        if let Some(trigger) = request.when {
+            let _ = write!(text, "@{trigger}");
+        }
         text
+    }
+}
+
+/// Returns the text before the first separator, and the text after it if there is one.
+fn split_off(text: &str, separator: char) -> (&str, Option<&str>) {
+    match text.split_once(separator) {
+        Some((before, after)) => (before, Some(after)),
+        None => (text, None),
     }
 }
 

@@ -9,23 +9,33 @@ use std::collections::BTreeSet;
 
 /// Returns the ends that a word such as `db+app1+n4` lists; `None` if it is something else.
 pub fn parse(word: &str, roles: &Roles) -> Option<Vec<End>> {
-    let node =
-        |name: String| RelativeNodes::parse(&name).map(RelativeNodes::id).or_else(|| name.parse().ok());
-    let part = |part: &str| roles.select(part).or_else(|| Some(vec![node(history::typed::name(part))?]));
-    let nodes = word.split('+').map(part).collect::<Option<Vec<Vec<NodeId>>>>()?;
-    Some(nodes.into_iter().flatten().map(End::from).collect())
+    let mut ends = Vec::new();
+    for part in word.split('+') {
+        if let Some(nodes) = roles.select(part) {
+            ends.extend(nodes.into_iter().map(End::from));
+            continue;
+        }
+        let name = history::typed::name(part);
+        let node: NodeId = match RelativeNodes::parse(&name) {
+            Some(relative) => relative.id(),
+            None => name.parse().ok()?,
+        };
+        ends.push(End::from(node));
+    }
+    Some(ends)
 }
 
 /// Writes ends as the name of their role if they are a whole one, and otherwise one by one.
 pub fn print(ends: impl IntoIterator<Item = End>, roles: &Roles) -> String {
     let nodes: Vec<NodeId> = ends.into_iter().map(NodeId::from).collect();
-    let name = |node: &NodeId| {
-        RelativeNodes::of(*node).map_or_else(|| roles.name(*node), |relative| relative.to_string())
-    };
-    match roles.iter().find(|(_, all)| *all == nodes) {
-        Some((role, _)) => role.to_owned(),
-        None => nodes.iter().map(name).collect::<Vec<_>>().join("+"),
+    if let Some((role, _)) = roles.iter().find(|(_, all)| *all == nodes) {
+        return role.to_owned();
     }
+    let names = nodes.iter().map(|node| match RelativeNodes::of(*node) {
+        Some(relative) => relative.to_string(),
+        None => roles.name(*node),
+    });
+    names.collect::<Vec<_>>().join("+")
 }
 
 /// Returns the error for a word that should name nodes.
@@ -43,12 +53,14 @@ pub fn choices(nodes: &[NodeId], count: usize) -> Result<Vec<Vec<NodeId>>, Strin
         return Err(format!("{} nodes have no minority; use `one`", nodes.len()));
     }
 
-    let choice = |first: usize| {
+    let starts = if count == nodes.len() { 1 } else { nodes.len() };
+    let mut choices = Vec::new();
+    for first in 0..starts {
         let mut some: Vec<NodeId> = nodes.iter().cycle().skip(first).take(count).copied().collect();
         some.sort_unstable();
-        some
-    };
-    Ok((0..if count == nodes.len() { 1 } else { nodes.len() }).map(choice).collect())
+        choices.push(some);
+    }
+    Ok(choices)
 }
 
 /// Reads `SENDERS/RECEIVERS`, and returns the links in this direction.
@@ -56,8 +68,9 @@ pub fn parse_links(text: &str, roles: &Roles) -> Result<Links, String> {
     let (senders, receivers) = text
         .split_once('/')
         .ok_or_else(|| format!("{text:?} names no links: write senders and receivers, as in n1/n2+n3"))?;
-    let side = |side: &str| parse(side, roles).ok_or_else(|| unknown(side, roles));
-    Ok(from_to(side(senders)?, &side(receivers)?))
+    let senders = parse(senders, roles).ok_or_else(|| unknown(senders, roles))?;
+    let receivers = parse(receivers, roles).ok_or_else(|| unknown(receivers, roles))?;
+    Ok(from_to(senders, &receivers))
 }
 
 fn from_to(senders: impl IntoIterator<Item = End>, receivers: &[End]) -> Links {
@@ -93,7 +106,8 @@ pub fn print_links(parameter: &Parameter, links: &Links, roles: &Roles) -> Strin
     }
 
     let receivers: BTreeSet<End> = links.iter().map(|(_, to)| *to).collect();
-    let word =
-        |to: End| format!("{}={}/{}", parameter.name, print(senders(links, to), roles), print([to], roles));
-    receivers.into_iter().map(word).collect::<Vec<_>>().join(":")
+    let words = receivers
+        .into_iter()
+        .map(|to| format!("{}={}/{}", parameter.name, print(senders(links, to), roles), print([to], roles)));
+    words.collect::<Vec<_>>().join(":")
 }

@@ -14,14 +14,29 @@ fn is_hold(request: &Request) -> bool {
     request.intent.description.name == HOLD
 }
 
+/// Returns the place for which a request waits.
+fn place(request: &Request) -> Option<&'static str> {
+    match request.when {
+        Some(Trigger::Place(at)) => Some(at.place),
+        _ => None,
+    }
+}
+
+/// Reads the value of the word `name`, which is a duration.
+fn read_time(name: &str, value: &str) -> Result<Duration, String> {
+    let time = crate::duration(value)?;
+    if time > LONGEST {
+        return Err(format!("{name} is at most 10m"));
+    }
+    Ok(time)
+}
+
 /// Reads one of [`WORDS`] with its value.
 pub fn read(request: &mut Request, name: &str, value: &str) -> Result<(), String> {
     let is_hold = is_hold(request);
     let Some(Trigger::Place(at)) = &mut request.when else {
         return Err(format!("{name} needs a place, such as @function:NAME or @held"));
     };
-    let time =
-        || Some(crate::duration(value)?).filter(|it| *it <= LONGEST).ok_or(format!("{name} is at most 10m"));
 
     match name {
         "nth" => {
@@ -33,8 +48,8 @@ pub fn read(request: &mut Request, name: &str, value: &str) -> Result<(), String
             return Err("a hold begins at its place; use for= to say how long it lasts".to_owned());
         }
         "for" if !is_hold => return Err("use held= for the thread, or lasting= for the fault".to_owned()),
-        "after" => at.after = Some(time()?),
-        _ => at.held = Some(time()?),
+        "after" => at.after = Some(read_time(name, value)?),
+        _ => at.held = Some(read_time(name, value)?),
     }
     Ok(())
 }
@@ -52,22 +67,34 @@ pub fn check(request: &Request) -> Result<(), String> {
 
 /// Refuses a list that reads as if a fault followed a certain hold.
 pub fn check_together(requests: &[Request]) -> Result<(), String> {
-    let place = |it: &Request| if let Some(Trigger::Place(at)) = it.when { Some(at.place) } else { None };
-    let named = requests.iter().filter(|it| is_hold(it)).filter_map(place).find(|place| *place != ANY_PLACE);
-    let follower =
-        requests.iter().find(|it| !is_hold(it) && place(it) == Some(ANY_PLACE)).map(|it| &it.intent.kind);
-    named.zip(follower).map_or(Ok(()), |(place, kind)| {
-        Err(format!(
-            "{kind}@held holds a thread at a place of its own; write {kind}:held=150ms:after=100ms@{place}"
-        ))
-    })
+    let named = requests
+        .iter()
+        .filter(|request| is_hold(request))
+        .filter_map(place)
+        .find(|place| *place != ANY_PLACE);
+    let follower = requests.iter().find(|request| !is_hold(request) && place(request) == Some(ANY_PLACE));
+    let (Some(place), Some(follower)) = (named, follower) else { return Ok(()) };
+
+    let kind = &follower.intent.kind;
+    Err(format!(
+        "{kind}@held holds a thread at a place of its own; write {kind}:held=150ms:after=100ms@{place}"
+    ))
 }
 
 pub fn print(request: &Request) -> String {
     let Some(Trigger::Place(at)) = request.when else { return String::new() };
-    let times = [(if is_hold(request) { "for" } else { "held" }, at.held), ("after", at.after)];
-    let times = times.into_iter().filter_map(|(name, time)| {
-        Some(format!(":{name}={}", values::print_durations(DurationRange { low: time?, high: time? })))
-    });
-    at.nth.map(|nth| format!(":nth={nth}")).into_iter().chain(times).collect()
+    let mut words = Vec::new();
+    if let Some(nth) = at.nth {
+        words.push(format!(":nth={nth}"));
+    }
+    let held = if is_hold(request) { "for" } else { "held" };
+    for (name, time) in [(held, at.held), ("after", at.after)] {
+        if let Some(time) = time {
+            words.push(format!(
+                ":{name}={}",
+                values::print_durations(DurationRange { low: time, high: time })
+            ));
+        }
+    }
+    words.concat()
 }

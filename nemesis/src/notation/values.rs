@@ -84,7 +84,6 @@ fn print_range<T: PartialEq>(low: T, high: T, print: impl Fn(T) -> String) -> St
 }
 
 fn parse_number(unit: Unit, text: &str) -> Result<i64, String> {
-    let whole = |text: &str| typed::whole_number(text).and_then(|number| i64::try_from(number).ok());
     let (number, expected) = match unit {
         Unit::Milliseconds => return milliseconds(text),
         Unit::Permille => (
@@ -97,11 +96,11 @@ fn parse_number(unit: Unit, text: &str) -> Result<i64, String> {
         }
         Unit::Kibibytes => {
             let lower = text.to_lowercase();
-            let of_mebibytes = || scaled(lower.strip_suffix("mib")?, 1024.0);
-            (
-                lower.strip_suffix("kib").and_then(whole).or_else(of_mebibytes),
-                "an amount such as 512KiB or 2MiB",
-            )
+            let kibibytes = match lower.strip_suffix("mib") {
+                Some(mebibytes) => scaled(mebibytes, 1024.0),
+                None => lower.strip_suffix("kib").and_then(whole),
+            };
+            (kibibytes, "an amount such as 512KiB or 2MiB")
         }
         Unit::Flag => (text.parse::<bool>().ok().map(i64::from), "true or false"),
         _ => (whole(text), "a whole number"),
@@ -109,10 +108,15 @@ fn parse_number(unit: Unit, text: &str) -> Result<i64, String> {
     number.ok_or_else(|| format!("{text:?} is not {expected}"))
 }
 
+fn whole(text: &str) -> Option<i64> {
+    i64::try_from(typed::whole_number(text)?).ok()
+}
+
 /// Returns a decimal number times `factor`, if that is a whole number.
 fn scaled(text: &str, factor: f64) -> Option<i64> {
     let product = text.trim().parse::<f64>().ok()? * factor;
-    typed::whole_float(product.round()).filter(|_| (product - product.round()).abs() < 1e-6)
+    let is_whole = (product - product.round()).abs() < 1e-6;
+    if is_whole { typed::whole_float(product.round()) } else { None }
 }
 
 fn milliseconds(text: &str) -> Result<i64, String> {
@@ -121,8 +125,10 @@ fn milliseconds(text: &str) -> Result<i64, String> {
 
     // A number of seconds such as 0.3 is a nanosecond off.
     let nanoseconds = span.as_nanos() + 1;
-    let whole = i64::try_from(nanoseconds / 1_000_000).ok().filter(|_| nanoseconds % 1_000_000 <= 2);
-    whole.map(|ms| sign * ms).ok_or_else(|| format!("{text:?} is not a whole number of milliseconds"))
+    match i64::try_from(nanoseconds / 1_000_000) {
+        Ok(milliseconds) if nanoseconds % 1_000_000 <= 2 => Ok(sign * milliseconds),
+        _ => Err(format!("{text:?} is not a whole number of milliseconds")),
+    }
 }
 
 fn print_number(unit: Unit, number: i64) -> String {

@@ -45,7 +45,9 @@ impl<'r> Words<'r> {
         let word = typed::name(word);
         let description = self.request.intent.description;
         let of_links = description.parameters.iter().find(|parameter| parameter.unit == Unit::Links);
-        if let Some(parameter) = of_links.filter(|_| word.contains('/')) {
+        if word.contains('/')
+            && let Some(parameter) = of_links
+        {
             let one_way = nodes::parse_links(&word, self.roles)?;
             if one_way.iter().any(|(from, to)| from == to) {
                 return Err("a node cannot be on both sides".to_owned());
@@ -74,7 +76,10 @@ impl<'r> Words<'r> {
             value.starts_with(|c: char| c.is_ascii_digit() || "-.".contains(c)) || value == values::TRUE;
         let parameter = match (description.parameter(name), with_main) {
             (Some(parameter), main) if is_number || main.is_none() => parameter,
-            (_, Some((variant, main))) => self.set_variant(variant).map(|()| main)?,
+            (_, Some((variant, main))) => {
+                self.set_variant(variant)?;
+                main
+            }
             _ => return self.add_common(name, value),
         };
 
@@ -98,8 +103,12 @@ impl<'r> Words<'r> {
             _ if places::WORDS.contains(&name) => places::read(&mut self.request, name, value)?,
             _ => {
                 let Intent { kind, description, .. } = &self.request.intent;
-                let known: Vec<&str> =
-                    description.parameters.iter().map(|it| it.name).chain([WEIGHT, LASTING]).collect();
+                let known: Vec<&str> = description
+                    .parameters
+                    .iter()
+                    .map(|parameter| parameter.name)
+                    .chain([WEIGHT, LASTING])
+                    .collect();
                 return Err(format!("unknown parameter {name:?} of {kind}; known: {}", known.join(", ")));
             }
         }
@@ -117,7 +126,9 @@ impl<'r> Words<'r> {
     /// Adds links to those of earlier words. They imply their variant, if only one has links.
     fn add_links(&mut self, parameter: &Parameter, mut links: Links) -> Result<(), String> {
         let implied = parameter.only_variant().and_then(|name| self.request.intent.description.variant(name));
-        implied.map_or(Ok(()), |variant| self.set_variant(variant))?;
+        if let Some(variant) = implied {
+            self.set_variant(variant)?;
+        }
 
         let parameters = &mut self.request.intent.parameters;
         links.extend(parameters.links().into_iter().flatten());
@@ -153,7 +164,10 @@ impl<'r> Words<'r> {
 
     fn set_rule(&mut self, word: &str) -> Result<(), String> {
         let rule = word.parse().map_err(|why| self.unknown(word, why))?;
-        self.rule.replace(rule).map_or(Ok(()), |before| Err(two_selectors(&before, word)))
+        match self.rule.replace(rule) {
+            None => Ok(()),
+            Some(before) => Err(two_selectors(&before, word)),
+        }
     }
 
     /// Returns the error for a word that means nothing. `no_selector` lists the selectors.
@@ -174,10 +188,16 @@ impl<'r> Words<'r> {
     pub fn finish(self) -> Result<Vec<Request>, String> {
         let choices = match (self.listed, self.rule) {
             (Some(listed), Some(rule)) => {
-                let refused =
-                    || two_selectors(&nodes::print(listed.iter().copied().map(End::Node), self.roles), &rule);
                 let has_known_size = listed.iter().all(|node| RelativeNodes::of(*node).is_none());
-                let count = rule.size_among(listed.len()).filter(|_| has_known_size).ok_or_else(refused)?;
+                let count = match rule.size_among(listed.len()) {
+                    Some(count) if has_known_size => count,
+                    _ => {
+                        return Err(two_selectors(
+                            &nodes::print(listed.iter().copied().map(End::Node), self.roles),
+                            &rule,
+                        ));
+                    }
+                };
                 nodes::choices(&listed, count)?
                     .into_iter()
                     .map(|nodes| Some(Selector::These(nodes)))
@@ -186,12 +206,15 @@ impl<'r> Words<'r> {
             (listed, rule) => vec![listed.map(Selector::These).or(rule)],
         };
 
-        let request = |of| {
+        let mut requests = Vec::new();
+        for of in choices {
             let request =
                 Request { intent: Intent { of, ..self.request.intent.clone() }, ..self.request.clone() };
-            request.check().and_then(|()| places::check(&request)).map(|()| request)
-        };
-        choices.into_iter().map(request).collect()
+            request.check()?;
+            places::check(&request)?;
+            requests.push(request);
+        }
+        Ok(requests)
     }
 }
 

@@ -5,7 +5,7 @@
 //! one gets a second turn.
 
 use crate::Selector;
-use crate::description::{Effect, FaultType};
+use crate::description::Effect;
 use crate::faults::clock::{CLOCK, RATE};
 use crate::faults::packets::{LOSS, PACKETS};
 use crate::faults::partition::PARTITION;
@@ -65,12 +65,13 @@ impl Duel {
     /// withdrawn at once: otherwise it would be repeated to the other leader, and a node that one of them has
     /// removed would be stopped.
     fn rival_changes(&self, request: &Request, is_first: bool, rng: &mut Rng) -> Vec<Step> {
-        let change = |at: Time| {
-            let intent = request.draw(is_first, Duration::ZERO, rng);
-            [Step::inject(at, intent), Step::repair(at, &request.intent.kind)]
-        };
-        // The first one comes when the old leader is cut off.
-        [Time(self.start.0 + 1), self.elected].into_iter().flat_map(change).collect()
+        let mut steps = Vec::new();
+        // The first change comes when the old leader is cut off.
+        for at in [Time(self.start.0 + 1), self.elected] {
+            steps.push(Step::inject(at, request.draw(is_first, Duration::ZERO, rng)));
+            steps.push(Step::repair(at, &request.intent.kind));
+        }
+        steps
     }
 }
 
@@ -85,7 +86,9 @@ pub(super) fn draw_duels(
 ) -> Plan {
     let mut events = vec![None];
     for request in &schedule.faults {
-        events.extend(request.when.map(Some).filter(|event| !events.contains(event)));
+        if !events.contains(&request.when) {
+            events.push(request.when);
+        }
     }
     rng.shuffle(&mut events);
 
@@ -111,7 +114,9 @@ pub(super) fn draw_duels(
             let repair = Step::repair(until.max(at + intent.span()), &intent.kind);
 
             steps.push(Step { at, when: request.when, action: Action::Inject(intent) });
-            steps.extend(Some(repair).filter(|repair| !steps.contains(repair)));
+            if !steps.contains(&repair) {
+                steps.push(repair);
+            }
         }
 
         steps.sort_by_key(|step| step.at);
@@ -132,17 +137,18 @@ fn choose<'s>(
     takes_all: bool,
     rng: &mut Rng,
 ) -> Vec<&'s Request> {
-    let mut candidates: Vec<_> = all.iter().filter(|it| it.when.is_none() || it.when == event).collect();
+    let mut candidates: Vec<_> =
+        all.iter().filter(|request| request.when.is_none() || request.when == event).collect();
     rng.shuffle(&mut candidates);
 
     let mut chosen: Vec<&Request> = Vec::new();
     for request in candidates {
-        let conflicts = |other: &&Request| {
+        let conflicts = chosen.iter().any(|other| {
             other.when == request.when && other.intent.description.conflicts_with(request.intent.description)
-        };
+        });
         let is_regular =
             request.when.is_some() || matches!(request.intent.effect(), Effect::Network | Effect::Members);
-        if (takes_all || is_regular || rng.coin(0.7)) && !chosen.iter().any(conflicts) {
+        if (takes_all || is_regular || rng.coin(0.7)) && !conflicts {
             chosen.push(request);
         }
     }
@@ -153,14 +159,13 @@ impl Schedule {
     /// Draws the faults of duels for a swarm, of the kinds that are requested without limits; `None` if these
     /// do not suffice.
     pub(super) fn swarm_of_duels(&self, messages: &[MessageKind], rng: &mut Rng) -> Option<Schedule> {
-        let of_leaders = |kind: &'static FaultType| Intent::new(kind).of(Selector::Primaries);
-        let isolation = || Request::from(Intent::new(&PARTITION).variant("isolate"));
+        let isolation = Request::from(Intent::new(&PARTITION).variant("isolate"));
         let slow_clock = Intent::new(&CLOCK).variant("drift").with(&RATE, *rng.pick(&SLOW_RATES)?);
         let slow_sync_ms = (self.interval.as_millis() as i64 / 8).max(1);
 
         let mut faults: Vec<Request> = vec![
-            of_leaders(&PACKETS).with(&LOSS, 1000).into(),
-            isolation().at(Trigger::NewLeader),
+            Intent::new(&PACKETS).of(Selector::Primaries).with(&LOSS, 1000).into(),
+            isolation.clone().at(Trigger::NewLeader),
             slow_clock.clone().of(Selector::Primaries).into(),
             Request::from(slow_clock).at(Trigger::NewLeader),
             Intent::new(&KILL).variant("restart").of(Selector::One).with(&DOWN, 1).with(&UP, 1).into(),
@@ -170,15 +175,17 @@ impl Schedule {
         // The sender of a message loses what it has not synced, and its only receiver is cut off.
         let mut messages = messages.to_vec();
         rng.shuffle(&mut messages);
+        let crash = Request::from(Intent::new(&CRASH).of(Selector::Primaries).variant("lost"));
         for event in messages.into_iter().take(MESSAGES_IN_SWARMS).map(Trigger::Message) {
-            faults
-                .extend([isolation().at(event), Request::from(of_leaders(&CRASH).variant("lost")).at(event)]);
+            faults.push(isolation.clone().at(event));
+            faults.push(crash.clone().at(event));
         }
 
         // A system that tolerates the kill of only one node tolerates its restart, too.
-        let of_one = |kind| self.faults.contains(&Intent::new(kind).of(Selector::One).into());
         faults.retain(|Request { intent, .. }| {
-            self.has_any(intent.description) || intent.of == Some(Selector::One) && of_one(intent.description)
+            let of_one_node = Request::from(Intent::new(intent.description).of(Selector::One));
+            self.has_any(intent.description)
+                || intent.of == Some(Selector::One) && self.faults.contains(&of_one_node)
         });
         let order = Order { duels: true, ..Order::default() };
         let duels = Schedule { faults: normalized(faults), order, ..self.clone() };

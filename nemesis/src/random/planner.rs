@@ -120,7 +120,7 @@ fn aimed_at_leaders(request: &Request) -> Request {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Origin {
     /// The user has defined it. It may restart nodes.
-    Own,
+    Custom,
     /// It waits for a message or a line of a log, which a fault of the user may cause. So these two may
     /// overlap.
     Triggered,
@@ -131,7 +131,7 @@ impl Origin {
     fn of(request: &Request) -> Origin {
         match request.when {
             Some(Trigger::Message(_) | Trigger::Log(_) | Trigger::Place(_)) => Origin::Triggered,
-            _ if request.intent.effect() == Effect::Unknown => Origin::Own,
+            _ if request.intent.effect() == Effect::Unknown => Origin::Custom,
             _ => Origin::Other,
         }
     }
@@ -165,9 +165,10 @@ impl<'s> Planner<'s> {
     /// Returns the next fault and when it can begin: `now`, or as soon as no conflicting fault is active.
     fn next(&mut self, now: Time) -> Option<(Time, &'s Request)> {
         if self.bag.is_empty() {
-            let copies = |request: &Request| if self.rounds == 0 { 1 } else { request.weight as usize };
-            let all = self.schedule.faults.iter();
-            self.bag = all.flat_map(|request| std::iter::repeat_n(request, copies(request))).collect();
+            for request in &self.schedule.faults {
+                let copies = if self.rounds == 0 { 1 } else { request.weight as usize };
+                self.bag.extend(std::iter::repeat_n(request, copies));
+            }
             self.rng.shuffle(&mut self.bag);
             self.rounds += 1;
         }
@@ -181,16 +182,18 @@ impl<'s> Planner<'s> {
 
     /// Returns the earliest time from `now` on at which nothing stands in the way of a fault.
     fn free_at(&self, request: &Request, now: Time) -> Time {
-        let own_origin = Origin::of(request);
+        let origin = Origin::of(request);
         let is_alone = self.schedule.order.paced && !self.is_joined;
-        let in_the_way = self.until.iter().filter(|((kind, origin), (description, _))| {
-            let origins = (own_origin.min(*origin), own_origin.max(*origin));
-            let is_cause = origins == (Origin::Own, Origin::Triggered) && **kind != request.intent.kind;
-            (is_alone || description.conflicts_with(request.intent.description)) && !is_cause
-        });
-
-        // Not at the instant of the repair: two steps at one instant have no defined order.
-        in_the_way.map(|(_, (_, until))| Time(until.0 + 1)).fold(now, Time::max)
+        let mut free = now;
+        for ((kind, other_origin), (description, until)) in &self.until {
+            let origins = (origin.min(*other_origin), origin.max(*other_origin));
+            let is_cause = origins == (Origin::Custom, Origin::Triggered) && **kind != request.intent.kind;
+            if (is_alone || description.conflicts_with(request.intent.description)) && !is_cause {
+                // Not at the instant of the repair: two steps at one instant have no defined order.
+                free = free.max(Time(until.0 + 1));
+            }
+        }
+        free
     }
 
     /// Adds a fault and its repair; returns how long to wait until the next fault.
@@ -203,12 +206,15 @@ impl<'s> Planner<'s> {
 
         // The first fault of each request lasts long enough to be observed, and so do series and faults that
         // wait for an event.
-        let needs_time =
-            is_first || request.when.is_some() || request.intent.variant.is_some_and(|it| it.is_series);
+        let needs_time = is_first
+            || request.when.is_some()
+            || request.intent.variant.is_some_and(|variant| variant.is_series);
         let is_quick = !needs_time && self.rng.below(3) == 0;
         let given = request.lasting.or(self.schedule.timing.lasting);
-        let lasting =
-            self.draw_duration(is_quick, given) / if order.sparse && given.is_none() { 2 } else { 1 };
+        let mut lasting = self.draw_duration(is_quick, given);
+        if order.sparse && given.is_none() {
+            lasting /= 2;
+        }
 
         let intent = aimed.as_ref().unwrap_or(request).draw(is_first, lasting, &mut self.rng);
         let intent = if order.streaks && !is_first { self.in_streak(request, intent) } else { intent };
@@ -218,11 +224,13 @@ impl<'s> Planner<'s> {
         let origin = Origin::of(request);
         self.until.insert((kind, origin), (intent.description, start + lasting));
         steps.push(Step { at: start, when: request.when, action: Action::Inject(intent) });
-        steps.extend(request.provocation().map(|intent| Step::inject(start, intent)));
+        if let Some(provocation) = request.provocation() {
+            steps.push(Step::inject(start, provocation));
+        }
         steps.push(Step::repair(start + lasting, kind));
 
         let is_cause_next =
-            origin == Origin::Triggered && self.bag.iter().any(|it| Origin::of(it) == Origin::Own);
+            origin == Origin::Triggered && self.bag.iter().any(|other| Origin::of(other) == Origin::Custom);
         if self.is_joined || is_cause_next {
             // Two steps at one instant would have no defined order.
             Duration::from_nanos(1)

@@ -68,12 +68,10 @@ impl Schedule {
         // In a larger cluster, one restart cannot give a deposed leader its majority back.
         let mut of_leaders = rng.split("leaders");
         let may_duel = is_storm && self.nodes == 3 && !has_given_order && self.order == Order::default();
-        let duel_swarm = if may_duel && of_leaders.coin(DUELS) {
-            Some(self.swarm_of_duels(messages, &mut of_leaders))
-        } else {
-            None
-        };
-        if let Some(duel_swarm) = duel_swarm.flatten() {
+        if may_duel
+            && of_leaders.coin(DUELS)
+            && let Some(duel_swarm) = self.swarm_of_duels(messages, &mut of_leaders)
+        {
             return duel_swarm;
         }
 
@@ -102,8 +100,12 @@ impl Schedule {
         let mut last = swarm.last;
         let ending = rng.pick(&ENDINGS).cloned().filter(|(kind, _)| rng.coin(0.6) && self.has_any(kind));
         // Paced faults are postponed beyond the end, and a node with damaged data would not start again.
-        if last.is_empty() && !order.paced && !has_damage {
-            last.extend(ending.map(|(kind, of)| Request::from(Intent::new(kind).of(of))));
+        if last.is_empty()
+            && !order.paced
+            && !has_damage
+            && let Some((kind, of)) = ending
+        {
+            last.push(Request::from(Intent::new(kind).of(of)));
         }
         Schedule { faults: normalized(faults), last, order, ..swarm }
     }
@@ -123,8 +125,9 @@ impl Races<'_> {
         if (self.is_storm || has_rounds) && may_cut {
             // With all of them, there would hardly ever be a leader.
             let share = if has_rounds { 0.4 } else { 0.6 };
-            self.faults
-                .retain(|it| matches!(it.intent.effect(), Effect::Members | Effect::Data) || rng.coin(share));
+            self.faults.retain(|request| {
+                matches!(request.intent.effect(), Effect::Members | Effect::Data) || rng.coin(share)
+            });
         }
 
         if self.is_storm && (!has_rounds || rng.coin(0.3)) {
@@ -161,8 +164,11 @@ impl Races<'_> {
 
         if requested.has_any(&PACKETS) && rng.coin(0.35) {
             let loss = Intent::new(&PACKETS).of(Selector::All).with(&LOSS, 1000);
-            let of_kind = |kind: &MessageKind| loss.clone().with(&ONLY, Setting::Message(*kind)).into();
-            self.faults.extend(messages.iter().filter(|_| rng.coin(0.5)).map(of_kind));
+            for kind in messages {
+                if rng.coin(0.5) {
+                    self.faults.push(loss.clone().with(&ONLY, Setting::Message(*kind)).into());
+                }
+            }
         }
     }
 
@@ -171,7 +177,6 @@ impl Races<'_> {
         let may_change = self.requested.has_any(&CLOCK);
         let rng = &mut self.rng;
         let has_clocks = self.faults.iter().any(|request| request.intent.effect() == Effect::Clocks);
-        let drift = |rate_ppm: i64| Intent::new(&CLOCK).variant("drift").with(&RATE, rate_ppm);
 
         if self.has_rounds && may_change && rng.coin(0.75) {
             let rate = if self.is_real || rng.coin(0.3) { WILD_RATES[0] } else { STALLED_RATE };
@@ -180,6 +185,10 @@ impl Races<'_> {
             replace(&mut self.faults, WILD_RATES.map(drift));
         }
     }
+}
+
+fn drift(rate_ppm: i64) -> Intent {
+    Intent::new(&CLOCK).variant("drift").with(&RATE, rate_ppm)
 }
 
 /// Replaces all faults of the kind of these.

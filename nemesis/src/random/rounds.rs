@@ -40,6 +40,20 @@ pub(super) fn draw_rounds(
     rounds.plan
 }
 
+/// Whether a fault can be in one round with another.
+fn can_join(request: &Request, other: &Request) -> bool {
+    // A partition may grow at an event.
+    let adds_to =
+        other.intent.effect() == Effect::Partition && other.when.is_some() != request.when.is_some();
+    adds_to || !other.intent.description.conflicts_with(request.intent.description)
+}
+
+/// Whether a fault takes part in every round.
+fn is_regular(request: &Request) -> bool {
+    request.when.is_none()
+        && matches!(request.intent.effect(), Effect::Partition | Effect::Clocks | Effect::Members)
+}
+
 struct Rounds<'s> {
     requests: &'s [Request],
     /// The faults that were in no round yet.
@@ -58,23 +72,15 @@ impl<'s> Rounds<'s> {
 
         let mut candidates: Vec<&Request> = Vec::new();
         for request in order {
-            let fits = |other: &&Request| {
-                // A partition may grow at an event.
-                let adds_to = other.intent.effect() == Effect::Partition
-                    && other.when.is_some() != request.when.is_some();
-                adds_to || !other.intent.description.conflicts_with(request.intent.description)
-            };
-            if candidates.iter().all(fits) {
+            if candidates.iter().all(|other| can_join(request, other)) {
                 candidates.push(request);
             }
         }
 
         let is_alone = candidates.len() == 1;
-        let is_regular = |request: &Request| {
-            request.when.is_none()
-                && matches!(request.intent.effect(), Effect::Partition | Effect::Clocks | Effect::Members)
-        };
-        candidates.retain(|it| self.rng.coin(0.5) || is_alone || is_regular(it) || self.unused.contains(it));
+        candidates.retain(|request| {
+            self.rng.coin(0.5) || is_alone || is_regular(request) || self.unused.contains(request)
+        });
         candidates
     }
 
@@ -83,18 +89,22 @@ impl<'s> Rounds<'s> {
         let chosen = self.choose();
         let mut steps = Vec::new();
         let mut end = start + length;
-        let deposes_leader =
-            chosen.iter().any(|it| it.intent.effect() == Effect::Partition && it.when.is_none());
+        let deposes_leader = chosen
+            .iter()
+            .any(|request| request.intent.effect() == Effect::Partition && request.when.is_none());
         for request in &chosen {
             end = end.max(self.add_fault(request, start, length, &mut steps));
-            let provocation = request.provocation().filter(|_| !deposes_leader);
-            steps.extend(provocation.map(|intent| Step::inject(start, intent)));
+            if !deposes_leader && let Some(intent) = request.provocation() {
+                steps.push(Step::inject(start, intent));
+            }
         }
 
         // Clocks are repaired last, so a deposed leader is back in the network before it notices anything.
-        // Members may stay changed.
-        for request in chosen.iter().filter(|it| it.intent.effect() != Effect::Members || self.rng.coin(0.5))
-        {
+        for request in &chosen {
+            // Members may stay changed.
+            if request.intent.effect() == Effect::Members && !self.rng.coin(0.5) {
+                continue;
+            }
             let at = if request.intent.effect() == Effect::Clocks { end + pause } else { end };
             let repair = Step::repair(at, &request.intent.kind);
             if !steps.contains(&repair) {
@@ -103,7 +113,8 @@ impl<'s> Rounds<'s> {
         }
 
         // Faults of the leader come before those that may depose it.
-        let of_clocks = chosen.iter().map(|it| &it.intent).find(|it| it.effect() == Effect::Clocks);
+        let of_clocks =
+            chosen.iter().map(|request| &request.intent).find(|intent| intent.effect() == Effect::Clocks);
         steps.sort_by_key(|step| (step.at, of_clocks.is_none_or(|clocks| clocks.kind != step.action.kind())));
         for step in steps {
             self.plan.push_after_others(step);

@@ -41,13 +41,20 @@ impl Schedule {
 
         let critical = at_critical_moments(&faults, messages, &mut rng);
         let has_any_link_fault = faults.contains(&Request::any(&PACKETS));
-        for request in faults.iter_mut() {
+        for request in &mut faults {
             limit_to_variant(request, &mut rng);
         }
 
-        faults.extend(rng.pick(&critical).filter(|_| rng.coin(0.5)).cloned());
-        if has_any_link_fault && rng.coin(0.5) {
-            faults.extend(of_one_kind_of_message(messages, &mut rng));
+        if let Some(request) = rng.pick(&critical)
+            && rng.coin(0.5)
+        {
+            faults.push(request.clone());
+        }
+        if has_any_link_fault
+            && rng.coin(0.5)
+            && let Some(request) = of_one_kind_of_message(messages, &mut rng)
+        {
+            faults.push(request);
         }
 
         self.faults = normalized(faults);
@@ -68,14 +75,19 @@ fn some_of(mut requests: Vec<Request>, rng: &mut Rng) -> Vec<Request> {
 
     let first = requests.first().cloned();
     requests.retain(|request| rng.coin(request.intent.description.swarm_share));
-    requests.extend(first.filter(|_| requests.is_empty()));
+    if requests.is_empty()
+        && let Some(first) = first
+    {
+        requests.push(first);
+    }
     requests.sort_by(|one, other| one.intent.kind.cmp(&other.intent.kind));
 
     // A node with damaged data stays down. So no other can be spared, and a fault of that node would have no
     // effect.
     if requests.iter().any(damages_data) {
-        requests
-            .retain(|it| matches!(it.intent.effect(), Effect::Data | Effect::Partition | Effect::Network));
+        requests.retain(|request| {
+            matches!(request.intent.effect(), Effect::Data | Effect::Partition | Effect::Network)
+        });
     }
     requests
 }
@@ -84,14 +96,22 @@ fn some_of(mut requests: Vec<Request>, rng: &mut Rng) -> Vec<Request> {
 /// over or recover the state, and rarely fail at that moment by chance. As many again wait for a message, if
 /// the cluster distinguishes `messages`.
 fn at_critical_moments(requests: &[Request], messages: &[MessageKind], rng: &mut Rng) -> Vec<Request> {
-    let is_open = |it: &&Request| it.intent.of.is_none() && it.when.is_none() && it.intent.variant.is_none();
-    let at_triggers = |it: &Request| {
-        it.intent.description.swarm_triggers.iter().map(|at| it.clone().at(*at)).collect::<Vec<_>>()
-    };
-    let at_events: Vec<Request> = requests.iter().filter(is_open).flat_map(at_triggers).collect();
+    let mut at_events = Vec::new();
+    for request in requests {
+        let is_open =
+            request.intent.of.is_none() && request.when.is_none() && request.intent.variant.is_none();
+        if is_open {
+            let triggers = request.intent.description.swarm_triggers.iter();
+            at_events.extend(triggers.map(|trigger| request.clone().at(*trigger)));
+        }
+    }
 
-    let at_message = |request: &Request| Some(request.clone().at(Trigger::Message(*rng.pick(messages)?)));
-    let at_messages: Vec<Request> = at_events.iter().filter_map(at_message).collect();
+    let mut at_messages = Vec::new();
+    for request in &at_events {
+        if let Some(kind) = rng.pick(messages) {
+            at_messages.push(request.clone().at(Trigger::Message(*kind)));
+        }
+    }
     [at_events, at_messages].concat()
 }
 
@@ -99,8 +119,12 @@ fn at_critical_moments(requests: &[Request], messages: &[MessageKind], rng: &mut
 fn limit_to_variant(request: &mut Request, rng: &mut Rng) {
     let intent = &mut request.intent;
     if intent.variant.is_none() && intent.parameters.is_empty() && rng.coin(0.5) {
-        let fits = |variant: &&Variant| variant.is_in_swarms && (intent.of.is_none() || variant.takes_nodes);
-        let variants: Vec<&Variant> = intent.description.variants.iter().filter(fits).collect();
+        let variants: Vec<&Variant> = intent
+            .description
+            .variants
+            .iter()
+            .filter(|variant| variant.is_in_swarms && (intent.of.is_none() || variant.takes_nodes))
+            .collect();
         intent.variant = rng.pick(&variants).copied();
     }
 }
