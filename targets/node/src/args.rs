@@ -136,11 +136,10 @@ impl NodeArgs {
     /// Returns the options of the protocol core: its timing and the planted bug. Fails if one of them is
     /// invalid.
     pub(crate) fn options(&self) -> Result<Options, NodeError> {
-        let span = |millis: Option<u64>, otherwise| millis.map_or(otherwise, Duration::from_millis);
         let default = Timing::default();
         let timing = Timing {
-            heartbeat: span(self.heartbeat_ms, default.heartbeat),
-            election: span(self.election_ms, default.election),
+            heartbeat: self.heartbeat_ms.map_or(default.heartbeat, Duration::from_millis),
+            election: self.election_ms.map_or(default.election, Duration::from_millis),
         };
         if timing.heartbeat.is_zero() || timing.heartbeat >= timing.election {
             let why = "--heartbeat-ms must be more than 0 and less than --election-ms";

@@ -66,8 +66,7 @@ impl Protocol for Echo {
             Input::Request { id, call, .. } => {
                 if let Call::Write { value, .. } = call {
                     out.push(Effect::Persist(call.clone()));
-                    let send = |to: &NodeId| Effect::Send { to: *to, message: value };
-                    out.extend(self.nodes.iter().map(send));
+                    out.extend(self.nodes.iter().map(|to| Effect::Send { to: *to, message: value }));
                 }
                 out.push(Effect::Reply { id, outcome: self.store.execute(CALL_ID, &call) });
             }

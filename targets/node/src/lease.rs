@@ -35,12 +35,12 @@ impl Lease {
         if let Some(length) = length {
             let ours = lease.clone();
             let thread = thread::Builder::new().name("lease".to_owned());
-            let watch = move || {
+            let started = thread.spawn(move || {
                 let silence = ours.await_end(length / ROUNDS);
                 tracing::error!("no status request for {silence:?}: the harness is gone, so this node exits");
                 process::exit(EXPIRED);
-            };
-            thread.spawn(watch).map_err(NodeError::system("start the thread that watches the lease"))?;
+            });
+            started.map_err(NodeError::system("start the thread that watches the lease"))?;
         }
         Ok(lease)
     }
@@ -59,7 +59,8 @@ impl Lease {
             thread::sleep(round);
             silent += 1;
             if self.renewed.swap(false, Ordering::Relaxed) {
-                (limit, silent) = (ROUNDS, 0);
+                limit = ROUNDS;
+                silent = 0;
             }
         }
         limit * round

@@ -13,7 +13,7 @@ use tokio::sync::mpsc as events;
 pub fn spawn(mut wal: Wal) -> Result<(LogWriter, WriteResults), NodeError> {
     let (log_writer, writes) = mpsc::channel::<LogWrite>();
     let (done, results) = events::unbounded_channel();
-    let work = move || {
+    let thread = std::thread::Builder::new().name("disk".to_owned()).spawn(move || {
         for write in writes {
             let result = match write {
                 LogWrite::Append(records) => wal.append(&records),
@@ -24,8 +24,7 @@ pub fn spawn(mut wal: Wal) -> Result<(LogWriter, WriteResults), NodeError> {
                 break;
             }
         }
-    };
-    let thread = std::thread::Builder::new().name("disk".to_owned()).spawn(work);
+    });
     thread.map_err(NodeError::system("start the thread that writes the log"))?;
     Ok((log_writer, results))
 }

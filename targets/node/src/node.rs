@@ -61,11 +61,14 @@ struct Node {
 
 /// Returns the wall clock's time in nanoseconds since 1970.
 fn wall_clock() -> i64 {
-    let nanoseconds = |span: Duration| i64::try_from(span.as_nanos()).unwrap_or(i64::MAX);
     match SystemTime::now().duration_since(UNIX_EPOCH) {
         Ok(since) => nanoseconds(since),
         Err(before) => -nanoseconds(before.duration()),
     }
+}
+
+fn nanoseconds(span: Duration) -> i64 {
+    i64::try_from(span.as_nanos()).unwrap_or(i64::MAX)
 }
 
 /// The reason why the main loop continues after it has waited.
@@ -104,14 +107,17 @@ impl Node {
             senders.spawn(peers::deliver(args.listen, *peer, frames));
         }
         let mut outbox = Outbox::new(args.id, queues);
-        outbox.log = args.messages.as_deref().map(|path| MessageLog::open(path, wall_clock)).transpose()?;
-        if let Some(log) = &mut outbox.log {
+        if let Some(path) = &args.messages {
+            let mut log = MessageLog::open(path, wall_clock)?;
             log.has_syncs = options.bug != Some(Bug::NoSync);
+            outbox.log = Some(log);
         }
         let boot = Boot { me: args.id, founders, records, options, rng, outbox, log_writer };
-        let incompatible =
-            |(index, why)| WalError::Incompatible { path: args.data.join(WAL_FILE), index, why };
-        let driver = (protocol.boot)(boot).map_err(incompatible)?;
+        let driver = (protocol.boot)(boot).map_err(|(index, why)| WalError::Incompatible {
+            path: args.data.join(WAL_FILE),
+            index,
+            why,
+        })?;
 
         let (inbox, events) = mpsc::channel(4096);
         let listeners = Listeners::open(args.listen, args.ports).await?;
@@ -140,8 +146,8 @@ impl Node {
     }
 
     fn has_stopped(&self, stop_by: Option<Instant>) -> bool {
-        let stopped = || self.driver.status().stopped && self.driver.is_idle();
-        stop_by.is_some_and(|limit| Instant::now() >= limit || stopped())
+        let Some(limit) = stop_by else { return false };
+        Instant::now() >= limit || self.driver.status().stopped && self.driver.is_idle()
     }
 
     /// Waits for the next events. This is the only function of the main loop that blocks.

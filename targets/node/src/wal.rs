@@ -102,17 +102,17 @@ impl Wal {
     }
 
     fn open_as(path: &Path, cutting: bool) -> Result<(Wal, Recovered), WalError> {
-        let disk = |doing| move |source| WalError::Disk { path: path.to_owned(), doing, source };
         let mut options = OpenOptions::new();
         let file = options.read(true).write(true).create(true).truncate(false).open(path);
-        let mut wal = Wal { path: path.to_owned(), file: file.map_err(disk("open it"))?, syncs: true };
+        let mut wal =
+            Wal { path: path.to_owned(), file: file.map_err(failed(path, "open it"))?, syncs: true };
         wal.file.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => WalError::Locked { path: path.to_owned() },
-            TryLockError::Error(error) => disk("lock it")(error),
+            TryLockError::Error(error) => failed(path, "lock it")(error),
         })?;
 
         let mut bytes = Vec::new();
-        wal.file.read_to_end(&mut bytes).map_err(disk("read it"))?;
+        wal.file.read_to_end(&mut bytes).map_err(failed(path, "read it"))?;
         let (recovered, end) = match recover(path, &bytes) {
             Err(WalError::Corrupt { offset, .. }) if cutting && offset >= HEADER => {
                 let (good, end) = recover(path, &bytes[..offset])?;
@@ -121,12 +121,12 @@ impl Wal {
             found => found?,
         };
         if end == 0 {
-            wal.begin().map_err(disk("write its header"))?;
+            wal.begin().map_err(failed(path, "write its header"))?;
         } else if recovered.cut > 0 {
-            wal.file.set_len(end as u64).map_err(disk("cut off its torn tail"))?;
-            wal.file.sync_all().map_err(disk("sync it"))?;
+            wal.file.set_len(end as u64).map_err(failed(path, "cut off its torn tail"))?;
+            wal.file.sync_all().map_err(failed(path, "sync it"))?;
         }
-        wal.file.seek(SeekFrom::End(0)).map_err(disk("find its end"))?;
+        wal.file.seek(SeekFrom::End(0)).map_err(failed(path, "find its end"))?;
         Ok((wal, recovered))
     }
 
@@ -141,11 +141,11 @@ impl Wal {
     /// # Errors
     /// If the disk fails. Then the records may or may not be durable.
     pub fn append(&mut self, records: &[Vec<u8>]) -> Result<(), WalError> {
-        let entry = entry(records);
-        let written = self.file.write_all(&entry).map_err(|error| ("append to it", error));
-        let sync = || if self.syncs { self.file.sync_data() } else { Ok(()) };
-        let synced = written.and_then(|()| sync().map_err(|error| ("sync it", error)));
-        synced.map_err(|(doing, source)| WalError::Disk { path: self.path.clone(), doing, source })
+        self.file.write_all(&entry(records)).map_err(failed(&self.path, "append to it"))?;
+        if self.syncs {
+            self.file.sync_data().map_err(failed(&self.path, "sync it"))?;
+        }
+        Ok(())
     }
 
     /// Replaces the whole content of the log with `records`, atomically: after a crash the log has either its
@@ -154,29 +154,26 @@ impl Wal {
     /// # Errors
     /// If the disk fails. Then it is unknown which of the two a reader will find.
     pub fn rewrite(&mut self, records: &[Vec<u8>]) -> Result<(), WalError> {
-        let failed = |doing| move |source| (doing, source);
-        let rewrite = || -> Result<File, (&'static str, io::Error)> {
-            let path = replacement_path(&self.path);
-            let mut options = OpenOptions::new();
-            let file = options.read(true).write(true).create(true).truncate(true).open(&path);
-            let mut file = file.map_err(failed("create its replacement"))?;
-            // No other process uses the new file yet, so the lock is free.
-            file.try_lock().map_err(|why| ("lock its replacement", why.into()))?;
-            // The new file is synced before it is renamed, so it has no torn tail. The empty entry marks
-            // that.
-            let bytes = [header().as_slice(), &entry(records), &entry(&[])].concat();
-            file.write_all(&bytes).map_err(failed("write its replacement"))?;
-            if self.syncs {
-                file.sync_all().map_err(failed("sync its replacement"))?;
-            }
-            std::fs::rename(&path, &self.path).map_err(failed("rename its replacement"))?;
-            if self.syncs {
-                sync_parent(&self.path).map_err(failed("sync its directory"))?;
-            }
-            Ok(file)
-        };
-        let disk = |(doing, source)| WalError::Disk { path: self.path.clone(), doing, source };
-        self.file = rewrite().map_err(disk)?;
+        let path = &self.path;
+        let replacement = replacement_path(path);
+        let mut options = OpenOptions::new();
+        let file = options.read(true).write(true).create(true).truncate(true).open(&replacement);
+        let mut file = file.map_err(failed(path, "create its replacement"))?;
+        // No other process uses the new file yet, so the lock is free.
+        file.try_lock().map_err(io::Error::from).map_err(failed(path, "lock its replacement"))?;
+
+        // The new file is synced before it is renamed, so it has no torn tail. The empty entry marks that.
+        let bytes = [header().as_slice(), &entry(records), &entry(&[])].concat();
+        file.write_all(&bytes).map_err(failed(path, "write its replacement"))?;
+        if self.syncs {
+            file.sync_all().map_err(failed(path, "sync its replacement"))?;
+        }
+
+        std::fs::rename(&replacement, path).map_err(failed(path, "rename its replacement"))?;
+        if self.syncs {
+            sync_parent(path).map_err(failed(path, "sync its directory"))?;
+        }
+        self.file = file;
         Ok(())
     }
 
@@ -232,31 +229,45 @@ fn checksum(length: [u8; 4], payload: &[u8]) -> u32 {
     hasher.finalize()
 }
 
+/// Returns a function for `map_err` that says what could not be done with the log at `path`.
+fn failed(path: &Path, doing: &'static str) -> impl FnOnce(io::Error) -> WalError {
+    move |source| WalError::Disk { path: path.to_owned(), doing, source }
+}
+
+fn corrupt(path: &Path, offset: usize, reason: String) -> WalError {
+    WalError::Corrupt { path: path.to_owned(), offset, reason }
+}
+
 /// Decodes a log; also returns where its intact part ends, zero if the header has yet to be written.
 fn recover(path: &Path, bytes: &[u8]) -> Result<(Recovered, usize), WalError> {
-    let corrupt = |offset, reason| WalError::Corrupt { path: path.to_owned(), offset, reason };
     let mut recovered = Recovered { records: Vec::new(), cut: 0 };
     if bytes.len() < HEADER && header().starts_with(bytes) {
         return Ok((Recovered { cut: bytes.len(), ..recovered }, 0));
     }
     if !bytes.starts_with(MAGIC) {
-        return Err(corrupt(0, "the file does not begin like the log of a node".to_owned()));
+        return Err(corrupt(path, 0, "the file does not begin like the log of a node".to_owned()));
     }
     if !bytes.starts_with(&header()) {
-        return Err(corrupt(8, format!("its format version is not {VERSION}, the only one supported")));
+        return Err(corrupt(
+            path,
+            MAGIC.len(),
+            format!("its format version is not {VERSION}, the only one supported"),
+        ));
     }
+
     let mut end = HEADER;
     while end < bytes.len() {
         match payload(&bytes[end..]) {
             Ok(payload) => {
                 let records = split(payload)
-                    .ok_or_else(|| corrupt(end, "its records are longer than the entry".to_owned()));
+                    .ok_or_else(|| corrupt(path, end, "its records are longer than the entry".to_owned()));
                 recovered.records.extend(records?);
                 end += PREFIX + payload.len();
             }
             Err(reason) => {
                 if let Some(next) = (end + 1..bytes.len()).find(|next| payload(&bytes[*next..]).is_ok()) {
                     return Err(corrupt(
+                        path,
                         end,
                         format!("{reason}, but an intact entry follows at byte {next}"),
                     ));
@@ -274,8 +285,10 @@ fn payload(bytes: &[u8]) -> Result<&[u8], &'static str> {
     let (length, rest) = bytes.split_first_chunk::<4>().ok_or("the length is cut short")?;
     let (expected, rest) = rest.split_first_chunk::<4>().ok_or("the checksum is cut short")?;
     let payload = rest.get(..u32::from_be_bytes(*length) as usize).ok_or("the payload is cut short")?;
-    let good = checksum(*length, payload) == u32::from_be_bytes(*expected);
-    good.then_some(payload).ok_or("the checksum does not match")
+    if checksum(*length, payload) != u32::from_be_bytes(*expected) {
+        return Err("the checksum does not match");
+    }
+    Ok(payload)
 }
 
 fn split(mut payload: &[u8]) -> Option<Vec<Vec<u8>>> {

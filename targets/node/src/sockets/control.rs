@@ -29,16 +29,19 @@ pub async fn accept(listener: TcpListener, inbox: EventSender, lease: Lease) {
 }
 
 async fn serve(mut stream: TcpStream, inbox: EventSender) -> io::Result<()> {
-    let stopping = |_| io::Error::other("the node is stopping");
     loop {
         let (answer, report) = oneshot::channel();
-        inbox.send(Event::ReportStatus(answer)).await.map_err(stopping)?;
+        inbox.send(Event::ReportStatus(answer)).await.map_err(|_| stopping())?;
         let report = report.await.map_err(io::Error::other)?;
-        let too_long = |length| io::Error::other(format!("a report of {length} bytes is too long"));
-        let frame = rpc::frame(&report).map_err(too_long)?;
+        let frame = rpc::frame(&report)
+            .map_err(|length| io::Error::other(format!("a report of {length} bytes is too long")))?;
         stream.write_all(&frame).await?;
         let Some(change) = frames::read::<MembershipChange>(&mut stream).await? else { return Ok(()) };
         tracing::info!("requested membership change: {change}");
-        inbox.send(Event::Step(Step::Change(change))).await.map_err(stopping)?;
+        inbox.send(Event::Step(Step::Change(change))).await.map_err(|_| stopping())?;
     }
+}
+
+fn stopping() -> io::Error {
+    io::Error::other("the node is stopping")
 }

@@ -55,16 +55,17 @@ impl Listeners {
     /// # Errors
     /// If the file cannot be written.
     pub fn announce(&self, ready: &Path) -> Result<(), NodeError> {
-        let write = || {
-            let addresses = NodeAddresses {
-                peers: self.peers.local_addr()?,
-                clients: self.clients.local_addr()?,
-                control: self.control.local_addr()?,
-            };
-            let draft = ready.with_extension("draft");
-            std::fs::write(&draft, addresses.to_string())?;
-            std::fs::rename(&draft, ready)
+        self.write_addresses(ready).map_err(NodeError::system(format!("write {}", ready.display())))
+    }
+
+    fn write_addresses(&self, ready: &Path) -> std::io::Result<()> {
+        let addresses = NodeAddresses {
+            peers: self.peers.local_addr()?,
+            clients: self.clients.local_addr()?,
+            control: self.control.local_addr()?,
         };
-        write().map_err(NodeError::system(format!("write {}", ready.display())))
+        let draft = ready.with_extension("draft");
+        std::fs::write(&draft, addresses.to_string())?;
+        std::fs::rename(&draft, ready)
     }
 }

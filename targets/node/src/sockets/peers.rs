@@ -79,7 +79,9 @@ async fn send(stream: TcpStream, queue: &mut mpsc::Receiver<Vec<u8>>) -> io::Res
                     return to_peer.shutdown().await;
                 }
                 bytes.clear();
-                batch.drain(..).for_each(|frame| bytes.extend_from_slice(&frame));
+                for frame in batch.drain(..) {
+                    bytes.extend_from_slice(&frame);
+                }
                 to_peer.write_all(&bytes).await?;
             }
             read = from_peer.read(&mut unexpected) => {
