@@ -141,18 +141,19 @@ impl Format {
         if dbcop::is_text(line) || dbcop::is_text(head) {
             return Some(Format::Dbcop);
         }
-        let next = |at: usize| line.get(at).copied().unwrap_or_default();
-        match next(0) {
+
+        let second = line.get(1).copied().unwrap_or_default();
+        match line[0] {
             b'{' if log::find(&line[..line.len().min(60)], b"\"tribunal_history\"").is_some() => {
                 Some(Format::Jsonl)
             }
             // A record may quote a log in its error, but never begins like a log entry.
             b'{' if log::find(line, b"\"logger_name\"").is_some() => Some(Format::Log),
-            b'[' if next(1).is_ascii_alphanumeric() && log::is_of_jepsen(line) => Some(Format::Log),
+            b'[' if second.is_ascii_alphanumeric() && log::is_of_jepsen(line) => Some(Format::Log),
             b'#' => Some(Format::Edn),
             b'{' | b'[' | b'(' => detect_records(head),
             b'r' | b'w' if line[1..].trim_ascii_start().starts_with(b"(") => Some(Format::Plume),
-            b'r' | b'w' if next(1).is_ascii_whitespace() => Some(Format::Awdit),
+            b'r' | b'w' if second.is_ascii_whitespace() => Some(Format::Awdit),
             rule @ (b'-' | b'=') if line.iter().all(|byte| *byte == rule) => Some(Format::Awdit),
             _ if log::is_of_jepsen(line) || lines.any(log::is_of_jepsen) => Some(Format::Log),
             _ => {
@@ -184,12 +185,12 @@ fn shown(text: &[u8]) -> String {
 
 /// Whether a line is a comment in one of the formats. `#tag {` begins a record.
 fn is_comment(line: &[u8]) -> bool {
-    let hash = |rest: &[u8]| match rest.first() {
-        Some(b'_') => false,
-        Some(first) => first.is_ascii_whitespace() || !rest.contains(&b'{'),
-        None => true,
-    };
-    line.starts_with(b";") || line.starts_with(b"//") || line.strip_prefix(b"#").is_some_and(hash)
+    match line {
+        [b';', ..] | [b'/', b'/', ..] | [b'#'] => true,
+        [b'#', b'_', ..] => false,
+        [b'#', second, ..] => second.is_ascii_whitespace() || !line.contains(&b'{'),
+        _ => false,
+    }
 }
 
 /// Distinguishes JSON from EDN by the first key of the first map.
@@ -256,18 +257,19 @@ fn compact(
     source: impl BufRead,
     mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
 ) -> Result<Scanned, ReadError> {
-    let garbled = |line, why: String| ReadError::Garbled { line, why };
     let mut bytes = Vec::new();
     let most = 4 << 20;
     source.take(most + 1).read_to_end(&mut bytes).map_err(|source| ReadError::Io { line: 0, source })?;
     if bytes.len() as u64 > most {
-        return Err(garbled(1, "the file is too long: the compact notation allows at most 4 MiB".to_owned()));
+        let why = "the file is too long: the compact notation allows at most 4 MiB".to_owned();
+        return Err(ReadError::Garbled { line: 1, why });
     }
     let content = str::from_utf8(&bytes).map_err(|error| {
         let line = 1 + bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count();
-        garbled(line, encoding::NOT_UTF8.to_owned())
+        ReadError::Garbled { line, why: encoding::NOT_UTF8.to_owned() }
     })?;
-    let history = text::parse_lines(content).map_err(|(line, error)| garbled(line, error.to_string()))?;
+    let history = text::parse_lines(content)
+        .map_err(|(line, error)| ReadError::Garbled { line, why: error.to_string() })?;
     for entry in history.entries() {
         visit(1, entry.clone())?;
     }

@@ -81,7 +81,9 @@ impl<W: Write> Writer<W> {
         while !self.pending.is_empty() {
             match self.sink.write(&self.pending) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(written) => drop(self.pending.drain(..written)),
+                Ok(written) => {
+                    self.pending.drain(..written);
+                }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
@@ -178,6 +180,13 @@ pub enum ReadError {
         /// The event and the reason why it is impossible.
         source: Malformed,
     },
+}
+
+impl ReadError {
+    /// Returns a function for `map_err` that turns a reason into the error for an invalid line.
+    pub(crate) fn garbled_at(line: usize) -> impl Fn(String) -> ReadError {
+        move |why| ReadError::Garbled { line, why }
+    }
 }
 
 /// Returns the name of a line in messages.
@@ -334,12 +343,12 @@ pub(crate) fn read_line(
     bytes: &mut Vec<u8>,
 ) -> Result<usize, ReadError> {
     bytes.clear();
-    let io = |source: io::Error| ReadError::Io { line: line + 1, source };
-    let count = source.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', bytes).map_err(io)?;
-    match count as u64 == MAX_LINE_BYTES {
-        true => Err(ReadError::Garbled { line: line + 1, why: TOO_LONG.to_owned() }),
-        false => Ok(count),
+    let read = source.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', bytes);
+    let count = read.map_err(|source| ReadError::Io { line: line + 1, source })?;
+    if count as u64 == MAX_LINE_BYTES {
+        return Err(ReadError::Garbled { line: line + 1, why: TOO_LONG.to_owned() });
     }
+    Ok(count)
 }
 
 /// Reads the first line that is not blank, which names the format. Returns its line number.
@@ -358,9 +367,8 @@ fn read_header(source: &mut impl BufRead) -> Result<usize, ReadError> {
 fn header(line: &[u8]) -> Result<(), ReadError> {
     // Some editors put a byte order mark before the first line.
     let line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);
-    let alien = |found: String| Err(ReadError::Alien { found });
     if line.is_empty() {
-        return alien("the file is empty".to_owned());
+        return Err(ReadError::Alien { found: "the file is empty".to_owned() });
     }
     match serde_json::from_slice::<Header>(line) {
         Ok(header) if header.tribunal_history > VERSION => {
@@ -370,7 +378,7 @@ fn header(line: &[u8]) -> Result<(), ReadError> {
         Err(_) => {
             let start = String::from_utf8_lossy(&line[..line.len().min(60)]).trim_end().to_owned();
             let ours = format!("{{\"tribunal_history\":{VERSION}}}");
-            alien(format!("line 1 should be {ours}, but it begins with {start:?}"))
+            Err(ReadError::Alien { found: format!("line 1 should be {ours}, but it begins with {start:?}") })
         }
     }
 }

@@ -48,18 +48,17 @@ impl History {
         let mut clients: BTreeMap<u32, (ProcessId, Time)> = BTreeMap::new();
         for (place, (index, operation)) in operations.into_iter().enumerate() {
             let Operation { client, call, outcome, start, end } = operation;
-            let refused = |why: String| Err(MalformedOperation { index, why });
             if end < start {
-                return refused(format!(
+                let why = format!(
                     "the call of client {client} ends at {} ns, before its start at {} ns",
                     end.0, start.0
-                ));
+                );
+                return Err(MalformedOperation { index, why });
             }
             let process = match clients.remove(&client) {
                 Some((_, free)) if start < free => {
-                    return refused(format!(
-                        "client {client} started an operation before its last one had ended"
-                    ));
+                    let why = format!("client {client} started an operation before its last one had ended");
+                    return Err(MalformedOperation { index, why });
                 }
                 Some((process, free)) if start > free => process,
                 _ => {

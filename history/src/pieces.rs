@@ -111,7 +111,11 @@ fn start_parser<'s, Parser: Default, P: Send + 's>(
     let (results, parsed) = sync_channel(1);
     scope.spawn(move || {
         let mut parser = Parser::default();
-        texts.into_iter().map(|text| parse(&mut parser, text)).try_for_each(|piece| results.send(piece))
+        for text in texts {
+            if results.send(parse(&mut parser, text)).is_err() {
+                break;
+            }
+        }
     });
     (sender, parsed)
 }
@@ -195,6 +199,24 @@ struct Lines<T> {
     stop: Option<Stop>,
 }
 
+impl<T> Lines<T> {
+    /// Parses the lines of a text, up to the first one that ends the reading.
+    fn parse(text: &[u8], mut parse: impl FnMut(&mut &[u8]) -> Result<Option<T>, Stop>) -> Lines<T> {
+        let mut rest = text;
+        // Most lines are longer, and most results are larger in memory than in the file.
+        let mut lines = Lines { parsed: Vec::with_capacity(text.len() / 64), count: 0, stop: None };
+        while !rest.is_empty() && lines.stop.is_none() {
+            lines.count += 1;
+            match parse(&mut rest) {
+                Ok(Some(content)) => lines.parsed.push((lines.count, content)),
+                Ok(None) => {}
+                Err(stop) => lines.stop = Some(stop),
+            }
+        }
+        lines
+    }
+}
+
 /// Parses a file line by line. `parse` removes the first line from a text and returns its content; `None` if
 /// the line has none. `receive` gets the content of each line in order, with its number. `line` is the number
 /// of lines that were already read. Returns the incomplete last line, if `parse` found one.
@@ -204,30 +226,21 @@ pub(crate) fn scan_lines<Parser: Default, T: Send>(
     parse: impl Fn(&mut Parser, &mut &[u8]) -> Result<Option<T>, Stop> + Sync,
     mut receive: impl FnMut(usize, T) -> Result<(), ReadError>,
 ) -> Result<Option<Torn>, ReadError> {
-    let lines = |parser: &mut Parser, text: Vec<u8>| {
-        let mut rest = &text[..];
-        // Most lines are longer, and most results are larger in memory than in the file.
-        let mut lines = Lines { parsed: Vec::with_capacity(text.len() / 64), count: 0, stop: None };
-        while !rest.is_empty() && lines.stop.is_none() {
-            lines.count += 1;
-            match parse(parser, &mut rest) {
-                Ok(content) => lines.parsed.extend(content.map(|content| (lines.count, content))),
-                Err(stop) => lines.stop = Some(stop),
+    source.parse(
+        true,
+        |parser: &mut Parser, text: Vec<u8>| Lines::parse(&text, |rest| parse(parser, rest)),
+        |pieces| {
+            for piece in pieces {
+                let piece = piece.map_err(|source| ReadError::Io { line: line + 1, source })?;
+                for (at, content) in piece.parsed {
+                    receive(line + at, content)?;
+                }
+                line += piece.count;
+                if let Some(stop) = piece.stop {
+                    return stop.at(line);
+                }
             }
-        }
-        lines
-    };
-    source.parse(true, lines, |pieces| {
-        for piece in pieces {
-            let piece = piece.map_err(|source| ReadError::Io { line: line + 1, source })?;
-            for (at, content) in piece.parsed {
-                receive(line + at, content)?;
-            }
-            line += piece.count;
-            if let Some(stop) = piece.stop {
-                return stop.at(line);
-            }
-        }
-        Ok(None)
-    })
+            Ok(None)
+        },
+    )
 }

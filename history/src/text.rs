@@ -94,12 +94,15 @@ pub fn parse(text: &str) -> Result<History, TextError> {
     parse_lines(text).map_err(|(_, error)| error)
 }
 
+fn unreadable(line: usize, op: &str, why: &'static str) -> (usize, TextError) {
+    (line, TextError::Unreadable { op: op.to_owned(), why })
+}
+
 /// Parses a history like [`parse`]. An error comes with the number of its line, from 1.
 pub(crate) fn parse_lines(text: &str) -> Result<History, (usize, TextError)> {
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or("")).zip(1..);
     let written = lines.flat_map(|(text, line)| text.split(';').map(move |op| (line, op.trim())));
     let written: Vec<(usize, &str)> = written.filter(|(_, op)| !op.is_empty() && *op != "(empty)").collect();
-    let unreadable = |line, op: &str, why| (line, TextError::Unreadable { op: op.to_owned(), why });
     let parsed = written.iter().map(|(line, op)| parser::op(op).map_err(|why| unreadable(*line, op, why)));
     let mut parsed = parsed.collect::<Result<Vec<_>, _>>()?;
     resolve::resolve(&mut parsed);

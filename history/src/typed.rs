@@ -3,8 +3,8 @@
 /// Returns the normal form of a name: lower case, without the colon of a keyword, with `-` between the words.
 pub fn name(text: &str) -> String {
     let text = text.trim();
-    let same = |c: char| if c == '_' || c.is_whitespace() { '-' } else { c.to_ascii_lowercase() };
-    text.strip_prefix(':').unwrap_or(text).chars().map(same).collect()
+    let text = text.strip_prefix(':').unwrap_or(text);
+    text.chars().map(|c| if c == '_' || c.is_whitespace() { '-' } else { c.to_ascii_lowercase() }).collect()
 }
 
 /// Parses a whole number, also as `50.0`, `1_000` or `1e3`. Returns `None` for anything else, and for `1.000`
@@ -20,7 +20,7 @@ pub fn whole_number(text: &str) -> Option<i128> {
     }
     let (digits, fraction) = text.split_once('.').unwrap_or((&text, ""));
     let is_whole = fraction.len() != 3 && fraction.bytes().all(|digit| digit == b'0');
-    digits.parse().ok().filter(|_| is_whole)
+    if is_whole { digits.parse().ok() } else { None }
 }
 
 /// Returns the whole number that a floating-point number stands for; `None` if it has a fraction, or is so

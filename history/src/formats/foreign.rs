@@ -57,19 +57,23 @@ pub(super) fn describe(head: &[u8]) -> Option<&'static str> {
             _ => None,
         };
     }
+
     let keys = first_keys(text);
-    let has = |key: &str| keys.contains(&key.as_bytes());
-    if has("type") || has("process") {
+    if has(&keys, "type") || has(&keys, "process") {
         return None;
     }
-    if has("valid?") {
+    if has(&keys, "valid?") {
         return Some("the results of a checker (results.edn): check the history.edn beside it");
     }
-    let ours = has("verdict") && has("reports") || has("seed") && has("workload");
+    let ours = has(&keys, "verdict") && has(&keys, "reports") || has(&keys, "seed") && has(&keys, "workload");
     if !ours {
         return None;
     }
     Some("another file of a Tribunal run: check its folder, or the history.jsonl in it")
+}
+
+fn has(keys: &[&[u8]], key: &str) -> bool {
+    keys.contains(&key.as_bytes())
 }
 
 /// Returns the keys of the first map of a text, as far as the text goes.
@@ -92,8 +96,9 @@ fn first_keys(text: &[u8]) -> Vec<&[u8]> {
                 at += length + 1;
             }
             b':' if depth == 1 => {
-                let end = |byte: &u8| byte.is_ascii_whitespace() || b",{}[]()\"".contains(byte);
-                let length = rest.iter().position(end).unwrap_or(rest.len());
+                let end =
+                    rest.iter().position(|byte| byte.is_ascii_whitespace() || b",{}[]()\"".contains(byte));
+                let length = end.unwrap_or(rest.len());
                 keys.push(&rest[..length]);
                 at += length;
             }

@@ -26,9 +26,9 @@ pub(super) fn form(tape: &Tape, at: usize, syntax: Syntax) -> Result<Form, Strin
             let word = tape.text(at)?;
             match fraction(&word) {
                 // JSON has a single number type: 1.0 equals 1.
-                Some(number) => match whole(number).filter(|_| syntax == Syntax::Json) {
-                    Some(integer) => Form::Integer(integer),
-                    None => Form::Name(NameKind::Fraction, format!("{number:?}")),
+                Some(number) => match whole(number) {
+                    Some(integer) if syntax == Syntax::Json => Form::Integer(integer),
+                    _ => Form::Name(NameKind::Fraction, format!("{number:?}")),
                 },
                 None => Form::Name(NameKind::Other, plain(&word)?.to_owned()),
             }
@@ -55,11 +55,7 @@ pub(super) fn integer(tape: &Tape, at: usize) -> Option<i64> {
 pub(super) fn name(tape: &Tape, at: usize) -> Result<String, String> {
     match tape.node(at) {
         Node::Text { .. } => Ok(tape.text(at)?.into_owned()),
-        _ => {
-            let mut name = String::new();
-            write(tape, at, Syntax::Edn, &mut name)?;
-            Ok(name)
-        }
+        _ => written(tape, at, Syntax::Edn),
     }
 }
 
@@ -92,26 +88,32 @@ fn plain(word: &str) -> Result<&str, String> {
     if !digits.starts_with(|first: char| first.is_ascii_digit()) {
         return Ok(word);
     }
-    let whole = |digits: &str| !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
     let integer = digits.strip_suffix('N').unwrap_or(digits);
     match digits.split_once('/') {
-        Some((over, under)) if whole(over) && whole(under) => Ok(number),
+        Some((over, under)) if is_digits(over) && is_digits(under) => Ok(number),
         // A decimal of any length stays as written, to be exact.
         _ if digits.strip_suffix('M').is_some_and(|decimal| decimal.parse::<f64>().is_ok()) => Ok(number),
-        _ if whole(integer) => Ok(number.strip_suffix('N').unwrap_or(number)),
+        _ if is_digits(integer) => Ok(number.strip_suffix('N').unwrap_or(number)),
         _ => Err(format!("{word} is no valid number: if it is a name, write it in quotes")),
     }
 }
 
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Returns the canonical text of the form at position `at` of the tape.
+fn written(tape: &Tape, at: usize, syntax: Syntax) -> Result<String, String> {
+    let mut text = String::new();
+    write(tape, at, syntax, &mut text)?;
+    Ok(text)
+}
+
 fn write(tape: &Tape, at: usize, syntax: Syntax, into: &mut String) -> Result<(), String> {
-    let written = |at| -> Result<String, String> {
-        let mut text = String::new();
-        write(tape, at, syntax, &mut text)?;
-        Ok(text)
-    };
     match tape.node(at) {
         Node::Items { set, .. } => {
-            let mut items = tape.inside(at).map(written).collect::<Result<Vec<_>, _>>()?;
+            let mut items =
+                tape.inside(at).map(|item| written(tape, item, syntax)).collect::<Result<Vec<_>, _>>()?;
             if set {
                 items.sort_unstable();
             }
@@ -119,8 +121,10 @@ fn write(tape: &Tape, at: usize, syntax: Syntax, into: &mut String) -> Result<()
             let _ = write!(into, "{open}{}{close}", items.join(" "));
         }
         Node::Map { .. } => {
-            let pair = |(key, value)| Ok(format!("{} {}", written(key)?, written(value)?));
-            let mut pairs = tape.pairs(at).map(pair).collect::<Result<Vec<_>, String>>()?;
+            let mut pairs = Vec::new();
+            for (key, value) in tape.pairs(at) {
+                pairs.push(format!("{} {}", written(tape, key, syntax)?, written(tape, value, syntax)?));
+            }
             pairs.sort_unstable();
             let _ = write!(into, "{{{}}}", pairs.join(", "));
         }

@@ -171,7 +171,8 @@ impl<'v> RecordConverter<'v> {
     /// Prepares for the records of a mapping, all of which were passed to [`RecordConverter::survey`]. The
     /// `:index` of each is its label, which counts `unit`.
     pub fn begin_mapped(&mut self, unit: LabelUnit) -> Result<(), ReadError> {
-        (self.is_mapped, self.numbering) = (true, Numbering::given(unit));
+        self.is_mapped = true;
+        self.numbering = Numbering::given(unit);
         self.infer_dialect()
     }
 
@@ -285,13 +286,12 @@ impl<'v> RecordConverter<'v> {
     }
 
     fn events_of(&mut self, line: usize, tape: &Tape) -> Result<(), ReadError> {
-        let garbled = |why: String| ReadError::Garbled { line, why };
         let record = Record::of(tape);
         self.numbering.record(RecordLabels { index: natural(tape, record.index), line: line as u64 });
-        let kind = record.kind(tape).map_err(garbled)?;
+        let kind = record.kind(tape).map_err(ReadError::garbled_at(line))?;
         let actor = match record.source_process(tape) {
             Err(_) if self.calls.dialect.anonymous => SourceProcess::Integer(0),
-            actor => actor.map_err(garbled)?,
+            actor => actor.map_err(ReadError::garbled_at(line))?,
         };
         self.time = record.time.and_then(|time| forms::integer(tape, time));
         if let Some(time) = self.time.or_else(|| self.since_first_line(record.logged_time(tape)?)) {
@@ -300,7 +300,7 @@ impl<'v> RecordConverter<'v> {
         if let Some(index) = record.index.and_then(|index| forms::integer(tape, index))
             && !self.is_mapped
         {
-            self.order.check(index, &actor).map_err(garbled)?;
+            self.order.check(index, &actor).map_err(ReadError::garbled_at(line))?;
         }
         let processes = &mut self.calls.names.processes;
         let process = match actor {
@@ -312,10 +312,11 @@ impl<'v> RecordConverter<'v> {
             SourceProcess::Integer(process) => processes.integer(process),
             SourceProcess::Name(name) => processes.named(&name),
         };
-        let process = process.map_err(garbled)?;
+        let process = process.map_err(ReadError::garbled_at(line))?;
         // A client that continues after an unknown outcome gets a new process number.
         let calls = kind == RecordType::Invoke || self.calls.dialect.completions_only;
-        let process = if calls { self.next_number(process).map_err(garbled)? } else { process };
+        let process =
+            if calls { self.next_number(process).map_err(ReadError::garbled_at(line))? } else { process };
         self.has_final_reads |= record.is_final(tape);
         if !self.is_mapped {
             self.look_for_doubts(line, kind, tape, &record);

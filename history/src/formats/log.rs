@@ -1,10 +1,16 @@
 //! Reads the log of a Jepsen test: `jepsen.log`, a copy of the console, or `history.txt`.
 //!
 //! An operation is a line of process, type, function, value and an optional error, separated by tabs. The
-//! prefix of the line depends on the year's logger: `INFO  jepsen.util - `, `INFO [2017-03-30 22:38:51,892]
-//! jepsen worker 0 - jepsen.util `, `2021-02-26 23:39:01,300{GMT} INFO [jepsen worker 0] jepsen.util:
-//! `; since 2026 the logger is `jepsen.print`. With `--logging-json` each line is an object with the operation as its `message`. The lines of `history.txt`
-//! have no prefix. All other lines are left out.
+//! prefix of the line depends on the year's logger:
+//!
+//! ```text
+//! INFO  jepsen.util -
+//! INFO [2017-03-30 22:38:51,892] jepsen worker 0 - jepsen.util
+//! 2021-02-26 23:39:01,300{GMT} INFO [jepsen worker 0] jepsen.util:
+//! ```
+//!
+//! Since 2026 the logger is `jepsen.print`. With `--logging-json` each line is an object with the operation
+//! as its `message`. The lines of `history.txt` have no prefix. All other lines are left out.
 
 mod copies;
 mod line;
@@ -55,13 +61,11 @@ pub(super) fn each(
     if let Some(open) = log.open.take() {
         torn = Some(Torn { line: open.line, bytes: open.text.len() });
     }
-    match log.any || torn.is_some() {
-        true => Ok(torn),
-        false => Err(ReadError::Alien {
-            found: "no line is an operation that Jepsen logged: use store/NAME/TIME/history.edn of the test"
-                .to_owned(),
-        }),
+    if !log.any && torn.is_none() {
+        let found = "no line is an operation that Jepsen logged: use store/NAME/TIME/history.edn of the test";
+        return Err(ReadError::Alien { found: found.to_owned() });
     }
+    Ok(torn)
 }
 
 /// A line of the log.
@@ -150,7 +154,6 @@ struct LogReader<'v> {
 impl LogReader<'_> {
     /// Reads the next entry, which is on this line; `last` if the line does not end in a newline.
     fn entry(&mut self, number: usize, entry: Entry, last: bool) -> Result<EntryResult, ReadError> {
-        let garbled = |why: String| ReadError::Garbled { line: number, why };
         let operation = match entry {
             Entry::Operation(operation) => operation,
             Entry::Other(text) => {
@@ -158,16 +161,23 @@ impl LogReader<'_> {
                 self.copies.note(number, &text);
                 return Ok(EntryResult::Whole);
             }
-            Entry::Invalid(why) => return Err(garbled(why)),
+            Entry::Invalid(why) => return Err(ReadError::Garbled { line: number, why }),
             Entry::Several(entries) => {
-                let mut results = entries.into_iter().map(|entry| self.entry(number, entry, last));
-                return results.try_fold(EntryResult::Whole, |worst, result| Ok(worst.max(result?)));
+                let mut worst = EntryResult::Whole;
+                for entry in entries {
+                    worst = worst.max(self.entry(number, entry, last)?);
+                }
+                return Ok(worst);
             }
         };
         if let Some(open) = &self.open {
             return Err(cut_off(open.line));
         }
-        match self.copies.classify(number, operation.origin, &operation.text).map_err(garbled)? {
+        match self
+            .copies
+            .classify(number, operation.origin, &operation.text)
+            .map_err(ReadError::garbled_at(number))?
+        {
             Occurrence::Repeated => Ok(EntryResult::Whole),
             Occurrence::New => self.operation(number, operation, last),
         }
@@ -205,9 +215,8 @@ impl LogReader<'_> {
         }
         open.text.push(b'\n');
         open.text.extend_from_slice(text);
-        let garbled = |why: String| ReadError::Garbled { line: open.line, why };
         let mut tape = Tape::default();
-        match LoggedOperation::of(&open.text).record(&mut tape).map_err(garbled)? {
+        match LoggedOperation::of(&open.text).record(&mut tape).map_err(ReadError::garbled_at(open.line))? {
             Completeness::Whole => {
                 self.any = true;
                 self.known.note(&LoggedOperation::of(&open.text));

@@ -76,11 +76,9 @@ impl Names {
     /// processes belong to one client, by their numbers or by names of the clients, and which values have a
     /// name. Pass it to [`History::set_id_info`](crate::History::set_id_info) before the history is checked.
     pub fn id_info(&self) -> IdInfo {
-        let values = |named: Range<u64>| Value(named.start as i64)..Value(named.end as i64);
-        IdInfo {
-            clients: self.processes.clients(),
-            named_values: self.values.named_numbers().map(values).into(),
-        }
+        let named_values =
+            self.values.named_numbers().map(|named| Value(named.start as i64)..Value(named.end as i64));
+        IdInfo { clients: self.processes.clients(), named_values: named_values.into() }
     }
 
     /// Whether the file uses the same numbers as the history for all keys, values and processes.
@@ -133,7 +131,8 @@ impl Names {
 
     /// Makes strings of digits differ from integers, wherever they are.
     pub(super) fn allow_lost_types(&mut self) {
-        (self.keys.lost_types, self.values.lost_types) = (true, true);
+        self.keys.lost_types = true;
+        self.values.lost_types = true;
     }
 
     /// Whether the system returned strings of digits for integers, or the reverse.
@@ -189,13 +188,16 @@ impl Table {
     /// it is unknown whether they are the same.
     fn admit(&mut self, integer: i64, what: &str) -> Result<u64, String> {
         self.lost_types |= self.digits.is_some() && (self.is_result || self.digits_are_result);
-        if let Some((kind, digits)) = self.digits.as_ref().filter(|_| !self.lost_types) {
+        if !self.lost_types
+            && let Some((kind, digits)) = &self.digits
+        {
             return Err(format!(
                 "{what} {integer} is an integer, but {what} {digits} before it is {}: {ALIKE}",
                 kind.article()
             ));
         }
-        Ok(self.integer.get_or_insert((integer, self.names.len() as u64)).1)
+        let (_, names_before) = self.integer.get_or_insert((integer, self.names.len() as u64));
+        Ok(*names_before)
     }
 
     /// Returns a unique string for a name: only strings begin with a quote.
@@ -261,10 +263,10 @@ fn is_integer(name: &str) -> bool {
 impl NameKind {
     /// Returns the displayed name: a string without quotes, unless it is ambiguous.
     fn show(self, name: &str) -> String {
-        let plain = |first: char| first.is_alphabetic() || first == '_';
+        let is_plain = name.starts_with(|first: char| first.is_alphabetic() || first == '_');
         let special = matches!(name, "nil" | "null" | "true" | "false");
         match self {
-            NameKind::Text if special || !name.starts_with(plain) => format!("{name:?}"),
+            NameKind::Text if special || !is_plain => format!("{name:?}"),
             _ => name.to_owned(),
         }
     }

@@ -73,15 +73,13 @@ pub(super) struct SourceRecord {
 }
 
 /// Adds the number of a record, from 0, to an error.
-pub(super) fn in_record(record: u64, error: ReadError) -> ReadError {
-    let name = |why: String| format!("record {record}: {why}");
-    match error {
-        ReadError::Garbled { line, why } => ReadError::Garbled { line, why: name(why) },
-        ReadError::Malformed { line, source: Malformed { index, why } } => {
-            ReadError::Malformed { line, source: Malformed { index, why: name(why) } }
-        }
-        other => other,
+pub(super) fn in_record(record: u64, mut error: ReadError) -> ReadError {
+    if let ReadError::Garbled { why, .. } | ReadError::Malformed { source: Malformed { why, .. }, .. } =
+        &mut error
+    {
+        *why = format!("record {record}: {why}");
     }
+    error
 }
 
 /// Collects the labels of a file while it is read.

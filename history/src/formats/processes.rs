@@ -102,7 +102,7 @@ impl Processes {
             return Ok(process);
         }
         let name = self.names.get(&process).cloned();
-        let number = match name.and_then(|name| self.named.contains_key(&name).then_some(name)) {
+        let number = match name.filter(|name| self.named.contains_key(name)) {
             Some(name) => {
                 let number = self.assign(&name)?;
                 self.named.insert(name, number);

@@ -171,12 +171,11 @@ impl Reader {
         }
         let mapping = self.mapping.clone().unwrap_or_default();
         let mut sheet = mapped::Sheet::new(self, &mapping);
-        let layout = match self.is_table {
-            true => table::each(source.reader(), &mapping.names(), &mut sheet)?,
-            false => table::Layout {
-                torn: self.each_record(source, |line, tape| sheet.add(line, tape))?,
-                ..table::Layout::default()
-            },
+        let layout = if self.is_table {
+            table::each(source.reader(), &mapping.names(), &mut sheet)?
+        } else {
+            let torn = self.each_record(source, |line, tape| sheet.add(line, tape))?;
+            table::Layout { torn, ..table::Layout::default() }
         };
         mapped::convert(sheet, &layout, &mapping, RecordConverter::new(self, visit))
     }

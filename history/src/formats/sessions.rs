@@ -78,7 +78,7 @@ impl<'v> Sessions<'v> {
             zero_is_initial,
             written_zero: FxHashSet::default(),
             read_initial: FxHashSet::default(),
-            buffered: zero_is_initial.then(Vec::new),
+            buffered: if zero_is_initial { Some(Vec::new()) } else { None },
             mops: Vec::new(),
             processes: FxHashMap::default(),
             next: 0,
@@ -147,9 +147,10 @@ impl<'v> Sessions<'v> {
             _ => Mop::Read { key: mop.key },
         });
         let call = Call::Txn { mops: call_mops.collect() };
-        let outcome = match committed {
-            true => Outcome::Ok(Reply::Txn(mops.iter().map(|mop| self.result(mop)).collect())),
-            false => Outcome::Fail(FailReason::Aborted),
+        let outcome = if committed {
+            Outcome::Ok(Reply::Txn(mops.iter().map(|mop| self.result(mop)).collect()))
+        } else {
+            Outcome::Fail(FailReason::Aborted)
         };
         let assign = ProcessId(self.processes.len() as u32);
         let process = *self.processes.entry(session).or_insert(assign);

@@ -177,30 +177,35 @@ pub(super) fn error_text(text: &str) -> Option<&'static str> {
 pub(super) fn rank(path: &str, role: Role) -> Option<usize> {
     let parts: Vec<String> = path.split('.').map(plain).collect();
     let in_result = parts.len() > 1 && position(Role::Result.usual_names(), &parts[0]).is_some();
-    let find = |role: Role| {
-        let last = parts.last()?;
-        let two = parts[parts.len().saturating_sub(2)..].concat();
-        let is_time = matches!(role, Role::Start | Role::End | Role::Duration | Role::Time | Role::Lease);
+    let sought = match role {
+        _ if KEPT_FIELDS.contains(&path) => return None,
+        // Inside a result, a field such as `value` is the result.
+        Role::Result if in_result && position_of_path(&parts, Role::Value).is_some() => Role::Value,
+        Role::Result | Role::Type | Role::Found | Role::Error => role,
+        _ if Role::DETAILS.contains(&role) => role,
+        Role::End if in_result && parts[1..] == ["time"] => role,
+        _ if in_result => return None,
+        _ => role,
+    };
+    // Among fields of one name, the least nested one is best.
+    Some(position_of_path(&parts, sought)? * 8 + parts.len() - 1)
+}
+
+/// Returns the position of a field among the usual names of a role. `parts` are the plain names in its path.
+fn position_of_path(parts: &[String], role: Role) -> Option<usize> {
+    let last = parts.last()?;
+    let last_two = parts[parts.len().saturating_sub(2)..].concat();
+    let mut names = vec![last_two.as_str(), last];
+    if matches!(role, Role::Start | Role::End | Role::Duration | Role::Time | Role::Lease) {
         // `start_ms` and `t_start`.
         let bare = split_unit(last).map_or(last.as_str(), |(bare, _)| bare);
-        let others = [Some(bare), bare.strip_prefix('t'), bare.strip_prefix("ts"), bare.strip_prefix("time")];
-        let flag = if role == Role::Applied { Some(bare_flag(last)) } else { None };
-        let mut names = [two.as_str(), last]
-            .into_iter()
-            .chain(others.into_iter().flatten().filter(|_| is_time))
-            .chain(flag);
-        names.find_map(|name| position(role.usual_names(), name))
-    };
-    let found = match role {
-        _ if KEPT_FIELDS.contains(&path) => None,
-        Role::Result if in_result => find(Role::Value).or_else(|| find(Role::Result)),
-        Role::Type | Role::Found | Role::Error => find(role),
-        _ if Role::DETAILS.contains(&role) => find(role),
-        Role::End if in_result && parts[1..] == ["time"] => find(role),
-        _ if in_result => None,
-        _ => find(role),
-    };
-    found.map(|position| position * 8 + parts.len() - 1)
+        names.push(bare);
+        names.extend(["t", "ts", "time"].iter().filter_map(|prefix| bare.strip_prefix(prefix)));
+    }
+    if role == Role::Applied {
+        names.push(bare_flag(last));
+    }
+    names.into_iter().find_map(|name| position(role.usual_names(), name))
 }
 
 /// Returns the name of a flag without a prefix such as that of `was_applied`.
@@ -235,9 +240,9 @@ pub(super) fn is_harmless(path: &str) -> bool {
                  sampled bytes thread";
     let names = "nodeid latencyms durationms level loglevel traceid spanid parentspanid parentid requestid reqid opid \
                  uid uuid kind metadata term run runid test";
-    let is_listed = |part: &str| position(names, &plain(part)).is_some();
-    let is_described =
-        has_word(words, path) || path.split('.').any(is_listed) || path.starts_with("resource.");
+    let is_described = has_word(words, path)
+        || path.split('.').any(|part| position(names, &plain(part)).is_some())
+        || path.starts_with("resource.");
     is_described && !limits_lifetime(path) && !has_word("consistency isolation", path)
 }
 

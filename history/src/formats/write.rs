@@ -1,6 +1,6 @@
 //! Writes histories as Jepsen EDN, for its checkers and other tools that read it.
 
-use crate::internal::{CallName, Resume, Unfinished};
+use crate::internal::{CallName, CallView, Resume, Unfinished};
 use crate::model::compat::balances;
 use crate::{Call, Event, Mop, MopResult, Outcome, ProcessId, Reply, Stamp, TimedEvent, Value};
 use serde_json::Value as Json;
@@ -83,21 +83,25 @@ fn stamped(stamp: Stamp) -> String {
 }
 
 fn function(call: &Call) -> String {
-    match (CallName::of(call), call) {
+    match (CallName::of(call), call.view()) {
         (CallName::Own(name), _) => keyword(&name),
-        (_, Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances) => {
-            ":read".to_owned()
-        }
-        (_, Call::Increment { .. }) => ":add".to_owned(),
-        (_, Call::NextId { .. }) => ":generate".to_owned(),
-        (_, Call::Assign { shared: true, .. }) => ":subscribe".to_owned(),
+        (_, CallView::Assign { shared: true, .. }) => ":subscribe".to_owned(),
+        (
+            _,
+            CallView::Plain(Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances),
+        ) => ":read".to_owned(),
+        (_, CallView::Plain(Call::Increment { .. })) => ":add".to_owned(),
+        (_, CallView::Plain(Call::NextId { .. })) => ":generate".to_owned(),
         (CallName::Basic(kind), _) => format!(":{kind}"),
     }
 }
 
 fn argument(call: &Call) -> String {
-    if let Some(own) = call.as_own() {
-        return of_json(&own.arguments);
+    if let Some(custom) = call.as_own() {
+        return of_json(&custom.arguments);
+    }
+    if let Some((keys, _)) = call.stored_assignment() {
+        return format!("[{}]", joined(keys, |key| key.0));
     }
 
     match call {
@@ -115,8 +119,6 @@ fn argument(call: &Call) -> String {
         Call::Transfer { from, to, amount } => {
             format!("{{:from {}, :to {}, :amount {amount}}}", from.0, to.0)
         }
-        Call::Assign { keys, .. } => format!("[{}]", joined(keys, |key| key.0)),
-        Call::Balances | Call::Leader => "nil".to_owned(),
         Call::Ledger { after } => after.to_string(),
         Call::Read { key }
         | Call::Elements { key }
@@ -127,6 +129,8 @@ fn argument(call: &Call) -> String {
         | Call::Release { key }
         | Call::NextId { key } => format!("[{} nil]", key.0),
         Call::Acquire { key, lease_ms: Some(lease) } => format!("[{} nil], :lease-ms {lease}", key.0),
+        // A read of balances or of the leader has no argument.
+        _ => "nil".to_owned(),
     }
 }
 
@@ -143,7 +147,7 @@ fn unfinished_value(call: &Call, outcome: &Outcome) -> String {
 }
 
 fn result_value(call: &Call, reply: &Reply) -> String {
-    if matches!(call, Call::Assign { .. }) && !call.is_own() {
+    if let CallView::Assign { .. } = call.view() {
         let seek = match Resume::of(reply) {
             Resume::Kept => "",
             Resume::Beginning => ", :seek-to-beginning? true",
@@ -168,10 +172,8 @@ fn result_value(call: &Call, reply: &Reply) -> String {
                 joined(all, |(key, balance)| format!("{} {}", key.0, balances::show(*balance)))
             );
         }
-        Reply::Leader(leader) => {
-            return leader
-                .map_or_else(|| "nil".to_owned(), |(node, term)| format!("[{} {term}]", quoted(node)));
-        }
+        Reply::Leader(None) => return "nil".to_owned(),
+        Reply::Leader(Some((node, term))) => return format!("[{} {term}]", quoted(node)),
         // EDN has no form for the records of a log, so the page is a string that contains JSON.
         Reply::Ledger(page) => {
             let json = serde_json::to_string(page).expect("a page is always writable as JSON");
@@ -182,8 +184,10 @@ fn result_value(call: &Call, reply: &Reply) -> String {
         Reply::Count(count) => count.to_string(),
         Reply::Is(yes) => yes.to_string(),
         Reply::Held(token) => token.map_or_else(|| "nil".to_owned(), |token| token.to_string()),
-        Reply::Changes(all) => {
-            format!("[{}]", joined(all, |(revision, value)| format!("[{revision} {value}]")))
+        // Only the changes of a watch remain.
+        _ => {
+            let changes = reply.stored_changes().unwrap_or_default();
+            format!("[{}]", joined(changes, |(revision, value)| format!("[{revision} {value}]")))
         }
     };
     format!("[{} {value}]", call.key().unwrap_or(crate::Key(0)).0)
@@ -234,8 +238,8 @@ fn of_json(json: &Json) -> String {
 
 /// Returns a name as a keyword, or as a string if no keyword can have its characters.
 fn keyword(name: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_?!".contains(c);
-    let is_keyword = name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.chars().all(is_plain);
+    let is_keyword = name.starts_with(|c: char| c.is_ascii_alphabetic())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_?!".contains(c));
     if is_keyword { format!(":{name}") } else { quoted(name) }
 }
 

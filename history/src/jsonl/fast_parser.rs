@@ -141,7 +141,11 @@ impl<'l> Rest<'l> {
     /// Skips exactly this text.
     fn token<const LENGTH: usize>(&mut self, token: &[u8; LENGTH]) -> Option<()> {
         let (first, rest) = self.0.split_first_chunk::<LENGTH>()?;
-        if first == token { Some(self.0 = rest) } else { None }
+        if first != token {
+            return None;
+        }
+        self.0 = rest;
+        Some(())
     }
 
     /// Parses the rest of a field name after its opening quote, and the colon after it.

@@ -327,13 +327,13 @@ impl Call {
     /// repetitions. Calls on accounts or logs, and those without an object, return no key.
     pub fn keys(&self) -> impl Iterator<Item = Key> + '_ {
         let mops = if let Call::Txn { mops } = self { mops.as_slice() } else { &[] };
-        let of_mop = |mop: &Mop| match mop {
+        let of_mops = mops.iter().filter_map(|mop| match mop {
             Mop::Read { key } | Mop::Write { key, .. } | Mop::Append { key, .. } | Mop::Send { key, .. } => {
                 Some(*key)
             }
             Mop::Poll => None,
-        };
-        self.key().into_iter().chain(mops.iter().filter_map(of_mop))
+        });
+        self.key().into_iter().chain(of_mops)
     }
 
     /// Whether this call cannot change anything, whatever its outcome.

@@ -322,14 +322,21 @@ fn paths(links: &[Link]) -> String {
     if all {
         return format!("every link of {}", names(&senders));
     }
-    let from = |sender: &NodeId| {
-        let to = links.iter().filter(|link| link.from == *sender).map(|link| link.to.to_string());
-        format!("{sender}→{}", to.collect::<Vec<_>>().join(","))
-    };
-    senders.iter().map(from).collect::<Vec<_>>().join(" ")
+
+    let mut groups = Vec::new();
+    for sender in senders {
+        let to = links.iter().filter(|link| link.from == sender).map(|link| link.to.to_string());
+        groups.push(format!("{sender}→{}", to.collect::<Vec<_>>().join(",")));
+    }
+    groups.join(" ")
 }
 
-fn names<T: fmt::Display>(items: &[T]) -> String {
+/// Returns ` of FILE`, or nothing if no file is named.
+fn of_file(file: Option<&str>) -> String {
+    file.map(|file| format!(" of {file}")).unwrap_or_default()
+}
+
+pub(super) fn names<T: fmt::Display>(items: &[T]) -> String {
     items.iter().map(T::to_string).collect::<Vec<_>>().join(" ")
 }
 
@@ -342,19 +349,32 @@ impl fmt::Display for Link {
 impl fmt::Display for LinkFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts = Vec::new();
-        let mut add_part = |shown: bool, part: String| parts.extend(shown.then_some(part));
-        add_part(
-            self.delay_ms > 0 || self.jitter_ms > 0,
-            format!("delay {}+{} ms", self.delay_ms, self.jitter_ms),
-        );
-        add_part(self.loss > 0, format!("loss {}‰", self.loss));
-        add_part(self.duplicate > 0, format!("duplicate {}‰", self.duplicate));
-        add_part(self.reorder > 0, format!("reorder {}‰", self.reorder));
-        add_part(self.corrupt > 0, format!("corrupt {}‰", self.corrupt));
-        add_part(self.bytes_per_second > 0, format!("at most {} B/s", self.bytes_per_second));
-        add_part(self.hold, "hold".to_owned());
-        f.write_str(&if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") })?;
-        self.only.map_or(Ok(()), |only| write!(f, ", of {only} only"))
+        if self.delay_ms > 0 || self.jitter_ms > 0 {
+            parts.push(format!("delay {}+{} ms", self.delay_ms, self.jitter_ms));
+        }
+        for (name, permille) in [
+            ("loss", self.loss),
+            ("duplicate", self.duplicate),
+            ("reorder", self.reorder),
+            ("corrupt", self.corrupt),
+        ] {
+            if permille > 0 {
+                parts.push(format!("{name} {permille}‰"));
+            }
+        }
+        if self.bytes_per_second > 0 {
+            parts.push(format!("at most {} B/s", self.bytes_per_second));
+        }
+        if self.hold {
+            parts.push("hold".to_owned());
+        }
+        if parts.is_empty() {
+            parts.push("nothing".to_owned());
+        }
+        if let Some(only) = self.only {
+            parts.push(format!("of {only} only"));
+        }
+        f.write_str(&parts.join(", "))
     }
 }
 
@@ -404,12 +424,13 @@ impl fmt::Display for Pressure {
 
 impl fmt::Display for FileCorruption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let of = |file: &Option<String>| file.as_ref().map_or_else(String::new, |file| format!(" of {file}"));
         match self {
-            FileCorruption::FlipBit { file } => write!(f, "a bit{} flipped", of(file)),
-            FileCorruption::Rot { file } => write!(f, "a bit{} flipped, before the file's end", of(file)),
+            FileCorruption::FlipBit { file } => write!(f, "a bit{} flipped", of_file(file.as_deref())),
+            FileCorruption::Rot { file } => {
+                write!(f, "a bit{} flipped, before the file's end", of_file(file.as_deref()))
+            }
             FileCorruption::Truncate { file, permille } => {
-                write!(f, "the last {permille}‰{} cut off", of(file))
+                write!(f, "the last {permille}‰{} cut off", of_file(file.as_deref()))
             }
             FileCorruption::Rollback { after_ms } => {
                 write!(f, "the writes of the last {after_ms} ms rolled back")
@@ -442,11 +463,12 @@ impl fmt::Display for Fault {
                 None => write!(f, "damage {}: {damage}", names(nodes)),
             },
             Fault::Members { join, leave } => {
-                let changes = |nodes: &[NodeId], verb: &str| {
-                    if !nodes.is_empty() { Some(format!("{verb} {}", names(nodes))) } else { None }
-                };
-                let changes: Vec<String> =
-                    [changes(join, "join"), changes(leave, "leave")].into_iter().flatten().collect();
+                let mut changes = Vec::new();
+                for (verb, nodes) in [("join", join), ("leave", leave)] {
+                    if !nodes.is_empty() {
+                        changes.push(format!("{verb} {}", names(nodes)));
+                    }
+                }
                 write!(f, "members: {}", changes.join(", "))
             }
             Fault::Repair { kind } => write!(f, "repair {kind}"),

@@ -45,6 +45,10 @@ impl ClientProcesses {
     /// Returns the first process of the client to which a process belongs, which identifies the client;
     /// `None` if the client is unknown.
     pub fn client(&self, process: ProcessId) -> Option<ProcessId> {
-        self.first.get(&process).copied().or(self.is_complete.then_some(process))
+        match self.first.get(&process) {
+            Some(first) => Some(*first),
+            None if self.is_complete => Some(process),
+            None => None,
+        }
     }
 }

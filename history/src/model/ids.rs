@@ -89,8 +89,10 @@ impl fmt::Display for Value {
 impl FromStr for NodeId {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
+        if text == End::CLIENTS {
+            return Ok(End::Clients.into());
+        }
         let number = text.strip_prefix('n').and_then(|digits| digits.parse().ok()).filter(|n| *n > 0);
-        let node = number.map(NodeId).or((text == End::CLIENTS).then_some(End::Clients.into()));
-        node.ok_or_else(|| format!("{text:?} is not a node: nodes are n1, n2, …"))
+        number.map(NodeId).ok_or_else(|| format!("{text:?} is not a node: nodes are n1, n2, …"))
     }
 }

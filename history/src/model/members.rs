@@ -26,10 +26,9 @@ pub enum MembershipChange {
 
 impl fmt::Display for Membership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
-        write!(f, "members {}", names(&self.voters))?;
+        write!(f, "members {}", super::fault::names(&self.voters))?;
         if !self.learners.is_empty() {
-            write!(f, ", learning {}", names(&self.learners))?;
+            write!(f, ", learning {}", super::fault::names(&self.learners))?;
         }
         write!(f, " (version {})", self.version)
     }

@@ -66,8 +66,10 @@ impl FromStr for MessageKind {
     type Err = String;
 
     fn from_str(text: &str) -> Result<MessageKind, String> {
-        let fits = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == b'-';
-        if text.is_empty() || text.len() > Self::LONGEST || !text.bytes().all(fits) {
+        let has_valid_letters = text
+            .bytes()
+            .all(|letter| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == b'-');
+        if text.is_empty() || text.len() > Self::LONGEST || !has_valid_letters {
             return Err(format!(
                 "{text:?} is not a kind of message: use up to {} lower-case letters, digits and hyphens, such as \"append\"",
                 Self::LONGEST

@@ -51,7 +51,9 @@ impl Processes {
     fn release(&mut self, process: ProcessId) {
         match self.table.get_mut(process.0 as usize) {
             Some(state) => *state = ProcessState::Idle,
-            None => drop(self.others.remove(&process)),
+            None => {
+                self.others.remove(&process);
+            }
         }
     }
 }
@@ -67,9 +69,8 @@ impl Sequence {
     #[inline]
     pub fn admit(&mut self, time: Time, event: &Event) -> Result<Option<usize>, Malformed> {
         let index = self.events;
-        let malformed = |why: String| Err(Malformed { index, why });
         if time < self.last {
-            return malformed(format!(
+            return self.reject(format!(
                 "the event has time {time}, but the previous event has the later time {}",
                 self.last
             ));
@@ -81,12 +82,11 @@ impl Sequence {
                 match state {
                     ProcessState::Idle => *state = ProcessState::Busy { since: index, call: self.calls },
                     ProcessState::Busy { since, .. } => {
-                        return malformed(format!(
-                            "{process} makes a call while its call of event {since} is open"
-                        ));
+                        let why = format!("{process} makes a call while its call of event {since} is open");
+                        return self.reject(why);
                     }
                     ProcessState::Ended => {
-                        return malformed(format!(
+                        return self.reject(format!(
                             "{process} is reused after a call of unknown outcome: continue with a new process"
                         ));
                     }
@@ -96,16 +96,17 @@ impl Sequence {
             Event::Stamped { process, .. }
                 if !matches!(self.processes.state(*process), ProcessState::Busy { .. }) =>
             {
-                return malformed(format!("{process} receives a timestamp without an open call"));
+                return self.reject(format!("{process} receives a timestamp without an open call"));
             }
             Event::Complete { process, outcome } => {
                 let state = self.processes.state(*process);
                 let ProcessState::Busy { call, .. } = *state else {
-                    return malformed(format!("{process} completes a call that it never made"));
+                    return self.reject(format!("{process} completes a call that it never made"));
                 };
-                match outcome.is_unknown() {
-                    true => *state = ProcessState::Ended,
-                    false => self.processes.release(*process),
+                if outcome.is_unknown() {
+                    *state = ProcessState::Ended;
+                } else {
+                    self.processes.release(*process);
                 }
                 completed = Some(call);
             }
@@ -114,6 +115,11 @@ impl Sequence {
         self.last = time;
         self.events += 1;
         Ok(completed)
+    }
+
+    /// Fails because the next event is impossible.
+    fn reject<T>(&self, why: String) -> Result<T, Malformed> {
+        Err(Malformed { index: self.events, why })
     }
 
     /// Returns the number of accepted events.

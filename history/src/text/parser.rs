@@ -59,18 +59,19 @@ impl Parser<'_> {
     fn op(mut self) -> Parse<Parsed> {
         let (process, bare) = self.process()?;
         self.expect(":", "a process must be followed by ':'")?;
-        let (call, reply) = match bare {
-            true => self.txn()?,
-            false => self.call()?,
-        };
+        let (call, reply) = if bare { self.txn()? } else { self.call()? };
         self.take(" ");
         let interval = if self.take("[") { Some(self.interval()?) } else { None };
         let doubtful = interval.is_some_and(|(_, completed)| completed.is_none());
-        let end = match self.take("!") {
-            true if self.rest.is_empty() => End::Fail,
-            true => End::Found(self.value_or_nil()?),
-            false if doubtful => End::Unknown,
-            false => End::Ok,
+        let has_failed = self.take("!");
+        let end = if has_failed && self.rest.is_empty() {
+            End::Fail
+        } else if has_failed {
+            End::Found(self.value_or_nil()?)
+        } else if doubtful {
+            End::Unknown
+        } else {
+            End::Ok
         };
         if !self.rest.is_empty() {
             return Err("unexpected text after the operation");
@@ -83,19 +84,18 @@ impl Parser<'_> {
         self.expect(",", "two indexes must be separated by ','")?;
         let completed = if self.take("?") { None } else { Some(self.natural()?) };
         self.expect("]", "the indexes must end with ']'")?;
-        match completed.is_some_and(|completed| completed <= invoked) {
-            true => Err("the completion must have a larger index than the invocation"),
-            false => Ok((invoked, completed)),
+        if completed.is_some_and(|completed| completed <= invoked) {
+            return Err("the completion must have a larger index than the invocation");
         }
+        Ok((invoked, completed))
     }
 
     /// Returns the process, and whether a transaction without brackets follows.
     fn process(&mut self) -> Parse<(ProcessId, bool)> {
-        let digit = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
         if self.take("p") {
             return Ok((ProcessId(self.process_number()?), false));
         }
-        if self.rest.strip_prefix('T').is_some_and(digit) {
+        if let [b'T', b'0'..=b'9', ..] = self.rest.as_bytes() {
             self.take("T");
             let number = self.process_number()?.checked_add(T).ok_or("the process number is too large")?;
             let process = if self.take("@") { self.letter()? } else { ProcessId(number) };
@@ -184,10 +184,10 @@ impl Parser<'_> {
             "has" => {
                 let value = Value(self.number()?);
                 let yes = self.take(" yes");
-                let ends_well = yes || self.take(" no") || self.take("?");
-                let reply =
-                    if ends_well { Reply::Is(yes) } else { return Err("has must end with yes, no or ?") };
-                (Call::Contains { key, value }, reply)
+                if !yes && !self.take(" no") && !self.take("?") {
+                    return Err("has must end with yes, no or ?");
+                }
+                (Call::Contains { key, value }, Reply::Is(yes))
             }
             "count" => (Call::Count { key }, Reply::Count(if self.take("?") { 0 } else { self.number()? })),
             "deq" => {
@@ -235,10 +235,7 @@ impl Parser<'_> {
                 let to = self.key()?;
                 (Call::Transfer { from, to, amount: self.number()? }, Reply::Done)
             }
-            "balances" => {
-                let balance = |p: &mut Self| Ok((p.key()?, p.after(":")?.number()?));
-                (Call::Balances, Reply::Balances(self.list_or_unknown("{", balance, "}")?))
-            }
+            "balances" => (Call::Balances, Reply::Balances(self.list_or_unknown("{", Self::balance, "}")?)),
             "leader" => {
                 self.take(" ");
                 let none = self.take("nil") || self.take("?");
@@ -248,8 +245,7 @@ impl Parser<'_> {
                 let key = self.key()?;
                 self.expect("@", "watch must be followed by 'key@revision'")?;
                 let after = self.natural()?;
-                let change = |p: &mut Self| Ok((p.natural()?, Value(p.after(":")?.number()?)));
-                (Call::Watch { key, after }, Reply::Changes(self.list_or_unknown("{", change, "}")?))
+                (Call::Watch { key, after }, Reply::Changes(self.list_or_unknown("{", Self::revision, "}")?))
             }
             _ => {
                 self.take(" ");
@@ -257,6 +253,23 @@ impl Parser<'_> {
                 (Call::Assign { keys, shared: name == "subscribe" }, Reply::Done)
             }
         })
+    }
+
+    /// Parses `account:balance`.
+    fn balance(&mut self) -> Parse<(Key, i64)> {
+        Ok((self.key()?, self.after(":")?.number()?))
+    }
+
+    /// Parses `revision:value`.
+    fn revision(&mut self) -> Parse<(u64, Value)> {
+        Ok((self.natural()?, Value(self.after(":")?.number()?)))
+    }
+
+    /// Parses `key@offset:value`.
+    fn message(&mut self) -> Parse<(Key, u64, Value)> {
+        let key = self.key()?;
+        let offset = self.after("@")?.natural()?;
+        Ok((key, offset, Value(self.after(":")?.number()?)))
     }
 
     fn leader(&mut self) -> Parse<(NodeId, u64)> {
@@ -281,12 +294,7 @@ impl Parser<'_> {
 
     fn mop(&mut self, place: usize) -> Parse<(Mop, MopResult)> {
         if self.take("poll") {
-            let message = |p: &mut Self| {
-                let key = p.key()?;
-                let offset = p.after("@")?.natural()?;
-                Ok((key, offset, Value(p.after(":")?.number()?)))
-            };
-            return Ok((Mop::Poll, MopResult::Messages(self.list_or_unknown("{", message, "}")?)));
+            return Ok((Mop::Poll, MopResult::Messages(self.list_or_unknown("{", Self::message, "}")?)));
         }
         let name = self.rest.chars().next().filter(|name| "rwas".contains(*name));
         let name = name.ok_or("unknown micro-operation: use r, w, a, s or poll")?;
@@ -384,18 +392,17 @@ impl Parser<'_> {
     }
 
     fn number<N: std::str::FromStr>(&mut self) -> Parse<N> {
-        let digits = |c: char| c.is_ascii_digit() || c == '-';
-        let end = self.rest.find(|c| !digits(c)).unwrap_or(self.rest.len());
+        let end = self.rest.find(|c: char| !c.is_ascii_digit() && c != '-').unwrap_or(self.rest.len());
         let number = self.rest[..end].parse().map_err(|_| "a number is missing or too large")?;
         self.rest = &self.rest[end..];
         Ok(number)
     }
 
     fn natural(&mut self) -> Parse<u64> {
-        match self.rest.starts_with('-') {
-            true => Err("indexes, keys, tokens, terms, revisions and offsets must not be negative"),
-            false => self.number(),
+        if self.rest.starts_with('-') {
+            return Err("indexes, keys, tokens, terms, revisions and offsets must not be negative");
         }
+        self.number()
     }
 
     fn process_number(&mut self) -> Parse<u32> {

@@ -22,6 +22,11 @@ pub fn show(op: &Op<'_>) -> String {
 }
 
 fn call(call: &Call, reply: Option<&Reply>) -> String {
+    // The notation has no form for a custom operation. Its packed keys are read back as the same call.
+    if let Some((keys, shared)) = call.stored_assignment() {
+        return format!("{} [{}]", if shared { "subscribe" } else { "assign" }, joined(keys, Key::to_string));
+    }
+
     match (call, reply) {
         (Call::Write { key, value }, _) => format!("w {key} {value}"),
         (Call::Cas { key, expected, new }, _) => format!("cas {key} ({},{new})", value_or_nil(*expected)),
@@ -40,9 +45,6 @@ fn call(call: &Call, reply: Option<&Reply>) -> String {
         }
         (Call::Release { key }, _) => format!("rel {key}"),
         (Call::Transfer { from, to, amount }, _) => format!("move {from} {to} {amount}"),
-        (Call::Assign { keys, shared }, _) => {
-            format!("{} [{}]", if *shared { "subscribe" } else { "assign" }, joined(keys, Key::to_string))
-        }
         (Call::Txn { mops }, reply) => {
             let results = if let Some(Reply::Txn(results)) = reply { &results[..] } else { &[] };
             let parts = mops.iter().enumerate().map(|(place, part)| mop(part, results.get(place)));
@@ -75,6 +77,10 @@ fn read_call(call: &Call, reply: Option<&Reply>) -> String {
 }
 
 fn answer(reply: &Reply) -> String {
+    if let Some(all) = reply.stored_changes() {
+        return format!("{{{}}}", joined(all, |(revision, value)| format!("{revision}:{value}")));
+    }
+
     match reply {
         Reply::Done => "done".to_owned(),
         Reply::Read(value) => value_or_nil(*value),
@@ -85,9 +91,6 @@ fn answer(reply: &Reply) -> String {
         Reply::Balances(all) => format!("{{{}}}", joined(all, |(key, balance)| format!("{key}:{balance}"))),
         Reply::Leader(None) => "nil".to_owned(),
         Reply::Leader(Some((node, term))) => format!("{node}@{term}"),
-        Reply::Changes(all) => {
-            format!("{{{}}}", joined(all, |(revision, value)| format!("{revision}:{value}")))
-        }
         other => other.to_string(),
     }
 }

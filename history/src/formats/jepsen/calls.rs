@@ -98,14 +98,12 @@ impl CallParser {
             Some(f) => tape.word(f).ok_or("the :f of the record is not a name")?,
             None => b"txn",
         };
-        let invocation =
-            |call, keyed| Ok(Request::Call(Invocation { call, keyed, echo: false, number: None }));
-        let keyed_txns = self.dialect.keyed_txns;
-        let has_txn = |value| is_txn(tape, value) || (keyed_txns && keyed_txn(tape, value).is_some());
         let (call, keyed) = match f {
             b"add" | b"read" if self.dialect.rows => return Ok(Request::Rows),
             b"txn" | b"send" | b"poll" => (self.txn(tape, record)?, false),
-            _ if record.value.is_some_and(has_txn) => (self.txn(tape, record)?, false),
+            _ if record.value.is_some_and(|value| self.has_txn(tape, value)) => {
+                (self.txn(tape, record)?, false)
+            }
             b"read" | b"read-init" | b"get" => self.read(f, tape, record)?,
             b"dequeue" | b"drain" | b"release" | b"unlock" | b"generate" => {
                 self.read_call(f, tape, record)?
@@ -154,7 +152,12 @@ impl CallParser {
                 ));
             }
         };
-        invocation(call, keyed)
+        Ok(Request::Call(Invocation { call, keyed, echo: false, number: None }))
+    }
+
+    /// Whether a value is a transaction, which may have a key around it.
+    fn has_txn(&self, tape: &Tape, value: usize) -> bool {
+        is_txn(tape, value) || (self.dialect.keyed_txns && keyed_txn(tape, value).is_some())
     }
 
     /// Splits the value of a record into the key of the object and the value itself, if it has a key.
@@ -361,9 +364,12 @@ impl CallParser {
         if !self.dialect.keyed_txns {
             return Ok(value);
         }
-        let keyed = keyed_txn(tape, value);
-        self.scope = keyed.map(|(key, _)| forms::name(tape, key)).transpose()?;
-        Ok(keyed.map_or(value, |(_, txn)| txn))
+        let Some((key, txn)) = keyed_txn(tape, value) else {
+            self.scope = None;
+            return Ok(value);
+        };
+        self.scope = Some(forms::name(tape, key)?);
+        Ok(txn)
     }
 
     /// Parses the micro-operation at position `at` of the tape.

@@ -25,12 +25,16 @@ pub(super) fn placeholders(mops: &[Mop], results: &[MopResult]) -> Vec<usize> {
     if results.iter().any(|result| matches!(result, MopResult::Value(Some(_)))) {
         return Vec::new();
     }
-    let is_placeholder = |at: &usize| {
-        let overwrites =
-            |later: &Mop| matches!(later, Mop::Write { key, .. } if mops[*at] == Mop::Read { key: *key });
-        results.get(*at) == Some(&MopResult::Value(None)) && mops[*at..].iter().any(overwrites)
-    };
-    (0..mops.len()).filter(is_placeholder).collect()
+
+    let mut places = Vec::new();
+    for (at, (mop, result)) in mops.iter().zip(results).enumerate() {
+        if let (Mop::Read { key: read }, MopResult::Value(None)) = (mop, result)
+            && mops[at..].iter().any(|later| matches!(later, Mop::Write { key, .. } if key == read))
+        {
+            places.push(at);
+        }
+    }
+    places
 }
 
 /// Returns the parts of a transaction without those at these places, which ascend.
@@ -52,11 +56,14 @@ impl RecordConverter<'_> {
         let mut completed = FxHashMap::default();
         let mut placed = Vec::with_capacity(self.late.len());
         for (at, deferred) in std::mem::take(&mut self.late).into_iter().enumerate() {
-            let own = (at + 1, deferred.time);
+            let in_file = (at + 1, deferred.time);
             let place = match &deferred.event {
                 Event::Invoke { process, .. } => completed.get(process).copied().unwrap_or(beginning),
-                Event::Complete { process, .. } => *completed.entry(*process).insert_entry(own).get(),
-                _ => own,
+                Event::Complete { process, .. } => {
+                    completed.insert(*process, in_file);
+                    in_file
+                }
+                _ => in_file,
             };
             placed.push((place, deferred));
         }

@@ -227,10 +227,16 @@ impl Survey {
                 self.changes = true;
                 self.writes.add(tape, record.value);
             }
-            b"cas" => (self.changes, self.swaps) = (true, true),
+            b"cas" => {
+                self.changes = true;
+                self.swaps = true;
+            }
             b"add" => {
                 self.adds = true;
-                if let Some(value) = record.value.filter(|_| invoke && record.key.is_none()) {
+                if invoke
+                    && record.key.is_none()
+                    && let Some(value) = record.value
+                {
                     let is_pair = tape.pair(value).is_some();
                     self.additions.yes |= is_pair;
                     self.additions.no |= !is_pair;
@@ -239,12 +245,18 @@ impl Survey {
             b"broadcast" | b"remove" | b"contains" => self.removes = true,
             b"inc" | b"increment" | b"dec" | b"decrement" => self.counts = true,
             b"transfer" => self.transfers = true,
-            b"append" => (self.changes, self.texts) = (true, true),
-            b"delete" => (self.changes, self.deletes) = (true, true),
+            b"append" => {
+                self.changes = true;
+                self.texts = true;
+            }
+            b"delete" => {
+                self.changes = true;
+                self.deletes = true;
+            }
             _ => {}
         }
-        let first = |value: usize| tape.inside(value).next().is_some_and(|first| is_row(tape, first));
-        self.rows |= ok && record.value.is_some_and(|value| is_row(tape, value) || first(value));
+
+        self.rows |= ok && record.value.is_some_and(|value| has_rows(tape, value));
         self.initial |= record.f.is_some_and(|f| tape.word(f) == Some(b"read-init"));
     }
 
@@ -275,7 +287,10 @@ impl Survey {
         // Many sets are read only at the end. If their additions did not show this, such files would be read
         // twice.
         let is_uniform = self.additions.yes != self.additions.no && !self.changes;
-        let keyed = self.objects.known().or(is_uniform.then_some(self.additions.yes));
+        let keyed = match self.objects.known() {
+            None if is_uniform => Some(self.additions.yes),
+            known => known,
+        };
         let gets = self.shapes(self.gets);
         let is_text = self.texts || gets.items || self.expected == Some(Expected::Text);
         let plain_get = gets.integer || !is_text;
@@ -300,35 +315,58 @@ impl Survey {
     }
 
     fn object(&self, reads: Shapes, writes: Shapes) -> Object {
-        match () {
-            () if self.transfers => Object::Bank,
-            () if self.counts => Object::Counter,
-            () if self.removes => Object::Set,
-            () if self.adds && (reads.integer || reads.other) && !reads.items => Object::Counter,
-            () if self.adds && !reads.items && self.expected == Some(Expected::Counter) => Object::Counter,
-            () if self.adds => Object::Set,
-            () if self.versioned || self.swaps => Object::Register,
+        if self.transfers {
+            Object::Bank
+        } else if self.counts {
+            Object::Counter
+        } else if self.removes {
+            Object::Set
+        } else if self.adds {
+            let may_count = reads.integer || reads.other || self.expected == Some(Expected::Counter);
+            if may_count && !reads.items { Object::Counter } else { Object::Set }
+        } else if self.versioned || self.swaps {
+            Object::Register
+        } else if self.changes {
             // Values that are written one by one and read together form a set: Jepsen's causal-reverse test.
-            () if self.changes && reads.items && !writes.items => Object::Set,
-            () if self.changes => Object::Register,
-            () if reads.map => Object::Bank,
-            () if reads.items => Object::Set,
-            () => Object::Register,
+            if reads.items && !writes.items { Object::Set } else { Object::Register }
+        } else if reads.map {
+            Object::Bank
+        } else if reads.items {
+            Object::Set
+        } else {
+            Object::Register
         }
     }
 }
 
+/// Whether a value is a row, or a list that begins with one.
+fn has_rows(tape: &Tape, value: usize) -> bool {
+    is_row(tape, value) || tape.inside(value).next().is_some_and(|first| is_row(tape, first))
+}
+
+fn is_nil(tape: &Tape, place: usize) -> bool {
+    tape.node(place) == Node::Nil
+}
+
+/// Whether a value is `[nil nil]`, which stands for a version and a value.
+fn is_nil_pair(tape: &Tape, place: usize) -> bool {
+    tape.pair(place).is_some_and(|(version, value)| is_nil(tape, version) && is_nil(tape, value))
+}
+
 /// Records whether a read names its object, as in `[key nil]`. Returns whether it also requests a version.
 fn names_object(tape: &Tape, record: &Record, naming: &mut ObjectNaming) -> bool {
-    let nil = |place: usize| tape.node(place) == Node::Nil;
-    let both = |place: usize| tape.pair(place).is_some_and(|(a, b)| nil(a) && nil(b));
-    let inner = record.value.and_then(|value| tape.pair(value)).map(|(_, inner)| inner);
-    match record.value {
-        None => naming.no |= record.key.is_none(),
-        Some(value) if nil(value) || both(value) => naming.no |= record.key.is_none(),
-        Some(_) => naming.yes |= inner.is_some_and(|inner| nil(inner) || both(inner)),
+    let Some(value) = record.value else {
+        naming.no |= record.key.is_none();
+        return false;
+    };
+
+    let inner = tape.pair(value).map(|(_, inner)| inner);
+    if is_nil(tape, value) || is_nil_pair(tape, value) {
+        naming.no |= record.key.is_none();
+    } else {
+        naming.yes |= inner.is_some_and(|inner| is_nil(tape, inner) || is_nil_pair(tape, inner));
     }
-    record.value.is_some_and(both) || inner.is_some_and(both)
+    is_nil_pair(tape, value) || inner.is_some_and(|inner| is_nil_pair(tape, inner))
 }
 
 #[cfg(test)]

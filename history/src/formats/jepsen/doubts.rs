@@ -143,7 +143,9 @@ impl Doubts {
                 self.unread_field(tape, record, kind, &[name, b".", inner].concat(), value);
             }
         }
-        let is_open = |role: &Role| match role {
+
+        // Only a role that the record leaves open can belong to this field.
+        let mut roles = Role::ALL.into_iter().chain(Role::DETAILS).filter(|role| match role {
             Role::Result | Role::Found => true,
             Role::Type => matches!(node, Node::Bool(_)),
             Role::Key => record.key.is_none(),
@@ -155,8 +157,7 @@ impl Doubts {
             }
             Role::Applied | Role::Lease => counts,
             _ => false,
-        };
-        let mut roles = Role::ALL.into_iter().chain(Role::DETAILS).filter(is_open);
+        });
         let role = roles.find(|role| vocabulary::rank(&path, *role).is_some());
         let is_harmless = !counts || vocabulary::is_harmless(&path);
         let meaning = match role {
@@ -165,13 +166,8 @@ impl Doubts {
             None if is_harmless => None,
             None if may_deny => Some("outcome"),
             None if vocabulary::names_object(&path) || vocabulary::names_lock(&path) => Some("key"),
-            None => {
-                if is_answer && vocabulary::is_counter(&path) {
-                    Some("token")
-                } else {
-                    None
-                }
-            }
+            None if is_answer && vocabulary::is_counter(&path) => Some("token"),
+            None => None,
         };
 
         if let Some(meaning) = meaning {

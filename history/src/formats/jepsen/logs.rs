@@ -26,10 +26,16 @@ impl RecordConverter<'_> {
 
     /// Returns the logs that a consumer lost or gained during the transaction that a record completes.
     pub(super) fn rebalanced(&mut self, tape: &Tape, record: &Record) -> ParseResult<Vec<Key>> {
-        let events = record.rebalance.into_iter().flat_map(|log| tape.inside(log));
-        let fields = events.flat_map(|event| tape.pairs(event));
-        let lists = fields.filter(|(field, _)| tape.word(*field) == Some(b"keys"));
-        lists.flat_map(|(_, keys)| tape.inside(keys)).map(|key| self.calls.log_key(tape, key)).collect()
+        let mut moved = Vec::new();
+        let Some(log) = record.rebalance else { return Ok(moved) };
+        for (field, keys) in tape.inside(log).flat_map(|event| tape.pairs(event)) {
+            if tape.word(field) == Some(b"keys") {
+                for key in tape.inside(keys) {
+                    moved.push(self.calls.log_key(tape, key)?);
+                }
+            }
+        }
+        Ok(moved)
     }
 
     /// Adds the subscription by which a history shows that these logs moved during the last transaction of a
@@ -58,20 +64,24 @@ impl RecordConverter<'_> {
         tape: &Tape,
         record: &Record,
     ) -> Outcome {
-        let is_of_log = |mop: &Mop| matches!(mop, Mop::Send { .. } | Mop::Poll);
         let (Call::Txn { mops }, Some(value)) = (call, record.value) else { return outcome };
-        if !mops.iter().any(is_of_log) {
+        if !mops.iter().any(|mop| matches!(mop, Mop::Send { .. } | Mop::Poll)) {
             return outcome;
         }
 
-        let is_result =
-            |result: &MopResult| matches!(result, MopResult::Offset(Some(_)) | MopResult::Messages(_));
         match (self.first_results(mops, tape, value), self.rebalanced(tape, record)) {
-            (Ok(results), Ok(rebalanced)) if results.iter().any(is_result) => {
+            (Ok(results), Ok(rebalanced))
+                if results
+                    .iter()
+                    .any(|result| matches!(result, MopResult::Offset(Some(_)) | MopResult::Messages(_))) =>
+            {
                 return Unfinished { outcome, results, rebalanced }.pack();
             }
             (Ok(_), Ok(_)) => {}
-            (Err(why), _) | (_, Err(why)) => self.unread_results.get_or_insert((0, why)).0 += 1,
+            (Err(why), _) | (_, Err(why)) => {
+                let (count, _) = self.unread_results.get_or_insert((0, why));
+                *count += 1;
+            }
         }
         outcome
     }
@@ -84,18 +94,19 @@ impl RecordConverter<'_> {
             return Ok(Vec::new());
         }
 
-        let result = |(mop, at): (&Mop, usize)| {
+        let mut results = Vec::new();
+        for (mop, at) in mops.iter().zip(tape.inside(value)) {
             if self.calls.mop(tape, at)? != *mop {
                 return Err("the completion names other micro-operations than the invocation".to_owned());
             }
-            match (mop, tape.inside(at).nth(1)) {
-                (Mop::Send { .. }, _) => self.calls.result(mop, tape, tape.inside(at).nth(2)),
+            results.push(match (mop, tape.inside(at).nth(1)) {
+                (Mop::Send { .. }, _) => self.calls.result(mop, tape, tape.inside(at).nth(2))?,
                 (Mop::Poll, Some(place)) if tape.node(place) != Node::Nil => {
-                    self.calls.result(mop, tape, Some(place))
+                    self.calls.result(mop, tape, Some(place))?
                 }
-                _ => Ok(MopResult::Done),
-            }
-        };
-        mops.iter().zip(tape.inside(value)).map(result).collect()
+                _ => MopResult::Done,
+            });
+        }
+        Ok(results)
     }
 }

@@ -9,6 +9,7 @@ use crate::formats::numbering::SourceRecord;
 use crate::formats::processes::INITIATOR;
 use crate::formats::syntax::lexer::Tape;
 use crate::formats::{ReadError, forms};
+use crate::internal::CallView;
 use crate::{
     Call, Event, FailReason, Key, Malformed, Mop, MopResult, NodeId, Outcome, Phase, ProcessId, Reply,
     TimedEvent, UnknownReason,
@@ -23,7 +24,6 @@ impl RecordConverter<'_> {
         tape: &Tape,
         record: &Record,
     ) -> Result<(), ReadError> {
-        let garbled = |why: String| ReadError::Garbled { line, why };
         if let Some(Pending { line: since, .. }) = self.open.get(&process) {
             let why = format!(
                 "{} makes a call while its call of line {since} is open: complete that one first, with the type info \
@@ -32,7 +32,7 @@ impl RecordConverter<'_> {
             );
             return Err(self.malformed(line, why));
         }
-        let request = self.calls.request(tape, record).map_err(garbled)?;
+        let request = self.calls.request(tape, record).map_err(ReadError::garbled_at(line))?;
         let seeks = is_true(tape, record.seek_to_beginning);
         self.open.insert(process, Pending { line, time: self.time, request: request.clone(), seeks });
         if request == Request::Ignored {
@@ -52,7 +52,7 @@ impl RecordConverter<'_> {
         let is_abbreviated = self.is_abbreviated(record) && record.kind(tape) == Ok(RecordType::Ok);
         let call = match &invocation.call {
             Call::Txn { mops } if is_abbreviated => {
-                match self.calls.reply(&invocation, tape, record).map_err(garbled)? {
+                match self.calls.reply(&invocation, tape, record).map_err(ReadError::garbled_at(line))? {
                     Reply::Txn(results) => {
                         Call::Txn { mops: without(mops.clone(), &placeholders(mops, &results)) }
                     }
@@ -75,7 +75,6 @@ impl RecordConverter<'_> {
         tape: &Tape,
         record: &Record,
     ) -> Result<(), ReadError> {
-        let garbled = |why: String| ReadError::Garbled { line, why };
         let Some(Pending { request, time, seeks, .. }) = self.open.remove(&process) else {
             let why = format!(
                 "{} completes a call that it never made, or completed already",
@@ -87,13 +86,18 @@ impl RecordConverter<'_> {
         self.stream.complete(process, kind);
         let invocation = match request {
             Request::Call(invocation) => invocation,
-            Request::Fetch => return self.fetch(process, kind, tape, record).map_err(garbled),
-            Request::Rows => return self.collect_rows(process, kind, tape, record).map_err(garbled),
+            Request::Fetch => {
+                return self.fetch(process, kind, tape, record).map_err(ReadError::garbled_at(line));
+            }
+            Request::Rows => {
+                return self.collect_rows(process, kind, tape, record).map_err(ReadError::garbled_at(line));
+            }
             Request::Ignored => return Ok(()),
         };
         if kind == RecordType::Ok && matches!(invocation.call, Call::Acquire { .. } | Call::Release { .. }) {
             self.identify(process, tape, record);
         }
+
         let mut rebalanced = Vec::new();
         let outcome = match kind {
             RecordType::Fail => {
@@ -109,13 +113,16 @@ impl RecordConverter<'_> {
                 Outcome::Fail(FailReason::Other("unknown result".to_owned()))
             }
             RecordType::Ok => {
-                let mut reply = self.calls.reply(&invocation, tape, record).map_err(garbled)?;
+                let mut reply =
+                    self.calls.reply(&invocation, tape, record).map_err(ReadError::garbled_at(line))?;
                 if let Some(stamp) = record.stamp(tape) {
                     self.add_event(line, Event::Stamped { process: ProcessId(process), stamp })?;
                 }
-                match invocation.call {
-                    Call::Assign { .. } => reply = self.resume(seeks, tape, record).reply(),
-                    Call::Txn { .. } => rebalanced = self.rebalanced(tape, record).map_err(garbled)?,
+                match invocation.call.view() {
+                    CallView::Assign { .. } => reply = self.resume(seeks, tape, record).reply(),
+                    CallView::Plain(Call::Txn { .. }) => {
+                        rebalanced = self.rebalanced(tape, record).map_err(ReadError::garbled_at(line))?
+                    }
                     _ => {}
                 }
                 if self.is_abbreviated(record)
@@ -128,6 +135,7 @@ impl RecordConverter<'_> {
                 Outcome::Ok(reply)
             }
         };
+
         let outcome = self.attribute(process, &invocation.call, outcome);
         if outcome.is_unknown() {
             self.calls.names.processes.crash(process);
@@ -212,14 +220,16 @@ impl RecordConverter<'_> {
     /// Completes the releases that are open at the end of the file and concern a lock that the client
     /// acquired under an earlier process number: only the completion can name that number.
     pub(crate) fn end_releases(&mut self) -> Result<(), ReadError> {
-        let release = |(process, Pending { line, request, .. }): (&u32, &Pending)| match request {
-            Request::Call(invocation) if matches!(invocation.call, Call::Release { .. }) => {
-                Some((*process, *line, invocation.call.clone()))
+        let mut open = Vec::new();
+        for (process, Pending { line, request, .. }) in &self.open {
+            if let Request::Call(invocation) = request
+                && matches!(invocation.call, Call::Release { .. })
+            {
+                open.push((*process, *line, invocation.call.clone()));
             }
-            _ => None,
-        };
-        let mut open: Vec<(u32, usize, Call)> = self.open.iter().filter_map(release).collect();
+        }
         open.sort_unstable_by_key(|(process, ..)| *process);
+
         for (process, line, call) in open {
             let unfinished = Outcome::Unknown(UnknownReason::Unfinished);
             let outcome = self.attribute(process, &call, unfinished.clone());
@@ -233,12 +243,12 @@ impl RecordConverter<'_> {
 
     /// Collects the messages of a stream that a consumer fetched.
     fn fetch(&mut self, process: u32, kind: RecordType, tape: &Tape, record: &Record) -> Result<(), String> {
-        let messages =
-            match (record.value.filter(|_| kind == RecordType::Ok), record.f.and_then(|f| tape.word(f))) {
-                (None, _) => Vec::new(),
-                (Some(value), Some(b"fetch")) => self.calls.values(tape, value)?,
-                (Some(value), _) => vec![self.calls.element(tape, value)?],
-            };
+        let is_batch = record.f.and_then(|f| tape.word(f)) == Some(b"fetch");
+        let messages = match (kind, record.value) {
+            (RecordType::Ok, Some(value)) if is_batch => self.calls.values(tape, value)?,
+            (RecordType::Ok, Some(value)) => vec![self.calls.element(tape, value)?],
+            _ => Vec::new(),
+        };
         self.stream.fetched(process, messages);
         Ok(())
     }
@@ -261,13 +271,13 @@ impl RecordConverter<'_> {
         let keys: Vec<Key> = match call {
             Call::Read { key } | Call::Write { key, .. } | Call::Cas { key, .. } => vec![*key],
             Call::Txn { .. } if self.calls.dialect.lists => return Ok(()),
-            Call::Txn { mops } => {
-                let register = |mop: &Mop| match mop {
+            Call::Txn { mops } => mops
+                .iter()
+                .filter_map(|mop| match mop {
                     Mop::Read { key } | Mop::Write { key, .. } => Some(*key),
                     _ => None,
-                };
-                mops.iter().filter_map(register).collect()
-            }
+                })
+                .collect(),
             _ => return Ok(()),
         };
         for key in keys {

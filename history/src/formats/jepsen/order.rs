@@ -30,7 +30,8 @@ impl IndexOrder {
             return self.count(index, process);
         }
         let Some(first) = self.first else {
-            (self.first, self.last) = (Some(index), index);
+            self.first = Some(index);
+            self.last = index;
             self.process = Some(process.clone());
             return Ok(());
         };

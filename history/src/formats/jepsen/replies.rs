@@ -49,18 +49,20 @@ impl CallParser {
                 let seen = self.register(tape, inner)?;
                 Reply::Read(self.content(seen)?)
             }
-            Call::Dequeue { .. } | Call::NextId { .. } => {
-                Reply::Read(inner.map(|inner| self.value(tape, inner)).transpose()?.flatten())
-            }
+            Call::Dequeue { .. } | Call::NextId { .. } => match inner {
+                Some(inner) => Reply::Read(self.value(tape, inner)?),
+                None => Reply::Read(None),
+            },
             Call::Elements { .. } => match inner.map(|inner| (inner, tape.node(inner))) {
                 Some((inner, Node::Text { .. })) => Reply::List(self.pieces_of(&tape.text(inner)?)?),
                 Some((inner, Node::Items { .. })) => Reply::List(self.values(tape, inner)?),
                 None => Reply::List(Vec::new()),
                 Some(_) => return Err("the result of this read must be a list, a set or a string".to_owned()),
             },
-            Call::Drain { .. } => {
-                Reply::List(inner.map(|inner| self.values(tape, inner)).transpose()?.unwrap_or_default())
-            }
+            Call::Drain { .. } => match inner {
+                Some(inner) => Reply::List(self.values(tape, inner)?),
+                None => Reply::List(Vec::new()),
+            },
             Call::Count { .. } => {
                 // A counter that does not exist yet is 0.
                 let count = inner.map_or(Some(0), |inner| forms::integer(tape, inner));
@@ -71,13 +73,16 @@ impl CallParser {
                 _ => return Err("the result of contains must be true or false".to_owned()),
             },
             Call::Acquire { .. } => {
-                let own = token(tape, record.token, None).filter(|token| *token > 0);
-                Reply::Held(own.or_else(|| token(tape, inner, invocation.number)))
+                let in_field = token(tape, record.token, None).filter(|token| *token > 0);
+                Reply::Held(in_field.or_else(|| token(tape, inner, invocation.number)))
             }
             // The value does not matter: an acknowledged release has no result.
             Call::Release { .. } => Reply::Done,
             Call::Watch { .. } => Reply::Changes(self.changes(tape, inner)?),
-            Call::Leader => Reply::Leader(inner.map(|inner| leader(tape, inner)).transpose()?),
+            Call::Leader => match inner {
+                Some(inner) => Reply::Leader(Some(leader(tape, inner)?)),
+                None => Reply::Leader(None),
+            },
             Call::Balances => Reply::Balances(self.balances(tape, inner)?),
             Call::Ledger { .. } => {
                 let json = tape.text(inner.ok_or("the result of a read of a ledger is missing")?)?;
@@ -101,8 +106,11 @@ impl CallParser {
         let Some(number) = value.and_then(|value| forms::integer(tape, value)) else { return Ok(None) };
 
         let is_decrement = record.f.and_then(|f| tape.word(f)).is_some_and(|f| f.starts_with(b"dec"));
-        self.increments_return_sums |= number != if is_decrement { by.wrapping_neg() } else { by };
-        Ok(self.increments_return_sums.then_some(number))
+        let amount = if is_decrement { by.wrapping_neg() } else { by };
+        if number != amount {
+            self.increments_return_sums = true;
+        }
+        if self.increments_return_sums { Ok(Some(number)) } else { Ok(None) }
     }
 
     /// Returns whether a read outside of transactions returned nil, and nil stands for an unknown result.
@@ -112,8 +120,10 @@ impl CallParser {
             return false;
         }
         record.value.is_none_or(|value| {
-            let named = tape.pair(value).filter(|_| invocation.keyed);
-            let result = named.map_or(value, |(_, result)| result);
+            let result = match tape.pair(value) {
+                Some((_key, result)) if invocation.keyed => result,
+                _ => value,
+            };
             tape.node(self.unversioned(tape, result)) == Node::Nil
         })
     }
@@ -135,31 +145,33 @@ impl CallParser {
     /// files.
     fn unnamed(&mut self, call: &Call, tape: &Tape, value: Option<usize>) -> ParseResult<Option<usize>> {
         let Some(value) = value else { return Ok(None) };
-        let several = |place| matches!(tape.node(place), Node::Items { .. } | Node::Text { .. } | Node::Nil);
         let named = tape.pair(value);
         match (call, named) {
             (Call::Elements { .. }, None) => return Ok(Some(value)),
-            (Call::Elements { .. }, Some((_, inner))) if !several(inner) => return Ok(Some(value)),
+            (Call::Elements { .. }, Some((_, inner)))
+                if !matches!(tape.node(inner), Node::Items { .. } | Node::Text { .. } | Node::Nil) =>
+            {
+                return Ok(Some(value));
+            }
             // Each bank is one object, and its accounts have names of their own.
             (Call::Balances, Some((_, inner))) => return Ok(Some(inner)),
             _ => {}
         }
         let (key, inner) = named.ok_or("the result does not name the object of the call: [key value]")?;
-        match call.key() == Some(self.key(tape, key)?) {
-            true => Ok(Some(inner).filter(|inner| tape.node(*inner) != Node::Nil)),
-            false => Err("the result names another object than the call".to_owned()),
+        if call.key() != Some(self.key(tape, key)?) {
+            return Err("the result names another object than the call".to_owned());
         }
+        if tape.node(inner) == Node::Nil { Ok(None) } else { Ok(Some(inner)) }
     }
 
     /// Checks that a completion repeats the arguments of the invocation.
     fn same(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<()> {
-        if record.value.is_none_or(|value| tape.node(value) == Node::Nil) {
-            return Ok(());
-        }
+        let Some(value) = record.value.filter(|value| tape.node(*value) != Node::Nil) else { return Ok(()) };
         // A completed transfer may describe its accounts, where the invocation named them.
-        let is_collection = |(_, field)| matches!(tape.node(field), Node::Items { .. } | Node::Map { .. });
         if matches!(invocation.call, Call::Transfer { .. })
-            && record.value.is_some_and(|value| tape.pairs(value).any(is_collection))
+            && tape
+                .pairs(value)
+                .any(|(_, field)| matches!(tape.node(field), Node::Items { .. } | Node::Map { .. }))
         {
             return Ok(());
         }
@@ -178,10 +190,14 @@ impl CallParser {
 
     /// Parses what was echoed: the value itself, or the field `echo` of the whole message.
     fn echoed(&mut self, tape: &Tape, value: Option<usize>) -> ParseResult<Reply> {
-        let field = |value: usize| tape.pairs(value).find(|(field, _)| tape.word(*field) == Some(b"echo"));
-        let place = value.map(|value| field(value).map_or(value, |(_, value)| value));
-        let value = place.map(|place| self.value(tape, place)).transpose()?.flatten();
-        Ok(Reply::Txn(vec![MopResult::Done, MopResult::Value(value)]))
+        let echo = match value {
+            Some(value) => {
+                let field = tape.pairs(value).find(|(name, _)| tape.word(*name) == Some(b"echo"));
+                self.value(tape, field.map_or(value, |(_, inner)| inner))?
+            }
+            None => None,
+        };
+        Ok(Reply::Txn(vec![MopResult::Done, MopResult::Value(echo)]))
     }
 
     fn txn_reply(&mut self, mops: &[Mop], tape: &Tape, record: &Record) -> ParseResult<Reply> {
@@ -233,7 +249,8 @@ impl CallParser {
 
     fn messages(&mut self, tape: &Tape, place: Option<usize>) -> ParseResult<Vec<(Key, u64, Value)>> {
         let mut messages = Vec::new();
-        for (log, list) in place.into_iter().flat_map(|place| tape.pairs(place)) {
+        let Some(place) = place else { return Ok(messages) };
+        for (log, list) in tape.pairs(place) {
             let key = self.log_key(tape, log)?;
             for message in tape.inside(list) {
                 let (offset, value) = tape.pair(message).ok_or("a message must be [offset value]")?;
@@ -274,7 +291,8 @@ impl CallParser {
 
     fn changes(&mut self, tape: &Tape, place: Option<usize>) -> ParseResult<Vec<(u64, Value)>> {
         let mut changes = Vec::new();
-        for change in place.into_iter().flat_map(|place| tape.inside(place)) {
+        let Some(place) = place else { return Ok(changes) };
+        for change in tape.inside(place) {
             let (revision, value) = tape.pair(change).ok_or("a change must be [revision value]")?;
             let revision = natural(tape, Some(revision)).ok_or("a revision must be an integer from 0 on")?;
             changes.push((revision, self.element(tape, value)?));
@@ -296,9 +314,9 @@ fn leader(tape: &Tape, place: usize) -> ParseResult<(NodeId, u64)> {
 fn token(tape: &Tape, place: Option<usize>, invocation: Option<i64>) -> Option<u64> {
     let place = place?;
     if let Node::Map { .. } = tape.node(place) {
-        let named =
-            |(field, _): &(usize, usize)| tape.word(*field).is_some_and(|name| TOKENS.contains(&name));
-        let (_, token) = tape.pairs(place).find(named)?;
+        let (_, token) = tape
+            .pairs(place)
+            .find(|(field, _)| tape.word(*field).is_some_and(|name| TOKENS.contains(&name)))?;
         return forms::integer(tape, token)
             .and_then(|token| u64::try_from(token).ok())
             .filter(|token| *token > 0);

@@ -17,8 +17,26 @@ use crate::{Call, Key, Reply, Value};
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The client that added a row, if the row names it, and the value of the row.
-type RowName = (Option<i64>, i64);
+/// What identifies a row.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RowName {
+    /// The client that added the row, if the row names it.
+    client: Option<i64>,
+    value: i64,
+}
+
+/// A row with the timestamp of its transaction.
+struct Row {
+    name: RowName,
+    stamp: u128,
+}
+
+/// A read of all rows.
+struct Read {
+    /// How many rows of [`Rows::returned`] the read must contain.
+    required: usize,
+    rows: Vec<Row>,
+}
 
 /// The rows that the calls of a file returned.
 #[derive(Default)]
@@ -27,31 +45,35 @@ pub(crate) struct Rows {
     returned: Vec<RowName>,
     /// The number of rows in `returned` when the open call of each process began.
     before: FxHashMap<u32, usize>,
-    /// The last read: how many rows in `returned` it must contain, and its rows with their timestamps.
-    read: Option<(usize, Vec<(RowName, u128)>)>,
+    /// The last read.
+    read: Option<Read>,
 }
 
 /// Whether the value at this place of the tape is a row with a timestamp.
 pub(crate) fn is_row(tape: &Tape, place: usize) -> bool {
-    let has = |name: &[u8]| field(tape, place, name).is_some();
-    matches!(tape.node(place), Node::Map { .. }) && has(b"val") && has(b"sts")
+    matches!(tape.node(place), Node::Map { .. })
+        && field(tape, place, b"val").is_some()
+        && field(tape, place, b"sts").is_some()
 }
 
 fn field(tape: &Tape, place: usize, name: &[u8]) -> Option<usize> {
     tape.pairs(place).find(|(field, _)| tape.word(*field) == Some(name)).map(|(_, value)| value)
 }
 
-fn row(tape: &Tape, place: usize) -> Result<(RowName, u128), String> {
-    let number = |name: &[u8]| field(tape, place, name).and_then(|value| forms::integer(tape, value));
+fn number(tape: &Tape, place: usize, name: &[u8]) -> Option<i64> {
+    forms::integer(tape, field(tape, place, name)?)
+}
+
+fn row(tape: &Tape, place: usize) -> Result<Row, String> {
     let stamp = field(tape, place, b"sts").and_then(|stamp| match tape.node(stamp) {
         Node::Int(stamp) => u128::try_from(stamp).ok(),
         // Timestamps have up to 96 bits.
         _ => tape.text(stamp).ok()?.trim_end_matches('N').parse().ok(),
     });
-    let (Some(value), Some(stamp)) = (number(b"val"), stamp) else {
+    let (Some(value), Some(stamp)) = (number(tape, place, b"val"), stamp) else {
         return Err("a row needs an integer :val, and a :sts that is an integer from 0 on".to_owned());
     };
-    Ok(((number(b"proc"), value), stamp))
+    Ok(Row { name: RowName { client: number(tape, place, b"proc"), value }, stamp })
 }
 
 impl RecordConverter<'_> {
@@ -69,12 +91,12 @@ impl RecordConverter<'_> {
         record: &Record,
     ) -> Result<(), String> {
         let before = self.rows.before.remove(&process).unwrap_or(0);
-        let Some(value) = record.value.filter(|_| kind == RecordType::Ok) else { return Ok(()) };
+        let (RecordType::Ok, Some(value)) = (kind, record.value) else { return Ok(()) };
         match tape.node(value) {
-            Node::Map { .. } => self.rows.returned.push(row(tape, value)?.0),
+            Node::Map { .. } => self.rows.returned.push(row(tape, value)?.name),
             Node::Items { .. } => {
                 let rows = tape.inside(value).map(|place| row(tape, place)).collect::<Result<_, _>>()?;
-                self.rows.read = Some((before, rows));
+                self.rows.read = Some(Read { required: before, rows });
             }
             _ => {}
         }
@@ -84,21 +106,25 @@ impl RecordConverter<'_> {
     /// Adds the operations that the rows show, at the end of the file.
     pub(crate) fn add_rows(&mut self) -> Result<(), ReadError> {
         let Rows { mut returned, read, .. } = std::mem::take(&mut self.rows);
-        let (before, read) = read.map_or((returned.len(), None), |(before, read)| (before, Some(read)));
-        returned.truncate(before);
-        let rows = read.iter().flatten();
-        let names: BTreeSet<RowName> =
-            returned.into_iter().chain(rows.clone().map(|(name, _)| *name)).collect();
-        let stamps: BTreeSet<u128> = rows.map(|(_, stamp)| *stamp).collect();
-        let places: BTreeMap<u128, u64> = stamps.into_iter().zip(1..).collect();
+        let mut names = BTreeSet::new();
+        if let Some(read) = &read {
+            returned.truncate(read.required);
+            names.extend(read.rows.iter().map(|row| row.name));
+        }
+        names.extend(returned);
+
         let mut reads: BTreeMap<Key, Vec<(u64, Value)>> = BTreeMap::new();
         for name in names {
             let (key, value) = self.row_name(name)?;
             reads.entry(key).or_default();
             self.add_operation(0, ADDER, Call::Add { key, value }, Reply::Done)?;
         }
-        let Some(read) = read else { return Ok(()) };
-        for (name, stamp) in read {
+
+        let Some(Read { rows, .. }) = read else { return Ok(()) };
+        // The rank of a timestamp serves as the revision of its row.
+        let stamps: BTreeSet<u128> = rows.iter().map(|row| row.stamp).collect();
+        let places: BTreeMap<u128, u64> = stamps.into_iter().zip(1..).collect();
+        for Row { name, stamp } in rows {
             let (key, value) = self.row_name(name)?;
             reads.entry(key).or_default().push((places[&stamp], value));
         }
@@ -110,10 +136,13 @@ impl RecordConverter<'_> {
 
     /// Returns the table and the value that stand for a row in the history. Each known client has a table of
     /// its own.
-    fn row_name(&mut self, (client, value): RowName) -> Result<(Key, Value), ReadError> {
+    fn row_name(&mut self, name: RowName) -> Result<(Key, Value), ReadError> {
         let names = &mut self.calls.names;
-        let key = client.map_or(Ok(Key(0)), |client| names.number_key(client));
-        let name = key.and_then(|key| Ok((key, names.number_value(value)?)));
-        name.map_err(|why| ReadError::Garbled { line: 0, why })
+        let key = match name.client {
+            Some(client) => names.number_key(client).map_err(ReadError::garbled_at(0))?,
+            None => Key(0),
+        };
+        let value = names.number_value(name.value).map_err(ReadError::garbled_at(0))?;
+        Ok((key, value))
     }
 }

@@ -63,10 +63,14 @@ impl Stream {
             return;
         }
         self.now += 1;
-        if let Some(place) = self.open.remove(&process) {
-            self.published[place].acked = (kind == RecordType::Ok).then_some(self.now);
+        if let Some(place) = self.open.remove(&process)
+            && kind == RecordType::Ok
+        {
+            self.published[place].acked = Some(self.now);
         }
-        if let Some(consumer) = self.consumers.get_mut(&process).filter(|_| kind == RecordType::Info) {
+        if kind == RecordType::Info
+            && let Some(consumer) = self.consumers.get_mut(&process)
+        {
             consumer.ended = Some(self.now);
             consumer.stretches.push(Vec::new());
         }
@@ -74,15 +78,18 @@ impl Stream {
 
     /// Records the messages that a call of a consumer returned.
     pub fn fetched(&mut self, process: u32, messages: Vec<Value>) {
-        let new = || Consumer { began: self.now, ended: None, stretches: vec![Vec::new()] };
-        let consumer = self.consumers.entry(process).or_insert_with(new);
+        let consumer = self.consumers.entry(process).or_insert_with(|| Consumer {
+            began: self.now,
+            ended: None,
+            stretches: vec![Vec::new()],
+        });
         if let Some(stretch) = consumer.stretches.last_mut() {
             stretch.extend(messages);
         }
     }
 
-    /// Returns whether each consumer reads the whole stream: most of what they got beside the busiest one,
-    /// another got too. `fetched` is the number of different messages.
+    /// Returns whether each consumer reads the whole stream. That is so if, apart from the messages of the
+    /// busiest consumer, most deliveries repeat another one. `fetched` is the number of different messages.
     fn is_read_by_each(&self, fetched: usize) -> bool {
         let counts: Vec<usize> = self.consumers.values().map(|consumer| consumer.messages().len()).collect();
         let deliveries: usize = counts.iter().sum();
@@ -97,6 +104,7 @@ impl Stream {
         for one in &self.published {
             only.entry(one.message).and_modify(|only| *only = None).or_insert(Some(one));
         }
+
         // From when on a client may have got a message as an earlier process.
         let mut inherited: FxHashMap<Value, usize> = FxHashMap::default();
         for consumer in self.consumers.values() {
@@ -105,19 +113,24 @@ impl Stream {
                 inherited.entry(*message).and_modify(|since| *since = ended.min(*since)).or_insert(ended);
             }
         }
+
         let mut skipped = BTreeMap::new();
         for (process, consumer) in &self.consumers {
             let got = consumer.messages();
-            let has = |message| {
-                got.contains(message) || inherited.get(message).is_some_and(|at| *at < consumer.began)
-            };
             for stretch in &consumer.stretches {
-                let calls = || stretch.iter().filter_map(|message| *only.get(message)?);
-                let span = calls().filter_map(|one| one.acked).min().zip(calls().map(|one| one.began).max());
-                let Some((from, to)) = span else { continue };
+                let calls = stretch.iter().filter_map(|message| *only.get(message)?);
+                let Some(from) = calls.clone().filter_map(|one| one.acked).min() else { continue };
+                let Some(to) = calls.map(|one| one.began).max() else { continue };
+
                 let later = &self.published[self.published.partition_point(|one| one.began < from)..];
                 for one in later.iter().take_while(|one| one.began < to) {
-                    if one.acked.is_some_and(|acked| acked < to) && !has(&one.message) {
+                    let is_between = one.acked.is_some_and(|acked| acked < to);
+                    if !is_between || got.contains(&one.message) {
+                        continue;
+                    }
+                    let is_inherited =
+                        inherited.get(&one.message).is_some_and(|since| *since < consumer.began);
+                    if !is_inherited {
                         skipped.entry(one.message).or_insert(*process);
                     }
                 }

@@ -55,10 +55,9 @@ impl CopyDetector {
         if self.origin != Some(Origin::Logger) || find(text, b"jepsen.").is_none() {
             return;
         }
-        let mentions = |phrase: &&[u8]| find(text, phrase).is_some();
-        if mentions(&&b"history was"[..]) {
+        if find(text, b"history was").is_some() {
             self.printed = true;
-        } else if BOUNDARIES.iter().any(mentions) {
+        } else if BOUNDARIES.iter().any(|phrase| find(text, phrase).is_some()) {
             self.printed = false;
             self.ended_at = self.ended_at.or(Some(number));
         }

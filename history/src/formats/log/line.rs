@@ -190,29 +190,34 @@ impl<'l> LoggedOperation<'l> {
         let value = if self.value.is_empty() { b"nil" } else { self.value };
         if self.parse_form(tape, value, None).is_err() {
             let Some(length) = first_form(value)? else {
-                return match self.has_no_result() {
-                    true => self.parse_form(tape, b"nil", None).map(|()| Completeness::Whole),
-                    false => Ok(Completeness::Open),
-                };
+                if !self.has_no_result() {
+                    return Ok(Completeness::Open);
+                }
+                self.parse_form(tape, b"nil", None)?;
+                return Ok(Completeness::Whole);
             };
-            let (value, error) = (&value[..length], value[length..].trim_ascii());
+            let error = value[length..].trim_ascii();
+            let value = &value[..length];
             // `:timeout` and `[:no-client "refused"]` are forms, "Connection refused" is not.
             if self.parse_form(tape, value, Some(error)).is_err() {
                 self.parse_form(tape, value, Some(&quoted(error)))?;
             }
         }
-        let shortened = |at| matches!(tape.node(at), Node::Word { .. }) && tape.word(at) == Some(b"...");
-        match !self.has_no_result() && find(value, b"...").is_some() && tape.places().any(shortened) {
-            true => Ok(Completeness::Shortened),
-            false => Ok(Completeness::Whole),
-        }
+
+        let is_shortened = !self.has_no_result()
+            && find(value, b"...").is_some()
+            && tape
+                .places()
+                .any(|at| matches!(tape.node(at), Node::Word { .. }) && tape.word(at) == Some(b"..."));
+        Ok(if is_shortened { Completeness::Shortened } else { Completeness::Whole })
     }
 
     fn parse_form(&self, tape: &mut Tape, value: &[u8], error: Option<&[u8]>) -> Result<(), String> {
         let process = self.process;
         let kind = self.kind;
         let f = self.f;
-        let (name, error_text) = error.map_or_else(Default::default, |error| (&b" :error "[..], error));
+        let name: &[u8] = if error.is_some() { b" :error " } else { b"" };
+        let error_text = error.unwrap_or_default();
         let time = self.time.map(|time| format!(" :logged-at {time}")).unwrap_or_default();
         let parts = [
             b"{:process ",
@@ -229,12 +234,13 @@ impl<'l> LoggedOperation<'l> {
             b"\n}",
         ];
         tape.parse_form_of(&parts, Syntax::Edn)?;
-        match tape.pairs(tape.root()).count()
-            == 4 + usize::from(error.is_some()) + usize::from(self.time.is_some())
-        {
-            true => Ok(()),
-            false => Err("the value of the operation is not a single EDN value".to_owned()),
+
+        // A value of several forms would have added fields.
+        let fields = 4 + usize::from(error.is_some()) + usize::from(self.time.is_some());
+        if tape.pairs(tape.root()).count() != fields {
+            return Err("the value of the operation is not a single EDN value".to_owned());
         }
+        Ok(())
     }
 }
 

@@ -34,36 +34,38 @@ pub(crate) fn scan(
     let mut parts = Vec::new();
     let known = Prefixes::default();
     let mut torn = None;
-    let parse = |line: &[u8]| {
-        let parsed = parse(line)?;
-        if let Some(Line::Mop { key, value, .. }) = parsed {
-            known.add(word(key, value).as_bytes(), key.to_string().len() + 2);
-        }
-        Ok(parsed)
-    };
-    lines::scan(source, parse, |line, content| {
-        let garbled = |why: String| ReadError::Garbled { line, why };
-        let Line::Mop { write, key, value, torn: length } = content else {
-            if !parts.is_empty() {
-                sessions.transaction(begun, session, &parts, true)?;
-                parts.clear();
-            }
-            session += i64::from(matches!(content, Line::EndOfSession));
-            return Ok(());
-        };
-        if let Some(bytes) = length.filter(|_| known.continues(word(key, value).as_bytes())) {
-            if write {
-                let why = "no newline ends the last line, which could be the beginning of a longer value: add a \
+    lines::scan(
+        source,
+        |line| parse_and_note(line, &known),
+        |line, content| {
+            let Line::Mop { write, key, value, torn: length } = content else {
+                if !parts.is_empty() {
+                    sessions.transaction(begun, session, &parts, true)?;
+                    parts.clear();
+                }
+                if matches!(content, Line::EndOfSession) {
+                    session += 1;
+                }
+                return Ok(());
+            };
+            if let Some(bytes) = length
+                && known.continues(word(key, value).as_bytes())
+            {
+                if write {
+                    let why = "no newline ends the last line, which could be the beginning of a longer value: add a \
                            newline if the line is complete";
-                return Err(garbled(why.to_owned()));
+                    return Err(ReadError::Garbled { line, why: why.to_owned() });
+                }
+                torn = Some(Torn { line, bytes });
+                return Ok(());
             }
-            torn = Some(Torn { line, bytes });
-            return Ok(());
-        }
-        begun = if parts.is_empty() { line } else { begun };
-        parts.push(RegisterMop::new(write, key, value).map_err(garbled)?);
-        Ok(())
-    })?;
+            if parts.is_empty() {
+                begun = line;
+            }
+            parts.push(RegisterMop::new(write, key, value).map_err(ReadError::garbled_at(line))?);
+            Ok(())
+        },
+    )?;
     if !parts.is_empty() {
         sessions.transaction(begun, session, &parts, true)?;
     }
@@ -76,29 +78,43 @@ fn word(key: i64, value: i64) -> String {
     format!("{key} {value}")
 }
 
+/// Parses a line, and adds its key and value to `known`, which shows whether the last line was cut off.
+fn parse_and_note(line: &[u8], known: &Prefixes) -> Result<Option<Line>, String> {
+    let parsed = parse(line)?;
+    if let Some(Line::Mop { key, value, .. }) = parsed {
+        known.add(word(key, value).as_bytes(), key.to_string().len() + 2);
+    }
+    Ok(parsed)
+}
+
 /// Parses a line. Returns `None` for a comment or a blank line.
 fn parse(line: &[u8]) -> Result<Option<Line>, String> {
     let text = line.trim_ascii();
-    let rule = |of: u8| text.first() == Some(&of) && text.iter().all(|byte| *byte == of);
     if text.is_empty() || text.starts_with(b"#") || text.starts_with(b"//") {
         return Ok(None);
     }
-    if rule(b'-') || rule(b'=') {
-        return Ok(Some(if rule(b'=') { Line::EndOfSession } else { Line::EndOfTransaction }));
+    if text.iter().all(|byte| *byte == b'-') {
+        return Ok(Some(Line::EndOfTransaction));
     }
-    let torn = if !line.ends_with(b"\n") { Some(line.len()) } else { None };
-    let fields = || {
-        let mut words = str::from_utf8(text).ok()?.split_whitespace();
-        let write = match words.next()? {
-            "w" => true,
-            "r" => false,
-            _ => return None,
-        };
-        let key = words.next()?.parse().ok()?;
-        let value = words.next()?.parse().ok()?;
-        if words.next().is_none() { Some(Line::Mop { write, key, value, torn }) } else { None }
+    if text.iter().all(|byte| *byte == b'=') {
+        return Ok(Some(Line::EndOfSession));
+    }
+
+    let torn = if line.ends_with(b"\n") { None } else { Some(line.len()) };
+    match parse_mop(text, torn) {
+        Some(mop) => Ok(Some(mop)),
+        None => Err(format!("{:?} is not r key value, w key value, ----- or =====", shown(text))),
+    }
+}
+
+fn parse_mop(text: &[u8], torn: Option<usize>) -> Option<Line> {
+    let mut words = str::from_utf8(text).ok()?.split_whitespace();
+    let write = match words.next()? {
+        "w" => true,
+        "r" => false,
+        _ => return None,
     };
-    fields()
-        .map(Some)
-        .ok_or_else(|| format!("{:?} is not r key value, w key value, ----- or =====", shown(text)))
+    let key = words.next()?.parse().ok()?;
+    let value = words.next()?.parse().ok()?;
+    if words.next().is_none() { Some(Line::Mop { write, key, value, torn }) } else { None }
 }

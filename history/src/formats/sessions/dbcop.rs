@@ -31,16 +31,26 @@ const MAX_PARAMETER: u64 = 1 << 32;
 /// The longest transaction that is accepted.
 const MAX_EVENTS: u64 = 1 << 20;
 
+/// The number of parameters at the beginning of the binary format.
+const PARAMETERS: usize = 5;
+
+/// The number of strings after them.
+const STRINGS: usize = 3;
+
+/// The longest of these strings that is accepted.
+const MAX_STRING: u64 = 4096;
+
 /// Whether a file with these first bytes is in the binary format.
 pub(crate) fn is_binary(head: &[u8]) -> bool {
-    let number = |at: usize| {
-        let bytes = head.get(at * 8..at * 8 + 8)?.try_into().ok()?;
-        Some(u64::from_le_bytes(bytes))
-    };
-    let small = |at| number(at).is_some_and(|number| number < MAX_PARAMETER);
-    (0..6).all(small)
-        && number(5).is_some_and(|length| length < 4096)
-        && head.iter().take(40).any(|byte| *byte == 0)
+    (0..PARAMETERS).all(|at| number_at(head, at).is_some_and(|number| number < MAX_PARAMETER))
+        && number_at(head, PARAMETERS).is_some_and(|length| length < MAX_STRING)
+        && head[..8 * PARAMETERS].contains(&0)
+}
+
+/// Returns the number with this index, from 0, at the beginning of a binary file.
+fn number_at(head: &[u8], index: usize) -> Option<u64> {
+    let bytes = head.get(index * 8..index * 8 + 8)?.try_into().ok()?;
+    Some(u64::from_le_bytes(bytes))
 }
 
 /// Whether a text with these first bytes is in dbcop's JSON or text notation.
@@ -49,9 +59,9 @@ pub(crate) fn is_text(head: &[u8]) -> bool {
 }
 
 fn is_json(head: &[u8]) -> bool {
-    let dense = || head.iter().filter(|byte| !byte.is_ascii_whitespace());
+    let dense = head.iter().filter(|byte| !byte.is_ascii_whitespace());
     let params = b"{\"params\"";
-    dense().take(params.len()).eq(params) || dense().take(2).eq(b"[[")
+    dense.clone().take(params.len()).eq(params) || dense.take(2).eq(b"[[")
 }
 
 /// Reads a history in any of the three formats. `visit` receives each event with the line on which its
@@ -69,13 +79,15 @@ pub(crate) fn scan(
     let source = Cursor::new(head).chain(source);
     if text {
         let mut names = Names::default();
-        match json {
-            true => json::scan(source, &mut sessions)?,
-            false => names = notation::scan(source, &mut sessions)?,
+        if json {
+            json::scan(source, &mut sessions)?;
+        } else {
+            names = notation::scan(source, &mut sessions)?;
         }
         sessions.finish()?;
         return Ok(Scanned { names, ..Scanned::default() });
     }
+
     let mut file = BinaryReader { source, place: 0 };
     match file.history(&mut sessions) {
         Ok(()) => sessions.finish()?,
@@ -112,11 +124,11 @@ impl From<ReadError> for Stop {
 
 impl<R: Read> BinaryReader<R> {
     fn history(&mut self, sessions: &mut Sessions<'_>) -> Result<(), Stop> {
-        for _ in 0..5 {
+        for _ in 0..PARAMETERS {
             self.count(MAX_PARAMETER)?;
         }
-        for _ in 0..3 {
-            let length = self.count(4096)?;
+        for _ in 0..STRINGS {
+            let length = self.count(MAX_STRING)?;
             for _ in 0..length {
                 self.byte()?;
             }
@@ -130,9 +142,7 @@ impl<R: Read> BinaryReader<R> {
                     let key = self.number()?;
                     let value = self.number()?;
                     if self.flag()? {
-                        let number =
-                            |number| i64::try_from(number).map_err(|_| self.garbled("a number is too large"));
-                        let mop = RegisterMop::new(write, number(key)?, number(value)?);
+                        let mop = RegisterMop::new(write, self.signed(key)?, self.signed(value)?);
                         mops.push(mop.map_err(|why| self.garbled(&why))?);
                     }
                 }
@@ -145,6 +155,10 @@ impl<R: Read> BinaryReader<R> {
             Ok(_) => Err(self.garbled("unexpected data after the last session")),
             Err(error) => Err(self.failed(error)),
         }
+    }
+
+    fn signed(&self, number: u64) -> Result<i64, Stop> {
+        i64::try_from(number).map_err(|_| self.garbled("a number is too large"))
     }
 
     fn count(&mut self, max: u64) -> Result<u64, Stop> {

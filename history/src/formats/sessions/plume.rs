@@ -13,6 +13,16 @@ use crate::pieces::PieceSource;
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
 
+/// The content of a line.
+struct Line {
+    write: bool,
+    key: i64,
+    value: i64,
+    session: i64,
+    /// The number of the transaction.
+    number: i64,
+}
+
 /// The current transaction of a session.
 struct OpenTransaction {
     line: usize,
@@ -45,9 +55,8 @@ pub(crate) fn scan(
     let mut sessions = Sessions::new(true, visit);
     let mut open: BTreeMap<i64, OpenTransaction> = BTreeMap::new();
     let mut begun = Begun::default();
-    lines::scan(source, parse, |line, (write, [key, value, session, number])| {
-        let garbled = |why: String| ReadError::Garbled { line, why };
-        let mop = RegisterMop::new(write, key, value).map_err(garbled)?;
+    lines::scan(source, parse, |line, Line { write, key, value, session, number }| {
+        let mop = RegisterMop::new(write, key, value).map_err(ReadError::garbled_at(line))?;
         let before = open.get_mut(&session);
         // The open transaction may continue after an aborted line, which has no effect and so can come first.
         if number < 0 && before.is_some() {
@@ -62,7 +71,7 @@ pub(crate) fn scan(
         let largest = done.as_ref().map_or(-1, |done| done.largest);
         if !new && number <= largest {
             let why = format!("transaction {number} of session {session} continues after another one began");
-            return Err(garbled(why));
+            return Err(ReadError::Garbled { line, why });
         }
         open.insert(session, OpenTransaction { line, number, largest: largest.max(number), mops: vec![mop] });
         match done {
@@ -77,32 +86,42 @@ pub(crate) fn scan(
     Ok(Scanned::default())
 }
 
-/// Parses a line: whether it is a write, then key, value, session and transaction. Returns `None` for a
-/// comment or a blank line.
-fn parse(line: &[u8]) -> Result<Option<(bool, [i64; 4])>, String> {
+/// Parses a line. Returns `None` for a comment or a blank line.
+fn parse(line: &[u8]) -> Result<Option<Line>, String> {
     let text = line.trim_ascii();
     if text.is_empty() || text.starts_with(b"#") || text.starts_with(b"//") {
         return Ok(None);
     }
-    let fields = || {
-        let text = str::from_utf8(text).ok()?;
-        let (kind, rest) = text.split_once('(')?;
-        let write = match kind.trim() {
-            "w" => true,
-            "r" => false,
-            _ => return None,
-        };
-        Some((write, rest.strip_suffix(')')?.split(',').map(str::trim)))
-    };
-    let expected = || format!("{:?} is not r(key,value,session,transaction) or w(…)", shown(text));
-    let (write, mut words) = fields().ok_or_else(expected)?;
+
+    let (write, arguments) = split_call(text).ok_or_else(|| unexpected(text))?;
+    let mut words = arguments.split(',').map(str::trim);
     let mut numbers = [0; 4];
     for number in &mut numbers {
-        let word = words.next().ok_or_else(expected)?;
-        *number = word.parse().map_err(|_| match word.bytes().all(|byte| byte.is_ascii_digit()) {
-            true if !word.is_empty() => format!("{word} is larger than {}", i64::MAX),
-            _ => expected(),
+        let word = words.next().ok_or_else(|| unexpected(text))?;
+        *number = word.parse().map_err(|_| {
+            let is_number = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
+            if is_number { format!("{word} is larger than {}", i64::MAX) } else { unexpected(text) }
         })?;
     }
-    if words.next().is_some() { Err(expected()) } else { Ok(Some((write, numbers))) }
+    if words.next().is_some() {
+        return Err(unexpected(text));
+    }
+
+    let [key, value, session, number] = numbers;
+    Ok(Some(Line { write, key, value, session, number }))
+}
+
+/// Returns whether a line is a write, and the text between its brackets.
+fn split_call(text: &[u8]) -> Option<(bool, &str)> {
+    let (kind, rest) = str::from_utf8(text).ok()?.split_once('(')?;
+    let write = match kind.trim() {
+        "w" => true,
+        "r" => false,
+        _ => return None,
+    };
+    Some((write, rest.strip_suffix(')')?))
+}
+
+fn unexpected(text: &[u8]) -> String {
+    format!("{:?} is not r(key,value,session,transaction) or w(…)", shown(text))
 }

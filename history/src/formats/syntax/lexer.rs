@@ -282,9 +282,12 @@ impl Tape {
             Node::Int(number) => return into.extend(number.to_string().bytes()),
             Node::Word { start, end } => {
                 let word = self.slice(start, end);
-                // The word of `##Inf` lacks the first character.
-                let plain = || if word.starts_with(b"#") { [b"#", word].concat() } else { word.to_vec() };
-                return into.extend(atom(word, false).unwrap_or_else(plain));
+                return match atom(word, false) {
+                    Some(replacement) => into.extend(replacement),
+                    // The word of `##Inf` lacks the first character.
+                    None if word.starts_with(b"#") => into.extend([b"#", word].concat()),
+                    None => into.extend_from_slice(word),
+                };
             }
             Node::Text { start, end, .. } => {
                 let text = self.slice(start, end);

@@ -19,34 +19,37 @@ pub(crate) fn each(
     syntax: Syntax,
     mut receive: impl FnMut(usize, &Tape) -> Result<(), ReadError>,
 ) -> Result<Option<Torn>, ReadError> {
-    let parse = |(): &mut (), text| Piece::parse(text, syntax);
-    source.parse(false, parse, |pieces| {
-        let mut records = Records::new(pieces, syntax);
-        // The number of records, and the line of the last one.
-        let mut count = 0;
-        let mut last = 0;
-        let end = loop {
-            let next = records.next().map_err(|error| match error {
-                ReadError::Garbled { line, .. } if line == last => in_record(count, error),
-                error => error,
-            });
-            match next? {
-                Ok((line, tape)) => {
-                    receive(line, tape)?;
-                    last = line;
+    source.parse(
+        false,
+        |(): &mut (), text| Piece::parse(text, syntax),
+        |pieces| {
+            let mut records = Records::new(pieces, syntax);
+            // The number of records, and the line of the last one.
+            let mut count = 0;
+            let mut last = 0;
+            let end = loop {
+                let next = records.next().map_err(|error| match error {
+                    ReadError::Garbled { line, .. } if line == last => in_record(count, error),
+                    error => error,
+                });
+                match next? {
+                    Ok((line, tape)) => {
+                        receive(line, tape)?;
+                        last = line;
+                    }
+                    Err(end) => break end,
                 }
-                Err(end) => break end,
+                count += 1;
+            };
+            match end {
+                FileEnd::Whole if count == 0 => {
+                    Err(ReadError::Alien { found: "the file has no records".to_owned() })
+                }
+                FileEnd::Whole => Ok(None),
+                FileEnd::Torn { line, bytes } => Ok(Some(Torn { line, bytes })),
             }
-            count += 1;
-        };
-        match end {
-            FileEnd::Whole if count == 0 => {
-                Err(ReadError::Alien { found: "the file has no records".to_owned() })
-            }
-            FileEnd::Whole => Ok(None),
-            FileEnd::Torn { line, bytes } => Ok(Some(Torn { line, bytes })),
-        }
-    })
+        },
+    )
 }
 
 /// A piece of a file, with the maps in it that are probably records.
@@ -265,7 +268,8 @@ impl<'r, 'p> Records<'r, 'p> {
         // Doubles the text, so that a long record is parsed at most twice over.
         let enough = (2 * rest.len()).max(1);
         self.piece = Piece { tape: Tape::new(rest), parsed: Vec::new() };
-        (self.at, self.passed) = (0, 0);
+        self.at = 0;
+        self.passed = 0;
         while self.piece.tape.all_text().len() < enough && !self.eof && self.failed.is_none() {
             match self.pieces.next() {
                 // Moving a long text for each of many short pieces would take quadratic time.

@@ -175,7 +175,7 @@ fn any_division_into_pieces_gives_the_same_history() {
             assert_eq!(together, alone, "{format}, {parsers} parsers, pieces of {size}: {shown}");
             events += alone.0.len();
             let known = ["torn: None", "torn: Some", "enough", "is gone", "Garbled"];
-            for end in known.iter().position(|end| alone.1.contains(end)) {
+            if let Some(end) = known.iter().position(|end| alone.1.contains(end)) {
                 ends[end] += 1;
             }
         }

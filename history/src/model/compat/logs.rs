@@ -45,8 +45,10 @@ impl Unfinished {
 
 /// Returns the text of a reason without the results that may be packed into it.
 pub(crate) fn plain_reason(text: &str) -> &str {
-    let is_packed = |(_, json): &(&str, &str)| serde_json::from_str::<Unfinished>(json).is_ok();
-    text.rsplit_once(SEPARATOR).filter(is_packed).map_or(text, |(reason, _)| reason)
+    match text.rsplit_once(SEPARATOR) {
+        Some((reason, json)) if serde_json::from_str::<Unfinished>(json).is_ok() => reason,
+        _ => text,
+    }
 }
 
 /// Where a consumer continues after it has selected logs. It is packed into the reply to the call.

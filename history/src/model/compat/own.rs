@@ -122,18 +122,20 @@ struct OwnReply {
 /// # Errors
 /// Those of the serialiser.
 pub fn write_call<S: Serializer>(call: &Call, output: S) -> Result<S::Ok, S::Error> {
-    match call.as_own().filter(|_| output.is_human_readable()) {
-        Some(own) => Written::Own(own).serialize(output),
-        None => call.serialize(output),
+    match call.as_own() {
+        Some(custom) if output.is_human_readable() => Written::Own(custom).serialize(output),
+        _ => call.serialize(output),
     }
 }
 
 pub(crate) fn write_outcome<S: Serializer>(outcome: &Outcome, output: S) -> Result<S::Ok, S::Error> {
-    let own = if let Outcome::Ok(reply) = outcome { reply.as_own() } else { None };
-    match own.filter(|_| output.is_human_readable()) {
-        Some(value) => Written::Ok(Written::Own(OwnReply { value })).serialize(output),
-        None => outcome.serialize(output),
+    if let Outcome::Ok(reply) = outcome
+        && let Some(value) = reply.as_own()
+        && output.is_human_readable()
+    {
+        return Written::Ok(Written::Own(OwnReply { value })).serialize(output);
     }
+    outcome.serialize(output)
 }
 
 /// Reads the fields of [`Call::Assign`], or a call of the user.
@@ -162,7 +164,10 @@ pub(crate) fn read_reply<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<(u64
         return Deserialize::deserialize(input);
     }
     let json = Json::deserialize(input)?;
-    json.get("value").map(packed_reply).map_or_else(|| Vec::deserialize(&json).map_err(D::Error::custom), Ok)
+    match json.get("value") {
+        Some(value) => Ok(packed_reply(value)),
+        None => Vec::deserialize(&json).map_err(D::Error::custom),
+    }
 }
 
 #[cfg(test)]

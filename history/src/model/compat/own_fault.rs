@@ -98,12 +98,12 @@ impl From<internal::Fault> for Fault {
         match fault {
             internal::Fault::Basic(fault) => fault,
             internal::Fault::Open(OpenFault { kind, variant, nodes, parameters }) => {
-                let details = if !kind.is_own() { Some(Details { variant, parameters }) } else { None };
+                let details = if kind.is_own() { None } else { Some(Details { variant, parameters }) };
                 Fault::Damage { nodes, damage: pack(INJECT, kind.name(), details.as_ref()) }
             }
             internal::Fault::Repair(Kind::Basic(kind)) => Fault::Repair { kind },
             internal::Fault::Repair(kind) => {
-                let details = (!kind.is_own()).then(Details::default);
+                let details = if kind.is_own() { None } else { Some(Details::default()) };
                 Fault::Damage { nodes: Vec::new(), damage: pack(REPAIR, kind.name(), details.as_ref()) }
             }
         }
@@ -129,7 +129,10 @@ impl From<Fault> for internal::Fault {
 impl Kind {
     /// Returns the kind of a recorded fault, or the kind that a recorded repair undoes.
     pub fn of(fault: &Fault) -> Kind {
-        Packed::in_fault(fault).map_or_else(|| Kind::Basic(fault.kind()), |(packed, _)| packed.kind())
+        match Packed::in_fault(fault) {
+            Some((packed, _)) => packed.kind(),
+            None => Kind::Basic(fault.kind()),
+        }
     }
 
     /// Returns the kind of which a recorded repair undoes all faults; `None` for anything else.
@@ -215,15 +218,16 @@ pub fn write_fault<S: Serializer>(fault: &impl Borrow<Fault>, output: S) -> Resu
     }
 
     let fault = fault.borrow();
-    match Packed::in_fault(fault).zip(fault.as_own()).filter(|_| output.is_human_readable()) {
-        Some(((packed, _), common)) if packed.details.is_some() => output.serialize_newtype_variant(
-            "Fault",
-            0,
-            "named",
-            &Named { common, details: packed.details() },
-        ),
-        Some((_, own)) => output.serialize_newtype_variant("Fault", 0, "own", &own),
-        None => fault.serialize(output),
+    if !output.is_human_readable() {
+        return fault.serialize(output);
+    }
+    let (Some((packed, _)), Some(common)) = (Packed::in_fault(fault), fault.as_own()) else {
+        return fault.serialize(output);
+    };
+    if packed.details.is_some() {
+        output.serialize_newtype_variant("Fault", 0, "named", &Named { common, details: packed.details() })
+    } else {
+        output.serialize_newtype_variant("Fault", 0, "own", &common)
     }
 }
 

@@ -42,6 +42,15 @@ impl Call {
             plain => CallView::Plain(plain),
         }
     }
+
+    /// Returns the keys of an assignment and whether it is shared, even if a custom operation is packed into
+    /// them. Only a writer of text may use this, for an operation that it cannot write in another way.
+    pub(crate) fn stored_assignment(&self) -> Option<(&[Key], bool)> {
+        match self {
+            Call::Assign { keys, shared } => Some((keys, *shared)),
+            _ => None,
+        }
+    }
 }
 
 impl Reply {
@@ -52,6 +61,15 @@ impl Reply {
             Reply::Changes(pairs) if super::own::is_packed_reply(pairs) => ReplyView::Custom,
             Reply::Changes(changes) => ReplyView::Changes(changes),
             plain => ReplyView::Plain(plain),
+        }
+    }
+
+    /// Returns the changes in a reply, even if a custom result is packed into them. See
+    /// [`Call::stored_assignment`].
+    pub(crate) fn stored_changes(&self) -> Option<&[(u64, Value)]> {
+        match self {
+            Reply::Changes(changes) => Some(changes),
+            _ => None,
         }
     }
 }

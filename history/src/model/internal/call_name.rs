@@ -15,7 +15,10 @@ pub enum CallName {
 impl CallName {
     /// Returns the name of a call.
     pub fn of(call: &Call) -> CallName {
-        call.own_text().map_or_else(|| CallName::Basic(call.kind()), |(name, _)| CallName::Own(name))
+        match call.own_text() {
+            Some((name, _)) => CallName::Own(name),
+            None => CallName::Basic(call.kind()),
+        }
     }
 }
 

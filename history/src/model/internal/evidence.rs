@@ -119,11 +119,11 @@ impl FaultResult {
 
     /// Returns the result of a fault that affected no node, given a reason for each node that it names.
     pub fn skipped(reasons: &[impl fmt::Display]) -> FaultResult {
+        if reasons.is_empty() {
+            return FaultResult::Skipped("the fault names no nodes".to_owned());
+        }
         let reasons: Vec<String> = reasons.iter().map(ToString::to_string).collect();
-        FaultResult::Skipped(match reasons.is_empty() {
-            true => "the fault names no nodes".to_owned(),
-            false => reasons.join(", "),
-        })
+        FaultResult::Skipped(reasons.join(", "))
     }
 }
 

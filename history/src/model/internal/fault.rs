@@ -118,7 +118,10 @@ impl OpenFault {
 
     /// Returns the fault of which this is the [`OpenFault::own_repair`].
     pub fn repaired(&self) -> Option<OpenFault> {
-        let mut fault = self.parameters.contains_key(OpenFault::REPAIR).then(|| self.clone())?;
+        if !self.parameters.contains_key(OpenFault::REPAIR) {
+            return None;
+        }
+        let mut fault = self.clone();
         fault.parameters.retain(|name, _| name != OpenFault::REPAIR);
         Some(fault)
     }

@@ -17,7 +17,7 @@ pub const SYNC_BEGINS: &str = "disk-sync";
 /// The kinds of places in servers.
 pub const PLACES_IN_CODE: [&str; 8] =
     ["function", "line", "write", "sync", "rename", "send", "log", "assertion"];
-/// Those of simulated protocols: the roles in which a node receives a kind of message.
+/// The kinds of places in simulated protocols: the roles in which a node receives a kind of message.
 pub const PLACES_OF_ROLES: [&str; 2] = ["leader", "follower"];
 
 /// A place for which a fault waits.
@@ -39,9 +39,12 @@ impl PlaceTrigger {
         // Triggers are copied everywhere, and a process meets few different ones.
         static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
 
-        let is_kind = |kind| PLACES_IN_CODE.contains(&kind) || PLACES_OF_ROLES.contains(&kind);
-        let is_place = text == ANY_PLACE
-            || text.split_once(':').is_some_and(|(kind, name)| is_kind(kind) && !name.is_empty());
+        let is_place = match text.split_once(':') {
+            Some((kind, name)) => {
+                (PLACES_IN_CODE.contains(&kind) || PLACES_OF_ROLES.contains(&kind)) && !name.is_empty()
+            }
+            None => text == ANY_PLACE,
+        };
         if !is_place {
             return None;
         }

@@ -155,7 +155,9 @@ impl<'de> Visitor<'de> for Level<'_, '_, '_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
         let depth = self.depth + 1;
         while items.next_element_seed(Level { depth, reader: &mut *self.reader })?.is_some() {
-            self.reader.session += i64::from(depth == 1);
+            if depth == 1 {
+                self.reader.session += 1;
+            }
         }
         Ok(())
     }

@@ -24,40 +24,42 @@ pub(super) fn scan(mut source: impl BufRead, sessions: &mut Sessions<'_>) -> Res
     let mut names = Names::default();
     while read_line(&mut source, line, &mut bytes)? > 0 {
         line += 1;
-        let garbled = |why: String| ReadError::Garbled { line, why };
-        let text = str::from_utf8(&bytes).map_err(|_| garbled(NOT_UTF8.to_owned()))?;
+        let text =
+            str::from_utf8(&bytes).map_err(|_| ReadError::Garbled { line, why: NOT_UTF8.to_owned() })?;
         let mut rest = text.split("//").next().unwrap_or_default().trim();
         if rest.starts_with('-') && rest.bytes().all(|byte| byte == b'-') {
             session += 1;
             continue;
         }
         while !rest.is_empty() {
-            let expected = || {
-                garbled(format!("{:?} is not a transaction such as [x:=1 y==2 z==?]", shown(rest.as_bytes())))
+            let Some((events, after)) = rest.strip_prefix('[').and_then(|rest| rest.split_once(']')) else {
+                let why =
+                    format!("{:?} is not a transaction such as [x:=1 y==2 z==?]", shown(rest.as_bytes()));
+                return Err(ReadError::Garbled { line, why });
             };
-            let (events, after) =
-                rest.strip_prefix('[').and_then(|rest| rest.split_once(']')).ok_or_else(expected)?;
             let mops = events.split_whitespace().map(|event| mop(event, &mut names));
-            let mops = mops.collect::<Result<Vec<RegisterMop>, String>>().map_err(garbled)?;
-            let (aborted, after) = after.strip_prefix('!').map_or((false, after), |after| (true, after));
+            let mops =
+                mops.collect::<Result<Vec<RegisterMop>, String>>().map_err(ReadError::garbled_at(line))?;
+            let aborted = after.starts_with('!');
             sessions.transaction(line, session, &mops, !aborted)?;
-            rest = after.trim_start();
+            rest = after.strip_prefix('!').unwrap_or(after).trim_start();
         }
     }
     Ok(names)
 }
 
 fn mop(event: &str, names: &mut Names) -> Result<RegisterMop, String> {
-    let expected = || {
-        let event = shown(event.as_bytes());
-        format!("{event:?} is neither a write such as x:=1 nor a read such as x==1 or x==?")
-    };
     let write = event.contains(":=");
-    let (name, value) = event.split_once(if write { ":=" } else { "==" }).ok_or_else(expected)?;
+    let (name, value) = event.split_once(if write { ":=" } else { "==" }).ok_or_else(|| unexpected(event))?;
     let key = names.named_key(NameKind::Other, name)?;
-    let key = i64::try_from(key.0).map_err(|_| expected())?;
+    let key = i64::try_from(key.0).map_err(|_| unexpected(event))?;
     match value {
         "?" if !write => RegisterMop::unwritten(key),
-        value => RegisterMop::new(write, key, value.parse().map_err(|_| expected())?),
+        value => RegisterMop::new(write, key, value.parse().map_err(|_| unexpected(event))?),
     }
+}
+
+fn unexpected(event: &str) -> String {
+    let event = shown(event.as_bytes());
+    format!("{event:?} is neither a write such as x:=1 nor a read such as x==1 or x==?")
 }
