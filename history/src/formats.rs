@@ -257,13 +257,14 @@ fn compact(
     source: impl BufRead,
     mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
 ) -> Result<Scanned, ReadError> {
+    const MAX_BYTES: u64 = 4 << 20;
     let mut bytes = Vec::new();
-    let most = 4 << 20;
-    source.take(most + 1).read_to_end(&mut bytes).map_err(|source| ReadError::Io { line: 0, source })?;
-    if bytes.len() as u64 > most {
+    source.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(|source| ReadError::Io { line: 0, source })?;
+    if bytes.len() as u64 > MAX_BYTES {
         let why = "the file is too long: the compact notation allows at most 4 MiB".to_owned();
         return Err(ReadError::Garbled { line: 1, why });
     }
+
     let content = str::from_utf8(&bytes).map_err(|error| {
         let line = 1 + bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count();
         ReadError::Garbled { line, why: encoding::NOT_UTF8.to_owned() }

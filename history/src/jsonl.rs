@@ -182,6 +182,7 @@ pub enum ReadError {
     },
 }
 
+#[cfg(feature = "formats")]
 impl ReadError {
     /// Returns a function for `map_err` that turns a reason into the error for an invalid line.
     pub(crate) fn garbled_at(line: usize) -> impl Fn(String) -> ReadError {
@@ -312,17 +313,17 @@ pub fn pick(
     mut visit: impl FnMut(usize, TimedEvent),
 ) -> Result<(), ReadError> {
     let mut bytes = Vec::new();
-    // The first line is the header.
     let mut line = 0;
-    let mut next = None;
+    // The lines that were read and are not blank. The first of them is the header.
+    let mut filled_lines = 0;
     for index in indexes {
-        while next.is_none_or(|next| next <= *index) {
+        while filled_lines <= index.saturating_add(1) {
             if read_line(&mut source, line, &mut bytes)? == 0 {
                 return Ok(());
             }
             line += 1;
             if !is_blank(&bytes) {
-                next = Some(next.map_or(0, |next| next + 1));
+                filled_lines += 1;
             }
         }
         visit(*index, parse_json(&bytes).map_err(|why| ReadError::Garbled { line, why })?);
@@ -359,7 +360,8 @@ fn read_header(source: &mut impl BufRead) -> Result<usize, ReadError> {
         let length = read_line(source, line, &mut bytes)?;
         line += 1;
         if length == 0 || !is_blank(&bytes) {
-            return header(&bytes).map(|()| line);
+            header(&bytes)?;
+            return Ok(line);
         }
     }
 }

@@ -27,35 +27,42 @@ pub trait DisplayNames: Send + Sync {
     }
 }
 
-/// The names of nodes, in the order of their numbers, beside the names that were in use before.
-struct NodeNames(Vec<String>, Option<Arc<dyn DisplayNames>>);
+/// Adds the names of nodes to the names that were in use before.
+struct NodeNames {
+    /// The names of nodes, in the order of their numbers.
+    nodes: Vec<String>,
+    others: Option<Arc<dyn DisplayNames>>,
+}
 
 impl DisplayNames for NodeNames {
     fn key(&self, key: Key) -> Option<&str> {
-        self.1.as_ref()?.key(key)
+        self.others.as_ref()?.key(key)
     }
 
     fn value(&self, value: Value) -> Option<&str> {
-        self.1.as_ref()?.value(value)
+        self.others.as_ref()?.value(value)
     }
 
     fn process(&self, process: ProcessId) -> Option<&str> {
-        self.1.as_ref()?.process(process)
+        self.others.as_ref()?.process(process)
     }
 
     fn event(&self, index: usize) -> u64 {
-        self.1.as_ref().map_or(index as u64, |others| others.event(index))
+        self.others.as_ref().map_or(index as u64, |others| others.event(index))
     }
 
     fn node(&self, node: NodeId) -> Option<&str> {
-        self.0.get(usize::from(node.0).checked_sub(1)?).map(String::as_str)
+        self.nodes.get(usize::from(node.0).checked_sub(1)?).map(String::as_str)
     }
 }
 
-/// Runs `work` and returns its result. Meanwhile nodes are displayed on this thread by `names`, of which the
-/// first is that of `n1`.
+/// Runs `work` and returns its result. Meanwhile nodes are displayed on this thread by `names`, which begin
+/// with the name of `n1`.
 pub fn with_nodes<R>(names: &[String], work: impl FnOnce() -> R) -> R {
-    if names.is_empty() { work() } else { within(Some(Arc::new(NodeNames(names.to_vec(), current()))), work) }
+    if names.is_empty() {
+        return work();
+    }
+    within(Some(Arc::new(NodeNames { nodes: names.to_vec(), others: current() })), work)
 }
 
 thread_local! {

@@ -30,6 +30,15 @@ pub struct MalformedOperation {
     pub why: String,
 }
 
+/// An invocation or a completion, before the events of all operations are sorted.
+struct UnsortedEvent {
+    time: Time,
+    is_completion: bool,
+    /// The position of its operation among those given.
+    index: usize,
+    event: Event,
+}
+
 impl History {
     /// Returns the history of these operations, which may be in any order. Two operations count as concurrent
     /// if one ends at the time at which the other starts, because clocks are not exact. A client gets a new
@@ -43,10 +52,12 @@ impl History {
     ) -> Result<History, MalformedOperation> {
         let mut operations: Vec<(usize, Operation)> = operations.into_iter().enumerate().collect();
         operations.sort_by_key(|(_, operation)| (operation.start, operation.end));
+
         let mut processes = 0;
         let mut events = Vec::new();
+        // The process of each client, and when its last operation ended.
         let mut clients: BTreeMap<u32, (ProcessId, Time)> = BTreeMap::new();
-        for (place, (index, operation)) in operations.into_iter().enumerate() {
+        for (index, operation) in operations {
             let Operation { client, call, outcome, start, end } = operation;
             if end < start {
                 let why = format!(
@@ -69,13 +80,16 @@ impl History {
             if !outcome.is_unknown() {
                 clients.insert(client, (process, end));
             }
-            // At the same time, operations start before others end.
-            events.push(((start, false, place), index, Event::Invoke { process, node: NodeId(0), call }));
-            events.push(((end, true, place), index, Event::Complete { process, outcome }));
+            let invocation = Event::Invoke { process, node: NodeId(0), call };
+            events.push(UnsortedEvent { time: start, is_completion: false, index, event: invocation });
+            let completion = Event::Complete { process, outcome };
+            events.push(UnsortedEvent { time: end, is_completion: true, index, event: completion });
         }
-        events.sort_by_key(|(at, ..)| *at);
+
+        // At the same time, operations start before others end. Otherwise the stable sort keeps their order.
+        events.sort_by_key(|event| (event.time, event.is_completion));
         let mut history = History::new();
-        for ((time, ..), index, event) in events {
+        for UnsortedEvent { time, index, event, .. } in events {
             history
                 .push(time, event)
                 .map_err(|malformed| MalformedOperation { index, why: malformed.why })?;

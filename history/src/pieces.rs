@@ -185,7 +185,7 @@ impl<S: BufRead> Iterator for Texts<S> {
             }
             self.failed = Some(error);
         }
-        if !text.is_empty() { Some(Ok(text)) } else { None }
+        if text.is_empty() { None } else { Some(Ok(text)) }
     }
 }
 
@@ -222,25 +222,32 @@ impl<T> Lines<T> {
 /// of lines that were already read. Returns the incomplete last line, if `parse` found one.
 pub(crate) fn scan_lines<Parser: Default, T: Send>(
     source: impl PieceSource,
-    mut line: usize,
+    line: usize,
     parse: impl Fn(&mut Parser, &mut &[u8]) -> Result<Option<T>, Stop> + Sync,
-    mut receive: impl FnMut(usize, T) -> Result<(), ReadError>,
+    receive: impl FnMut(usize, T) -> Result<(), ReadError>,
 ) -> Result<Option<Torn>, ReadError> {
     source.parse(
         true,
         |parser: &mut Parser, text: Vec<u8>| Lines::parse(&text, |rest| parse(parser, rest)),
-        |pieces| {
-            for piece in pieces {
-                let piece = piece.map_err(|source| ReadError::Io { line: line + 1, source })?;
-                for (at, content) in piece.parsed {
-                    receive(line + at, content)?;
-                }
-                line += piece.count;
-                if let Some(stop) = piece.stop {
-                    return stop.at(line);
-                }
-            }
-            Ok(None)
-        },
+        |pieces| pass_on(pieces, line, receive),
     )
+}
+
+/// Passes the content of each parsed line to `receive`. `line` is the number of lines before the first piece.
+fn pass_on<T>(
+    pieces: &mut ParsedPieces<'_, Lines<T>>,
+    mut line: usize,
+    mut receive: impl FnMut(usize, T) -> Result<(), ReadError>,
+) -> Result<Option<Torn>, ReadError> {
+    for piece in pieces {
+        let piece = piece.map_err(|source| ReadError::Io { line: line + 1, source })?;
+        for (at, content) in piece.parsed {
+            receive(line + at, content)?;
+        }
+        line += piece.count;
+        if let Some(stop) = piece.stop {
+            return stop.at(line);
+        }
+    }
+    Ok(None)
 }

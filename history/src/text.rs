@@ -100,9 +100,17 @@ fn unreadable(line: usize, op: &str, why: &'static str) -> (usize, TextError) {
 
 /// Parses a history like [`parse`]. An error comes with the number of its line, from 1.
 pub(crate) fn parse_lines(text: &str) -> Result<History, (usize, TextError)> {
-    let lines = text.lines().map(|line| line.split('#').next().unwrap_or("")).zip(1..);
-    let written = lines.flat_map(|(text, line)| text.split(';').map(move |op| (line, op.trim())));
-    let written: Vec<(usize, &str)> = written.filter(|(_, op)| !op.is_empty() && *op != "(empty)").collect();
+    // The text of each operation, with its line.
+    let mut written = Vec::new();
+    for (text, line) in text.lines().zip(1..) {
+        let without_comment = text.split('#').next().unwrap_or("");
+        for op in without_comment.split(';').map(str::trim) {
+            if !op.is_empty() && op != "(empty)" {
+                written.push((line, op));
+            }
+        }
+    }
+
     let parsed = written.iter().map(|(line, op)| parser::op(op).map_err(|why| unreadable(*line, op, why)));
     let mut parsed = parsed.collect::<Result<Vec<_>, _>>()?;
     resolve::resolve(&mut parsed);
@@ -116,14 +124,17 @@ pub(crate) fn parse_lines(text: &str) -> Result<History, (usize, TextError)> {
         // another node.
         let node = if op.call.reads_node_state() { NodeId(0) } else { NodeId(1) };
         let process = op.process;
-        let invoke = (invoked, Event::Invoke { process, node, call: op.call });
-        let complete = completed.map(|at| (at, Event::Complete { process, outcome }));
-        for (at, event) in [invoke].into_iter().chain(complete) {
+        let mut of_op = vec![(invoked, Event::Invoke { process, node, call: op.call })];
+        if let Some(completed) = completed {
+            of_op.push((completed, Event::Complete { process, outcome }));
+        }
+        for (at, event) in of_op {
             if events.insert(at, (line, event)).is_some() {
                 return Err(unreadable(line, text, "another event has the same index"));
             }
         }
     }
+
     let mut history = History::new();
     for (at, (line, event)) in events {
         history.push(Time(at), event).map_err(|error| (line, error.into()))?;

@@ -5,10 +5,14 @@ pub fn matches_pattern(pattern: &str, text: &str) -> bool {
     let parts: Vec<&str> = pattern.split('*').collect();
     let [first, middle @ .., last] = &parts[..] else { return pattern == text };
 
-    let between = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
-    between
-        .and_then(|text| middle.iter().try_fold(text, |text, part| Some(text.split_once(part)?.1)))
-        .is_some()
+    let Some(mut rest) = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last)) else {
+        return false;
+    };
+    for part in middle {
+        let Some((_, after)) = rest.split_once(part) else { return false };
+        rest = after;
+    }
+    true
 }
 
 #[cfg(test)]

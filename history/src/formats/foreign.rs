@@ -41,21 +41,7 @@ pub(super) fn describe(head: &[u8]) -> Option<&'static str> {
         return Some(what);
     }
     if text.first() != Some(&b'{') {
-        let sample = &head[..head.len().min(512)];
-        // A text may contain some damaged bytes, or use a legacy code page.
-        let strange = sample
-            .iter()
-            .filter(|byte| matches!(byte, 0..8 | 14..26 | 28..32 | 0xc0 | 0xc1 | 0xf5..))
-            .count();
-        let binary = strange * 16 > sample.len();
-        let fressian = find(head, b"history").is_some() || find(head, b"jepsen").is_some();
-        return match (binary, fressian) {
-            (true, true) => {
-                Some("a binary file; of a Jepsen test (test.fressian), check the history.edn beside it")
-            }
-            (true, false) => Some("a binary file"),
-            _ => None,
-        };
+        return describe_binary(head);
     }
 
     let keys = first_keys(text);
@@ -70,6 +56,22 @@ pub(super) fn describe(head: &[u8]) -> Option<&'static str> {
         return None;
     }
     Some("another file of a Tribunal run: check its folder, or the history.jsonl in it")
+}
+
+/// Describes a file that is no text. Returns `None` for a text.
+fn describe_binary(head: &[u8]) -> Option<&'static str> {
+    let sample = &head[..head.len().min(512)];
+    // A text may contain some damaged bytes, or use a legacy code page.
+    let strange =
+        sample.iter().filter(|byte| matches!(byte, 0..8 | 14..26 | 28..32 | 0xc0 | 0xc1 | 0xf5..)).count();
+    if strange * 16 <= sample.len() {
+        return None;
+    }
+
+    if find(head, b"history").is_some() || find(head, b"jepsen").is_some() {
+        return Some("a binary file; of a Jepsen test (test.fressian), check the history.edn beside it");
+    }
+    Some("a binary file")
 }
 
 fn has(keys: &[&[u8]], key: &str) -> bool {

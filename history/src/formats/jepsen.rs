@@ -198,10 +198,18 @@ impl<'v> RecordConverter<'v> {
         self.add_deferred()?;
         self.add_rows()?;
         let skipped = if torn.is_none() { self.add_fetched()? } else { None };
-        let mut warnings: Vec<String> = self.warnings().into_iter().chain(skipped).collect();
+
+        let mut warnings = self.warnings();
+        if let Some(warning) = skipped {
+            warnings.push(warning);
+        }
         let doubts = self.doubts.finish(&self.survey, self.dialect() != self.calls.dialect);
         let needs_mapping = !doubts.is_empty() || self.doubts.has_leases;
-        warnings.extend(doubts.into_iter().chain(self.doubts.unread_warning()));
+        warnings.extend(doubts);
+        if let Some(warning) = self.doubts.unread_warning() {
+            warnings.push(warning);
+        }
+
         let names = self.calls.names;
         let labels = self.numbering.finish();
         let scanned = Scanned { torn, names, skipped: self.skipped, labels, warnings };
@@ -285,6 +293,7 @@ impl<'v> RecordConverter<'v> {
         self.events_of(line, tape).map_err(|error| self.numbering.locate(error))
     }
 
+    /// Converts one record, and passes its events to `visit`.
     fn events_of(&mut self, line: usize, tape: &Tape) -> Result<(), ReadError> {
         let record = Record::of(tape);
         self.numbering.record(RecordLabels { index: natural(tape, record.index), line: line as u64 });
@@ -293,6 +302,7 @@ impl<'v> RecordConverter<'v> {
             Err(_) if self.calls.dialect.anonymous => SourceProcess::Integer(0),
             actor => actor.map_err(ReadError::garbled_at(line))?,
         };
+
         self.time = record.time.and_then(|time| forms::integer(tape, time));
         if let Some(time) = self.time.or_else(|| self.since_first_line(record.logged_time(tape)?)) {
             self.last = self.last.max(Time(time.max(0) as u64));
@@ -302,6 +312,7 @@ impl<'v> RecordConverter<'v> {
         {
             self.order.check(index, &actor).map_err(ReadError::garbled_at(line))?;
         }
+
         let processes = &mut self.calls.names.processes;
         let process = match actor {
             SourceProcess::Nemesis => {
@@ -312,11 +323,12 @@ impl<'v> RecordConverter<'v> {
             SourceProcess::Integer(process) => processes.integer(process),
             SourceProcess::Name(name) => processes.named(&name),
         };
-        let process = process.map_err(ReadError::garbled_at(line))?;
+        let mut process = process.map_err(ReadError::garbled_at(line))?;
         // A client that continues after an unknown outcome gets a new process number.
-        let calls = kind == RecordType::Invoke || self.calls.dialect.completions_only;
-        let process =
-            if calls { self.next_number(process).map_err(ReadError::garbled_at(line))? } else { process };
+        if kind == RecordType::Invoke || self.calls.dialect.completions_only {
+            process = self.next_number(process).map_err(ReadError::garbled_at(line))?;
+        }
+
         self.has_final_reads |= record.is_final(tape);
         if !self.is_mapped {
             self.look_for_doubts(line, kind, tape, &record);
@@ -375,7 +387,9 @@ impl<'v> RecordConverter<'v> {
 
     /// Compares the times of an operation with the order of the file. `start` is the time of its invocation.
     pub(super) fn note_completion(&mut self, line: usize, start: Option<i64>, record: &Record) {
-        if let (Some(start), Some(end), false) = (start, self.time, self.is_mapped) {
+        if !self.is_mapped
+            && let (Some(start), Some(end)) = (start, self.time)
+        {
             self.doubts.times.completion(line, start as i128, end as i128, self.is_order_stated(record));
         }
     }

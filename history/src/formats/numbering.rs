@@ -126,13 +126,21 @@ impl Numbering {
     }
 
     fn shares_lines(&self) -> bool {
-        self.given.map_or(self.by_line.is_none(), |unit| unit == LabelUnit::Record)
+        match self.given {
+            Some(unit) => unit == LabelUnit::Record,
+            None => self.by_line.is_none(),
+        }
     }
 
     /// Returns the current record, for events that are added later; `None` before the first record.
     pub fn source_record(&self) -> Option<SourceRecord> {
         let place = self.place?;
-        Some(SourceRecord { place, record: self.given.and(place.index).unwrap_or(self.records - 1) })
+        // A label that is given takes the place of the record's number.
+        let record = match place.index {
+            Some(index) if self.given.is_some() => index,
+            _ => self.records - 1,
+        };
+        Some(SourceRecord { place, record })
     }
 
     /// Adds an event that gets the label of `source_record`; does nothing if that is `None`. `added` is

@@ -23,8 +23,8 @@ pub(super) struct Processes {
     next: u32,
 }
 
-/// The reader's own processes have this number or a higher one.
-const FIRST_OWN: u32 = u32::MAX - 15;
+/// The processes that the reader adds have this number or a higher one.
+const FIRST_ADDED: u32 = u32::MAX - 15;
 
 /// The process that writes the initial values given by the user.
 pub(super) const INITIATOR: ProcessId = ProcessId::INITIAL_VALUES;
@@ -122,8 +122,8 @@ impl Processes {
 
     /// Records that a process made a call as the client of this name.
     pub fn identify(&mut self, process: u32, client: &str) {
-        let own = self.clients.get(&process).copied().unwrap_or(process);
-        let first = *self.named_clients.entry(client.into()).or_insert(own);
+        let known = self.clients.get(&process).copied().unwrap_or(process);
+        let first = *self.named_clients.entry(client.into()).or_insert(known);
         self.clients.entry(process).or_insert(first);
     }
 
@@ -148,7 +148,7 @@ impl Processes {
 
     fn assign(&mut self, name: &str) -> Result<u32, String> {
         let number = self.next;
-        if number >= FIRST_OWN {
+        if number >= FIRST_ADDED {
             return Err("the file has too many processes".to_owned());
         }
         self.next += 1;

@@ -152,14 +152,14 @@ impl<'v> Sessions<'v> {
         } else {
             Outcome::Fail(FailReason::Aborted)
         };
-        let assign = ProcessId(self.processes.len() as u32);
-        let process = *self.processes.entry(session).or_insert(assign);
+        let next_process = ProcessId(self.processes.len() as u32);
+        let process = *self.processes.entry(session).or_insert(next_process);
         self.event(line, Event::Invoke { process, node: NodeId(0), call })?;
         self.event(line, Event::Complete { process, outcome })
     }
 
-    /// Returns the result of a micro-operation of a committed transaction. That of a read is `None` for the
-    /// initial value.
+    /// Returns the result of a micro-operation of a committed transaction. A read of the initial value
+    /// returns `None`.
     fn result(&mut self, mop: &RegisterMop) -> MopResult {
         if mop.write {
             return MopResult::Done;

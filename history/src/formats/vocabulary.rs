@@ -142,15 +142,17 @@ pub(super) fn split_unit(text: &str) -> Option<(&str, i128)> {
     }
 
     let units = [
-        "nanoseconds nanos nano ns",
-        "microseconds micros us µs",
-        "milliseconds millis ms",
-        "seconds secs sec s",
+        (1, "nanoseconds nanos nano ns"),
+        (1_000, "microseconds micros us µs"),
+        (1_000_000, "milliseconds millis ms"),
+        (1_000_000_000, "seconds secs sec s"),
     ];
-    let mut names = (0..)
-        .zip(units)
-        .flat_map(|(power, names)| names.split(' ').map(move |name| (name, 1000_i128.pow(power))));
-    names.find_map(|(name, unit)| Some((text.strip_suffix(name)?, unit)))
+    for (nanoseconds, names) in units {
+        if let Some(before) = names.split(' ').find_map(|name| text.strip_suffix(name)) {
+            return Some((before, nanoseconds));
+        }
+    }
+    None
 }
 
 /// Whether programs write this word for null.
@@ -258,8 +260,8 @@ pub(super) fn is_negative_flag(path: &str) -> bool {
     is_named("conflict rejected refused denied aborted failed mismatch", path)
 }
 
-/// Whether a flag of this name speaks of the effect. Others may speak of the answer, or tell an update from
-/// an insert.
+/// Whether a flag of this name certainly reports the effect of a change. Other flags may describe the
+/// response, or distinguish an update from an insert.
 pub(super) fn is_flag_of_effect(path: &str) -> bool {
     is_named("applied swapped written stored committed accepted rejected aborted", path)
 }

@@ -83,16 +83,19 @@ fn stamped(stamp: Stamp) -> String {
 }
 
 fn function(call: &Call) -> String {
-    match (CallName::of(call), call.view()) {
-        (CallName::Own(name), _) => keyword(&name),
-        (_, CallView::Assign { shared: true, .. }) => ":subscribe".to_owned(),
-        (
-            _,
-            CallView::Plain(Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances),
-        ) => ":read".to_owned(),
-        (_, CallView::Plain(Call::Increment { .. })) => ":add".to_owned(),
-        (_, CallView::Plain(Call::NextId { .. })) => ":generate".to_owned(),
-        (CallName::Basic(kind), _) => format!(":{kind}"),
+    let kind = match CallName::of(call) {
+        CallName::Own(name) => return keyword(&name),
+        CallName::Basic(kind) => kind,
+    };
+    if let CallView::Assign { shared: true, .. } = call.view() {
+        return ":subscribe".to_owned();
+    }
+
+    match call {
+        Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances => ":read".to_owned(),
+        Call::Increment { .. } => ":add".to_owned(),
+        Call::NextId { .. } => ":generate".to_owned(),
+        _ => format!(":{kind}"),
     }
 }
 
@@ -183,7 +186,8 @@ fn result_value(call: &Call, reply: &Reply) -> String {
         Reply::List(values) => format!("[{}]", joined(values, Value::to_string)),
         Reply::Count(count) => count.to_string(),
         Reply::Is(yes) => yes.to_string(),
-        Reply::Held(token) => token.map_or_else(|| "nil".to_owned(), |token| token.to_string()),
+        Reply::Held(Some(token)) => token.to_string(),
+        Reply::Held(None) => "nil".to_owned(),
         // Only the changes of a watch remain.
         _ => {
             let changes = reply.stored_changes().unwrap_or_default();

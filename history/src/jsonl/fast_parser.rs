@@ -101,7 +101,8 @@ impl FastParser {
                 }
             }
         };
-        rest.token(b"}").map(|()| call)
+        rest.token(b"}")?;
+        Some(call)
     }
 
     /// Parses a reply with its braces.
@@ -123,7 +124,8 @@ impl FastParser {
             }
             _ => return None,
         };
-        rest.token(b"}").map(|()| reply)
+        rest.token(b"}")?;
+        Some(reply)
     }
 }
 
@@ -204,7 +206,8 @@ impl<'l> Rest<'l> {
     fn fail_reason(&mut self) -> Option<FailReason> {
         if self.token(b"{\"mismatch\":{\"found\":").is_some() {
             let found = self.optional_value()?;
-            return self.token(b"}}").map(|()| FailReason::Mismatch { found });
+            self.token(b"}}")?;
+            return Some(FailReason::Mismatch { found });
         }
         match self.string()? {
             b"unreachable" => Some(FailReason::Unreachable),
@@ -251,7 +254,8 @@ impl<'l> Rest<'l> {
         let name = self.name()?;
         let key = self.key()?;
         if name == b"read" {
-            return self.token(b"}}").map(|()| Mop::Read { key });
+            self.token(b"}}")?;
+            return Some(Mop::Read { key });
         }
         self.token(b",\"value\":")?;
         let value = self.value()?;
@@ -276,7 +280,8 @@ impl<'l> Rest<'l> {
             }
             _ => return None,
         };
-        self.token(b"}").map(|()| result)
+        self.token(b"}")?;
+        Some(result)
     }
 }
 

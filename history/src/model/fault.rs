@@ -66,7 +66,7 @@ pub enum DiskFault {
     },
 }
 
-/// A limit on a resource of a node: processor time or memory, or a complete stop.
+/// A limit on a resource of a node: CPU time or memory, or a complete stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Pressure {
@@ -80,7 +80,7 @@ pub enum Pressure {
         /// How much memory the node may use in addition to its current use, in KiB.
         spare_kib: u32,
     },
-    /// All processes of the node are stopped by its control group. Unlike a signal, they can neither detect
+    /// All processes of the node are stopped by its cgroup. Unlike a signal, they can neither detect
     /// nor prevent that.
     Freeze,
 }

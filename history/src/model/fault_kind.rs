@@ -21,7 +21,7 @@ pub enum FaultKind {
     Clock,
     /// A node's disk fails, is full or is slow.
     Disk,
-    /// A node has little CPU time or memory, or is frozen by its control group.
+    /// A node has little CPU time or memory, or is frozen by its cgroup.
     Pressure,
     /// Files in the data directory of a node are corrupted while it is down. No protocol survives all of
     /// these faults.

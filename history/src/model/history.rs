@@ -25,6 +25,7 @@ struct OpIndexes {
     completed: u32,
 }
 
+/// Stands for the completion of a call that has none yet.
 const OPEN: u32 = u32::MAX;
 
 /// One operation of a history: a client's call and its outcome.
@@ -188,7 +189,7 @@ impl History {
         let Event::Invoke { process, node, call } = &self.entries[indexes.invoked as usize].event else {
             unreachable!("an operation begins with a call");
         };
-        let completed = if indexes.completed != OPEN { Some(indexes.completed as usize) } else { None };
+        let completed = if indexes.completed == OPEN { None } else { Some(indexes.completed as usize) };
         let outcome = match completed.map(|index| &self.entries[index].event) {
             Some(Event::Complete { outcome, .. }) => outcome,
             _ => &UNFINISHED,

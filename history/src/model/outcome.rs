@@ -176,8 +176,8 @@ impl fmt::Display for Outcome {
         match self {
             Outcome::Ok(Reply::Done) => f.write_str("ok"),
             Outcome::Ok(reply) => write!(f, "ok {reply}"),
-            Outcome::Fail(refusal) => write!(f, "fail: {refusal}"),
-            Outcome::Unknown(doubt) => write!(f, "unknown: {doubt}"),
+            Outcome::Fail(reason) => write!(f, "fail: {reason}"),
+            Outcome::Unknown(reason) => write!(f, "unknown: {reason}"),
         }
     }
 }

@@ -32,11 +32,17 @@ impl Uses {
     fn note(&mut self, op: &Parsed) {
         match &op.call {
             Call::Elements { key } | Call::Remove { key, .. } | Call::Contains { key, .. } => {
-                self.sets.extend([*key]);
+                self.sets.insert(*key);
             }
-            Call::Increment { key, .. } | Call::Count { key } => self.counters.extend([*key]),
-            Call::Add { key, .. } => self.added.extend([*key]),
-            Call::Read { key } => self.read.extend([*key]),
+            Call::Increment { key, .. } | Call::Count { key } => {
+                self.counters.insert(*key);
+            }
+            Call::Add { key, .. } => {
+                self.added.insert(*key);
+            }
+            Call::Read { key } => {
+                self.read.insert(*key);
+            }
             Call::Txn { mops } => self.note_txn(op, mops),
             _ => {}
         }

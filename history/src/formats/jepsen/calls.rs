@@ -222,8 +222,8 @@ impl CallParser {
         let target = self.target(tape, record, keyed)?;
         let key = self.key_or_first(tape, target.key)?;
         let place = self.unversioned(tape, target.value.ok_or("the record has no :value")?);
-        let text = !self.dialect.plain_get && matches!(f, b"append" | b"put");
-        if let (Node::Text { .. }, true) = (tape.node(place), text) {
+        let is_piece_of_text = !self.dialect.plain_get && matches!(f, b"append" | b"put");
+        if is_piece_of_text && let Node::Text { .. } = tape.node(place) {
             self.piece(&tape.text(place)?)?;
         }
         let value = self.written(tape, place)?;
@@ -241,8 +241,10 @@ impl CallParser {
 
     /// A deletion writes the value that stands for nil.
     fn delete(&mut self, tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
+        // The value is the key, or a pair that begins with it.
         let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
-        let key = record.key.or(value.map(|value| tape.pair(value).map_or(value, |(key, _)| key)));
+        let key_in_value = value.map(|value| tape.pair(value).map_or(value, |(key, _)| key));
+        let key = record.key.or(key_in_value);
         Ok((Call::Write { key: self.key_or_first(tape, key)?, value: self.absent()? }, false))
     }
 
@@ -417,7 +419,10 @@ impl CallParser {
     }
 
     fn key_or_first(&mut self, tape: &Tape, place: Option<usize>) -> ParseResult<Key> {
-        place.map_or(Ok(Key(0)), |place| self.key(tape, place))
+        match place {
+            Some(place) => self.key(tape, place),
+            None => Ok(Key(0)),
+        }
     }
 
     /// Returns the key that the file names at this place of the tape. The keys of JSON maps are always

@@ -25,8 +25,8 @@ const MAX_LOCKS: usize = 1_000;
 #[derive(Debug, Default)]
 pub(crate) struct Doubts {
     pub times: TimeOrder,
-    /// The names of the fields that were examined, and whether that was in an invocation or a success.
-    seen: Vec<(Box<[u8]>, bool)>,
+    /// The fields that were examined.
+    seen: Vec<SeenField>,
     /// The first field that seems to have a role, and the name of that role.
     field: Option<(String, &'static str)>,
     /// The other fields of invocations and successes that were not read, unless they are harmless.
@@ -42,6 +42,14 @@ pub(crate) struct Doubts {
     /// Whether an invocation or a success has such fields, or a `:key` beside a value that may name objects
     /// itself.
     pub calls_have_others: bool,
+}
+
+/// A field that was examined.
+#[derive(Debug)]
+struct SeenField {
+    name: Box<[u8]>,
+    /// Whether it was in an invocation or a success. Fields of other records matter less.
+    counts: bool,
 }
 
 impl Doubts {
@@ -84,9 +92,8 @@ impl Doubts {
         let inner = tape.pair(value).map_or(value, |(_, inner)| inner);
         match tape.node(inner) {
             Node::Map { .. } => {
-                for (name, value) in
-                    tape.pairs(inner).filter_map(|(name, value)| Some((tape.word(name)?, value)))
-                {
+                for (name, value) in tape.pairs(inner) {
+                    let Some(name) = tape.word(name) else { continue };
                     if matches!(f, b"read" | b"get") {
                         self.reads_have_maps |= matches!(name, b"value" | b"val");
                     } else if !is_read_in_value(name) {
@@ -109,6 +116,7 @@ impl Doubts {
         }
     }
 
+    /// Examines one field that Jepsen does not define, and the fields inside it.
     fn unread_field(&mut self, tape: &Tape, record: &Record, kind: RecordType, name: &[u8], value: usize) {
         let node = tape.node(value);
         let f = record.f.and_then(|f| tape.word(f)).unwrap_or_default();
@@ -123,13 +131,15 @@ impl Doubts {
                     tape.word(value).is_some_and(|word| vocabulary::may_deny(&String::from_utf8_lossy(word)))
                 }
             };
-        if node == Node::Nil
-            || !may_deny && self.seen.iter().any(|(seen, counted)| **seen == *name && (*counted || !counts))
-        {
+        if node == Node::Nil {
+            return;
+        }
+        // A value that may deny a success is examined each time, any other once for each field.
+        if !may_deny && self.seen.iter().any(|seen| *seen.name == *name && (seen.counts || !counts)) {
             return;
         }
         if self.seen.len() < MAX_NAMES && !may_deny {
-            self.seen.push((name.into(), counts));
+            self.seen.push(SeenField { name: name.into(), counts });
         }
 
         let path = String::from_utf8_lossy(name);
@@ -137,9 +147,8 @@ impl Doubts {
             && counts
             && path.matches('.').count() < 3
         {
-            for (inner, value) in
-                tape.pairs(value).filter_map(|(inner, value)| Some((tape.word(inner)?, value)))
-            {
+            for (inner, value) in tape.pairs(value) {
+                let Some(inner) = tape.word(inner) else { continue };
                 self.unread_field(tape, record, kind, &[name, b".", inner].concat(), value);
             }
         }

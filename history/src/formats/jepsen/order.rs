@@ -43,8 +43,12 @@ impl IndexOrder {
         }
         if another && index == first {
             // The second process starts at the same index as the first one.
-            let one = self.process.take().map(|process| (process, self.last));
-            self.each = Some(one.into_iter().chain([(process.clone(), index)]).collect());
+            let mut each = FxHashMap::default();
+            if let Some(first_process) = self.process.take() {
+                each.insert(first_process, self.last);
+            }
+            each.insert(process.clone(), index);
+            self.each = Some(each);
             return Ok(());
         }
         Err(unordered(index))

@@ -49,7 +49,7 @@ fn reason(calls: &mut CallParser, tape: &Tape, record: &Record) -> Option<String
     let mut words = [Some(value), tape.inside(value).next()].into_iter().flatten();
     let word = words.rfind(|at| matches!(tape.node(*at), Node::Word { .. }))?;
     let name = tape.text(word).ok().filter(|name| name.starts_with(':'))?;
-    if !calls.names.has_word(&name) { Some(name[1..].to_owned()) } else { None }
+    if calls.names.has_word(&name) { None } else { Some(name[1..].to_owned()) }
 }
 
 /// Returns the word that names the kind of an error: `[:no-client "Connection refused"]`,

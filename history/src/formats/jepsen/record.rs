@@ -71,7 +71,10 @@ impl Record {
                 b"start-ts" => record.start = Some(value),
                 b"commit-ts" => record.commit = Some(value),
                 b"lease-ms" => record.lease = Some(value),
-                b"fencing-token" => (record.token, record.has_others) = (Some(value), true),
+                b"fencing-token" => {
+                    record.token = Some(value);
+                    record.has_others = true;
+                }
                 b"logged-at" => record.logged = Some(value),
                 b"node" => {}
                 _ => record.has_others = true,
@@ -80,10 +83,19 @@ impl Record {
         record
     }
 
-    /// Whether the value at this place of the tape is that of a field that Jepsen defines.
+    /// Whether the value at this place of the tape belongs to a field that Jepsen defines.
     pub fn is_defined(&self, place: usize) -> bool {
-        let Record { kind, process, f, value, key, time, index, error, rebalance, final_flag, .. } = *self;
-        let more = [
+        let defined = [
+            self.kind,
+            self.process,
+            self.f,
+            self.value,
+            self.key,
+            self.time,
+            self.index,
+            self.error,
+            self.rebalance,
+            self.final_flag,
             self.start,
             self.commit,
             self.lease,
@@ -91,10 +103,7 @@ impl Record {
             self.seek_to_beginning,
             self.seek_to_committed,
         ];
-        [kind, process, f, value, key, time, index, error, rebalance, final_flag]
-            .iter()
-            .chain(&more)
-            .any(|at| *at == Some(place))
+        defined.contains(&Some(place))
     }
 
     /// Returns the type of the record.

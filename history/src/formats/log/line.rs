@@ -45,10 +45,15 @@ pub(in super::super) fn find(text: &[u8], sought: &[u8]) -> Option<usize> {
 pub(in super::super) fn is_of_jepsen(line: &[u8]) -> bool {
     let line = &*plain(line);
     let levels: [&[u8]; 5] = [b"INFO", b"WARN", b"ERROR", b"DEBUG", b"FATAL"];
-    find(line, b"jepsen.").is_some_and(|at| {
-        let before = &line[..at];
-        levels.iter().any(|level| find(before, level).is_some()) || find(before, b"\"logger_name\"").is_some()
-    }) || operation(line).is_ok_and(|operation| operation.is_some())
+    if let Some(logger) = find(line, b"jepsen.") {
+        let before = &line[..logger];
+        if levels.iter().any(|level| find(before, level).is_some())
+            || find(before, b"\"logger_name\"").is_some()
+        {
+            return true;
+        }
+    }
+    matches!(operation(line), Ok(Some(_)))
 }
 
 /// Removes terminal colours from a line.
@@ -83,23 +88,28 @@ type Found<'l> = (Origin, Cow<'l, [u8]>);
 /// # Errors
 /// If the operation is not UTF-8. Other lines may have any encoding.
 pub(super) fn operation(line: &[u8]) -> Result<Option<Found<'_>>, String> {
-    let line = line.trim_ascii();
-    let found = if line.starts_with(b"{") && find(line, b"\"logger_name\"").is_some() {
-        let Ok(logged) = serde_json::from_slice::<Logged<'_>>(line) else { return Ok(None) };
-        let ours =
-            LOGGERS.contains(&logged.logger_name.as_bytes()) && starts_operation(logged.message.as_bytes());
-        if ours { Some((Origin::Logger, Cow::Owned(logged.message.into_owned().into_bytes()))) } else { None }
-    } else if let Some(operation) =
-        Some(line).filter(|line| starts_operation(line)).or_else(|| after_line_number(line))
-    {
-        Some((Origin::Bare, Cow::Borrowed(operation)))
-    } else {
-        after_logger(line).map(|operation| (Origin::Logger, Cow::Borrowed(operation)))
-    };
-    if let Some((_, operation)) = &found {
-        str::from_utf8(operation).map_err(|_| crate::formats::syntax::encoding::NOT_UTF8.to_owned())?;
+    let Some((origin, operation)) = locate(line.trim_ascii()) else { return Ok(None) };
+    str::from_utf8(&operation).map_err(|_| crate::formats::syntax::encoding::NOT_UTF8.to_owned())?;
+    Ok(Some((origin, operation)))
+}
+
+/// Finds the operation on a line, in each of the formats of logs.
+fn locate(line: &[u8]) -> Option<Found<'_>> {
+    if line.starts_with(b"{") && find(line, b"\"logger_name\"").is_some() {
+        let logged = serde_json::from_slice::<Logged<'_>>(line).ok()?;
+        if !LOGGERS.contains(&logged.logger_name.as_bytes()) || !starts_operation(logged.message.as_bytes()) {
+            return None;
+        }
+        return Some((Origin::Logger, Cow::Owned(logged.message.into_owned().into_bytes())));
     }
-    Ok(found)
+
+    if starts_operation(line) {
+        return Some((Origin::Bare, Cow::Borrowed(line)));
+    }
+    if let Some(operation) = after_line_number(line) {
+        return Some((Origin::Bare, Cow::Borrowed(operation)));
+    }
+    Some((Origin::Logger, Cow::Borrowed(after_logger(line)?)))
 }
 
 /// Returns the operation after the number that an editor, `cat -n` or `grep -n` has put before its line.
@@ -134,7 +144,10 @@ fn starts_operation(text: &[u8]) -> bool {
     let is_process = process.first().is_some_and(|first| first.is_ascii_digit() || *first == b':')
         && !named.is_empty()
         && named.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'/'));
-    let (kind, rest) = if is_process { word(rest) } else { return false };
+    if !is_process {
+        return false;
+    }
+    let (kind, rest) = word(rest);
     KINDS.contains(&kind) && !rest.trim_ascii().is_empty()
 }
 

@@ -144,10 +144,7 @@ impl Tape {
 
     /// Returns the positions of the forms inside a collection; none for an atom.
     pub fn inside(&self, at: usize) -> impl Iterator<Item = usize> + '_ {
-        let end = match self.nodes[at] {
-            Node::Map { next } | Node::Items { next, .. } => next as usize,
-            _ => at + 1,
-        };
+        let end = self.after(at);
         let mut next = at + 1;
         std::iter::from_fn(move || {
             let form = next;
@@ -217,7 +214,7 @@ impl Tape {
         self.nodes.clear();
         self.text.clear();
         self.text.reserve(parts.iter().map(|part| part.len()).sum());
-        for part in parts.iter() {
+        for part in parts {
             self.text.extend_from_slice(part);
         }
         self.nodes.reserve(self.text.len() / 4);

@@ -17,39 +17,42 @@ use std::io;
 pub(crate) fn each(
     source: impl PieceSource,
     syntax: Syntax,
-    mut receive: impl FnMut(usize, &Tape) -> Result<(), ReadError>,
+    receive: impl FnMut(usize, &Tape) -> Result<(), ReadError>,
 ) -> Result<Option<Torn>, ReadError> {
     source.parse(
         false,
         |(): &mut (), text| Piece::parse(text, syntax),
-        |pieces| {
-            let mut records = Records::new(pieces, syntax);
-            // The number of records, and the line of the last one.
-            let mut count = 0;
-            let mut last = 0;
-            let end = loop {
-                let next = records.next().map_err(|error| match error {
-                    ReadError::Garbled { line, .. } if line == last => in_record(count, error),
-                    error => error,
-                });
-                match next? {
-                    Ok((line, tape)) => {
-                        receive(line, tape)?;
-                        last = line;
-                    }
-                    Err(end) => break end,
-                }
-                count += 1;
-            };
-            match end {
-                FileEnd::Whole if count == 0 => {
-                    Err(ReadError::Alien { found: "the file has no records".to_owned() })
-                }
-                FileEnd::Whole => Ok(None),
-                FileEnd::Torn { line, bytes } => Ok(Some(Torn { line, bytes })),
-            }
-        },
+        |pieces| pass_on(Records::new(pieces, syntax), receive),
     )
+}
+
+fn pass_on(
+    mut records: Records<'_, '_>,
+    mut receive: impl FnMut(usize, &Tape) -> Result<(), ReadError>,
+) -> Result<Option<Torn>, ReadError> {
+    let mut count = 0;
+    let mut last_line = 0;
+    let end = loop {
+        // Where records share a line, the line alone does not show which one is invalid.
+        let next = records.next().map_err(|error| match error {
+            ReadError::Garbled { line, .. } if line == last_line => in_record(count, error),
+            error => error,
+        });
+        match next? {
+            Ok((line, tape)) => {
+                receive(line, tape)?;
+                last_line = line;
+            }
+            Err(end) => break end,
+        }
+        count += 1;
+    };
+
+    match end {
+        FileEnd::Whole if count == 0 => Err(ReadError::Alien { found: "the file has no records".to_owned() }),
+        FileEnd::Whole => Ok(None),
+        FileEnd::Torn { line, bytes } => Ok(Some(Torn { line, bytes })),
+    }
 }
 
 /// A piece of a file, with the maps in it that are probably records.
@@ -160,12 +163,13 @@ impl<'r, 'p> Records<'r, 'p> {
         loop {
             self.skip_blank()?;
             let Some(byte) = self.peek() else {
-                let torn = if self.close.is_some() {
-                    Some(FileEnd::Torn { line: self.line, bytes: 0 })
+                // The file ends. If the vector around the records is still open, it was cut off.
+                let end = if self.close.is_some() {
+                    FileEnd::Torn { line: self.line, bytes: 0 }
                 } else {
-                    None
+                    FileEnd::Whole
                 };
-                return Ok(Err(torn.unwrap_or(FileEnd::Whole)));
+                return Ok(Err(end));
             };
             match byte {
                 b'[' | b'(' if !self.begun => {

@@ -89,7 +89,9 @@ impl Reply {
         if !is_packed_reply(pairs) {
             return None;
         }
-        unpack(pairs.iter().flat_map(|(first, second)| [*first, second.0.cast_unsigned()]).skip(1))
+        let words = pairs.iter().flat_map(|(first, Value(second))| [*first, second.cast_unsigned()]);
+        // The first word is the tag.
+        unpack(words.skip(1))
     }
 }
 

@@ -59,8 +59,10 @@ impl<'f> Packed<'f> {
         let repaired = file.strip_prefix(REPAIR);
         let text = repaired.or(file.strip_prefix(INJECT))?;
 
-        let (name, details) =
-            text.split_once(DETAILS).map_or((text, None), |(name, rest)| (name, Some(rest)));
+        let (name, details) = match text.split_once(DETAILS) {
+            Some((name, details)) => (name, Some(details)),
+            None => (text, None),
+        };
         Some(Packed { name, details, is_repair: repaired.is_some() })
     }
 
@@ -87,7 +89,11 @@ impl Fault {
     /// Returns the fault that this repairs, if it leaves the others of its kind.
     #[doc(hidden)]
     pub fn repaired_alone(&self) -> Option<Fault> {
-        Packed::in_fault(self)?.0.details.filter(|details| details.contains("repair"))?;
+        // Most faults need not be decoded to see that they are no such repair.
+        let (packed, _) = Packed::in_fault(self)?;
+        if !packed.details?.contains("repair") {
+            return None;
+        }
         let internal::Fault::Open(open) = self.clone().into() else { return None };
         Some(internal::Fault::Open(open.repaired()?).into())
     }
@@ -200,7 +206,8 @@ impl Fault {
 
     /// Returns the fault that is packed into this one, if there is any.
     pub(crate) fn unpacked(&self) -> Option<internal::Fault> {
-        Packed::in_fault(self).map(|_| self.clone().into())
+        Packed::in_fault(self)?;
+        Some(self.clone().into())
     }
 }
 

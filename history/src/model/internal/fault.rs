@@ -150,31 +150,36 @@ impl fmt::Display for OpenFault {
             return write!(f, "repair {fault}");
         }
         write!(f, "{}", self.kind)?;
-        for variant in self.variant.iter() {
+        if let Some(variant) = &self.variant {
             write!(f, ":{variant}")?;
         }
 
         let nodes: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
         write!(f, " {}", nodes.join(" "))?;
 
-        for (place, (name, value)) in
-            self.parameters.iter().filter(|(name, _)| *name != super::STRIKE).enumerate()
-        {
-            let links =
-                serde_json::from_value::<Vec<Link>>(value.clone()).ok().filter(|links| !links.is_empty());
-            let links = links.map(|links| links.iter().map(Link::to_string).collect::<Vec<_>>().join(" "));
-            // These two have the same unit in all kinds of faults.
-            let with_unit = match (&**name, value.as_u64()) {
-                ("share", Some(permille)) => Some(format!("{} %", permille as f64 / 10.0)),
-                ("delay", Some(milliseconds)) => Some(format!("{milliseconds} ms")),
-                _ => None,
-            };
-            let value = links
-                .or(with_unit)
-                .or(value.as_str().map(str::to_owned))
-                .unwrap_or_else(|| value.to_string());
-            write!(f, "{} {name} {value}", if place == 0 { ":" } else { "," })?;
+        let shown = self.parameters.iter().filter(|(name, _)| *name != super::STRIKE);
+        for (place, (name, value)) in shown.enumerate() {
+            let separator = if place == 0 { ":" } else { "," };
+            write!(f, "{separator} {name} {}", show_parameter(name, value))?;
         }
         Ok(())
+    }
+}
+
+/// Returns the value of a parameter as people read it.
+fn show_parameter(name: &str, value: &Json) -> String {
+    if let Ok(links) = serde_json::from_value::<Vec<Link>>(value.clone())
+        && !links.is_empty()
+    {
+        return links.iter().map(Link::to_string).collect::<Vec<_>>().join(" ");
+    }
+    if let Some(text) = value.as_str() {
+        return text.to_owned();
+    }
+    match (name, value.as_u64()) {
+        // These two have the same unit in all kinds of faults.
+        ("share", Some(permille)) => format!("{} %", permille as f64 / 10.0),
+        ("delay", Some(milliseconds)) => format!("{milliseconds} ms"),
+        _ => value.to_string(),
     }
 }

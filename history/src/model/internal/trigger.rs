@@ -76,7 +76,10 @@ impl CallTrigger {
 impl fmt::Display for CallTrigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "before-{}", self.access.name())?;
-        self.nth.map_or(Ok(()), |nth| write!(f, "-{nth}"))
+        if let Some(nth) = self.nth {
+            write!(f, "-{nth}")?;
+        }
+        Ok(())
     }
 }
 
@@ -85,9 +88,9 @@ impl fmt::Display for CallTrigger {
 pub struct CrashPoint {
     /// The name of its trigger.
     pub name: String,
-    /// Their kind.
+    /// The kind of the calls.
     pub access: Access,
-    /// The pattern of their files; `None` for all.
+    /// The pattern of the files that the calls concern; `None` for all.
     pub file: Option<String>,
     /// As [`CallTrigger::nth`]. The calls of all nodes count together.
     pub nth: Option<u16>,
