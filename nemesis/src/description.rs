@@ -81,7 +81,7 @@ pub enum Need {
     LossyDisks,
     /// Nodes whose clocks can be changed.
     Clocks,
-    /// Control groups, which outlast a run that is killed.
+    /// Cgroups, which outlast a run that is killed.
     ControlGroups,
     /// Spare nodes that can join.
     Spares,
@@ -233,6 +233,18 @@ impl Draw<'_> {
         let lasting_ms = i64::try_from(self.lasting.as_millis()).unwrap_or(i64::MAX);
         (lasting_ms / round_ms.max(1)).clamp(2, most)
     }
+
+    /// Returns the name of the given variant. Without one, it chooses among the variants for swarms: the
+    /// first for a sure fault, and a random one for another.
+    pub(crate) fn usual_variant(&self, rng: &mut Rng) -> &'static str {
+        if let Some(given) = self.given.variant {
+            return given.name;
+        }
+        let usual: Vec<_> =
+            self.given.description.variants.iter().filter(|variant| variant.is_in_swarms).collect();
+        let chosen = if self.is_sure { usual.first() } else { rng.pick(&usual) };
+        chosen.map_or("", |variant| variant.name)
+    }
 }
 
 /// Takes the given variant, or else the first for a sure fault and any for another. Parameters that are not
@@ -247,20 +259,6 @@ fn draw_any_variant(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let variant = variant.map_or("", |variant| variant.name);
 
     Intent { parameters: draw.given.parameters.clone().drawn(rng), ..draw.intent(variant) }
-}
-
-impl Draw<'_> {
-    /// Returns the name of the given variant. Without one, it chooses among the variants for swarms: the
-    /// first for a sure fault, and a random one for another.
-    pub(crate) fn usual_variant(&self, rng: &mut Rng) -> &'static str {
-        if let Some(given) = self.given.variant {
-            return given.name;
-        }
-        let usual: Vec<_> =
-            self.given.description.variants.iter().filter(|variant| variant.is_in_swarms).collect();
-        let chosen = if self.is_sure { usual.first() } else { rng.pick(&usual) };
-        chosen.map_or("", |variant| variant.name)
-    }
 }
 
 fn record_as_open(intent: &Intent, nodes: Vec<NodeId>) -> Fault {

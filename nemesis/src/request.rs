@@ -80,7 +80,7 @@ impl Request {
     /// # Errors
     /// If they contradict one another.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let Intent { kind, description, of, parameters, .. } = &self.intent;
+        let Intent { description, of, parameters, .. } = &self.intent;
         let variant = self.intent.variant_name();
 
         if !self.intent.takes_nodes()
@@ -123,7 +123,10 @@ impl Request {
     /// Draws what the request leaves open, for a fault of the duration `lasting`. The first intent of each
     /// request in a plan [`is_sure`](Draw::is_sure), so that every requested fault is tried at least once.
     pub(crate) fn draw(&self, is_sure: bool, lasting: Duration, rng: &mut Rng) -> Intent {
-        let chosen = self.intent.of.clone().or_else(|| self.when.map(|_| Selector::Subject));
+        let chosen = match &self.intent.of {
+            None if self.when.is_some() => Some(Selector::Subject),
+            given => given.clone(),
+        };
         let is_open = chosen.is_none();
         let of = chosen.unwrap_or_else(|| if is_sure { Selector::One } else { draw_selector(rng) });
 

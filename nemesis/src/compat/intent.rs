@@ -92,7 +92,7 @@ pub enum Intent {
         #[serde(alias = "disk")]
         illness: DiskFault,
     },
-    /// Limit the processor time or the memory of these nodes, or freeze them.
+    /// Limit the CPU time or the memory of these nodes, or freeze them.
     Pressure {
         /// The nodes to limit.
         of: Selector,
@@ -249,15 +249,18 @@ pub fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> 
 
 /// Returns the links of a grudge, which has the senders for each receiver.
 pub(super) fn links_of(grudge: &BTreeMap<NodeId, Vec<NodeId>>) -> Links {
-    grudge
-        .iter()
-        .flat_map(|(to, senders)| senders.iter().map(|from| ((*from).into(), (*to).into())))
-        .collect()
+    let mut links = Links::new();
+    for (&to, senders) in grudge {
+        for &from in senders {
+            links.insert((from.into(), to.into()));
+        }
+    }
+    links
 }
 
 pub(super) fn grudge_of(links: &Links) -> BTreeMap<NodeId, Vec<NodeId>> {
     let mut grudge: BTreeMap<NodeId, Vec<NodeId>> = BTreeMap::new();
-    for (from, to) in links.iter() {
+    for (from, to) in links {
         grudge.entry((*to).into()).or_default().push((*from).into());
     }
     grudge
@@ -365,7 +368,10 @@ fn corruption(damage: &FileCorruption) -> crate::intent::Intent {
             (intent.variant("rollback").with(&damage::AFTER, i64::from(*after_ms)), &None)
         }
     };
-    file.iter().fold(intent, |intent, file| intent.with(&damage::FILE, Setting::Text(file.clone())))
+    match file {
+        Some(file) => intent.with(&damage::FILE, Setting::Text(file.clone())),
+        None => intent,
+    }
 }
 
 /// Returns the intent that records this fault.

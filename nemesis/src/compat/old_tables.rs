@@ -69,7 +69,7 @@ impl FaultTable {
         numbers.check(kind, variant, flaps)?;
         let spec = FaultSpec {
             kind,
-            variant: variant.or(numbers.grudge.as_ref().map(|_| FaultVariant::Grudge)),
+            variant: if numbers.grudge.is_some() { variant.or(Some(FaultVariant::Grudge)) } else { variant },
             of: self.of.map(|Notation(of)| of),
             when: self.when.map(|Notation(when)| when),
             weight: self.weight.map_or(1, |Notation(weight)| weight),
@@ -99,8 +99,8 @@ impl FaultSpec {
         if *of == Some(Selector::Subject) && when.is_none() {
             return Err("the selector subject needs an event to wait for, such as @new-leader".to_owned());
         }
-        let is_own = self.own_name().is_some() && variant.is_none();
-        if numbers.only.is_some() && !is_own && (*kind != FaultKind::Packets || variant.is_none()) {
+        let is_custom = self.own_name().is_some() && variant.is_none();
+        if numbers.only.is_some() && !is_custom && (*kind != FaultKind::Packets || variant.is_none()) {
             let why =
                 "only variants of packets can be limited to one kind of messages, as in packets:loss=append";
             return Err(why.to_owned());
@@ -119,9 +119,11 @@ impl FaultSpec {
 /// Returns the names of the variants of a kind of fault, separated by commas; `None` if the kind has no
 /// variants.
 fn variant_names(kind: FaultKind) -> Option<String> {
-    let flap = if kind == FaultKind::Partition { Some(FLAP) } else { None };
-    let names: Vec<&str> = FaultVariant::of(kind).map(|(_, name, _)| name).chain(flap).collect();
-    if !names.is_empty() { Some(names.join(", ")) } else { None }
+    let mut names: Vec<&str> = FaultVariant::of(kind).map(|(_, name, _)| name).collect();
+    if kind == FaultKind::Partition {
+        names.push(FLAP);
+    }
+    if names.is_empty() { None } else { Some(names.join(", ")) }
 }
 
 fn variant_named(kind: FaultKind, name: &str) -> Result<FaultVariant, String> {
@@ -179,6 +181,7 @@ impl FaultParameters {
                 return Err(format!("{name} must be {low} to {high}, not {wrong}"));
             }
         }
+
         if let Some(trouble) = &self.trouble {
             if kind != FaultKind::Packets || variant.is_some() {
                 return Err(

@@ -56,7 +56,8 @@ pub fn styled_plan(
 /// their arrival is such a moment, too, and half of the link faults are accompanied by one that affects only
 /// one kind.
 pub fn swarm(specs: NemesisSpec, messages: &[MessageKind], rng: &Rng) -> NemesisSpec {
-    split(&schedule(&specs, &PlanStyle::default()).swarm(messages, rng)).0
+    let (swarm, _style) = split(&schedule(&specs, &PlanStyle::default()).swarm(messages, rng));
+    swarm
 }
 
 /// Draws the faults for a run with `--swarm` like [`swarm`], and then makes some runs harsher: faults come in
@@ -90,8 +91,8 @@ fn schedule(specs: &NemesisSpec, style: &PlanStyle) -> Schedule {
 pub(crate) fn split(schedule: &Schedule) -> (NemesisSpec, PlanStyle) {
     let Timing { between, lasting, start, stop } = schedule.timing;
     let Order { together, streaks, paced, rounds, sparse, .. } = schedule.order;
-    let [fault_specs, last] =
-        [&schedule.faults, &schedule.last].map(|all| all.iter().map(FaultSpec::nearest).collect());
+    let fault_specs = schedule.faults.iter().map(FaultSpec::nearest).collect();
+    let last = schedule.last.iter().map(FaultSpec::nearest).collect();
     (
         NemesisSpec { fault_specs, interval: schedule.interval, between, lasting, start, stop, together },
         PlanStyle { together, streaks, paced, rounds, sparse, last },

@@ -30,7 +30,7 @@ const AT_END: &str = "@end";
 
 impl PlanStyle {
     /// Splits a list for `--nemesis` into its style without [`PlanStyle::last`], the list of other faults,
-    /// and that of the last ones.
+    /// and the list of the last faults.
     pub fn split(list: &str) -> (PlanStyle, String, String) {
         let mut style = PlanStyle::default();
         let mut others = Vec::new();
@@ -48,9 +48,11 @@ impl PlanStyle {
     /// Returns the items of a list for `--nemesis` that request this style.
     pub fn items(&self) -> Vec<String> {
         let mut items: Vec<String> = self.last.iter().map(|fault| format!("{fault}{AT_END}")).collect();
-        items.extend(
-            self.clone().words().iter().filter(|(_, is_set)| **is_set).map(|(word, _)| (*word).to_owned()),
-        );
+        for (word, is_set) in self.clone().words() {
+            if *is_set {
+                items.push(word.to_owned());
+            }
+        }
         items
     }
 

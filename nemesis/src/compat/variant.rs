@@ -65,11 +65,11 @@ pub enum FaultVariant {
     Full,
     /// Syncs of a node's disk (fsync) take longer.
     Slow,
-    /// A node gets little processor time.
+    /// A node gets little CPU time.
     Cpu,
     /// A node gets little memory.
     Memory,
-    /// A node is frozen by its control group.
+    /// A node is frozen by its cgroup.
     Freeze,
     /// One bit in a data file of a node is flipped.
     FlipBit,

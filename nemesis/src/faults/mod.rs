@@ -46,7 +46,7 @@ pub static FAULT_TYPES: &[FaultType] = &[
 ];
 
 /// The description that all faults of the user share.
-const OWN: FaultType = FaultType {
+const CUSTOM: FaultType = FaultType {
     draw: |draw, _| draw.intent("").of(if draw.is_open { Selector::One } else { draw.of.clone() }),
     ..FaultType::new("own", Effect::Unknown, "a fault of the system's definition")
 };
@@ -58,7 +58,7 @@ const TIMES: Parameter = Parameter::new("times", Unit::Count, "the number of rep
 /// user.
 pub fn describe(kind: &Kind) -> &'static FaultType {
     let built_in = FAULT_TYPES.iter().find(|description| !kind.is_own() && description.name == kind.name());
-    built_in.unwrap_or(&OWN)
+    built_in.unwrap_or(&CUSTOM)
 }
 
 /// Returns any fault of a kind.

@@ -138,11 +138,11 @@ fn flap(intent: &Intent, nodes: &[NodeId], rng: &mut Rng) -> Result<Series, Stri
     let mut series = Series::new();
     let every = every(intent);
     for number in 0..intent.parameters.number::<u32>(&TIMES) {
-        // A cut without links would be skipped.
-        let any = rng.pick(&links).ok_or("a single node has no links")?.0;
+        // A cut without links would be skipped, so one link is drawn to fall back on.
+        let &(fallback, _) = rng.pick(&links).ok_or("a single node has no links")?;
         let mut down: Vec<Link> = links.iter().filter(|(_, is_cut)| *is_cut).map(|(link, _)| *link).collect();
         if down.is_empty() {
-            down.push(any);
+            down.push(fallback);
         }
 
         let mut at = every * number;
@@ -154,7 +154,9 @@ fn flap(intent: &Intent, nodes: &[NodeId], rng: &mut Rng) -> Result<Series, Stri
         series.push((at, cut(intent, down)));
 
         for (_, is_cut) in &mut links {
-            *is_cut = if rng.coin(0.5) { rng.permille(share) } else { *is_cut };
+            if rng.coin(0.5) {
+                *is_cut = rng.permille(share);
+            }
         }
     }
     Ok(series)

@@ -26,7 +26,7 @@ pub const PODS: FaultType = FaultType {
 };
 
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
-    // A forced deletion breaks the promise of a StatefulSet that each of its pods runs only once. And
-    // Kubernetes ends all other variants by itself, but restores no replicas.
+    // Two variants are drawn only if they are named. A forced deletion breaks the promise of a StatefulSet
+    // that each of its pods runs only once, and Kubernetes does not restore a replica by itself.
     draw.intent(draw.usual_variant(rng))
 }

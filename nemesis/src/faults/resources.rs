@@ -69,7 +69,7 @@ fn disk_fault(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
     Fault::Basic(history::Fault::Sicken { nodes, illness })
 }
 
-/// Draws resource pressure, most often a processor limit, as on an overcommitted machine. A sure one is the
+/// Draws resource pressure, most often a CPU limit, as on an overcommitted machine. A sure one is the
 /// lowest limit, which affects even an idle node.
 fn draw_pressure(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
     let variant = match draw.given.variant_name() {

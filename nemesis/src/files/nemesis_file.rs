@@ -79,12 +79,13 @@ impl NemesisFile {
 
         let file =
             NemesisFile { list, interval: written.interval.map(|Notation(interval)| interval), timing };
-        file.check_rounds().map(|()| file)
+        file.check_rounds()?;
+        Ok(file)
     }
 
     /// Refuses times that rounds would ignore.
     fn check_rounds(&self) -> Result<(), String> {
-        let has_times = self.timing.between.or(self.timing.lasting).is_some();
+        let has_times = self.timing.between.is_some() || self.timing.lasting.is_some();
         if self.list.order.rounds && has_times {
             return Err(
                 "with rounds, only `interval` sets how long faults last; remove `between` and `lasting`"
@@ -170,7 +171,8 @@ impl NemesisSpec {
             return Err("a NemesisSpec cannot have `all`, @end or an order of faults; use Faults::read_file"
                 .to_owned());
         }
-        Ok(compat::random::split(&schedule).0)
+        let (spec, _style) = compat::random::split(&schedule);
+        Ok(spec)
     }
 }
 
