@@ -121,19 +121,20 @@ impl<P: Protocol> Driver<P> {
             match effect {
                 Effect::Persist(record) => records.push(wire::encode(&record)),
                 // The records before it will never be read.
-                Effect::Rewrite(all) => (records, rewrite) = (all.iter().map(wire::encode).collect(), true),
+                Effect::Rewrite(all) => {
+                    records = all.iter().map(wire::encode).collect();
+                    rewrite = true;
+                }
                 Effect::Send { to, message } => awaiting.push(Outgoing::Send { to, message }),
                 Effect::Reply { id, outcome } => awaiting.push(Outgoing::Reply { id, outcome }),
             }
         }
         self.awaiting = Some(awaiting);
+
+        let write = if rewrite { LogWrite::Rewrite(records) } else { LogWrite::Append(records) };
         // If the disk's thread has ended, its last result contains the error. Until that is read, nothing
         // more is performed.
-        let _gone = self.log_writer.send(if rewrite {
-            LogWrite::Rewrite(records)
-        } else {
-            LogWrite::Append(records)
-        });
+        let _gone = self.log_writer.send(write);
     }
 
     fn send_outgoing(&mut self, now: Time, next: Outgoing<P::Message>) {
