@@ -97,10 +97,9 @@ fn paxos_commit_costs_the_published_amount_once_it_is_counted_with_the_optimisat
         });
 
         // Each of its acceptors writes and reports the votes of all participants at once.
-        let bundled_messages = std::collections::BTreeSet::from_iter(messages);
-        let bundled_records = std::collections::BTreeSet::from_iter(
-            records.iter().map(|(text, node)| (text.split(' ').next(), node)),
-        );
+        let bundled_messages: std::collections::BTreeSet<_> = messages.into_iter().collect();
+        let bundled_records: std::collections::BTreeSet<_> =
+            records.iter().map(|(text, node)| (text.split(' ').next(), node)).collect();
         assert_eq!((bundled_messages.len(), bundled_records.len()), (n * (f + 3) - 3, n + f + 1));
     }
 }

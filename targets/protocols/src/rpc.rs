@@ -88,8 +88,10 @@ pub struct NodeAddresses {
 /// Returns the payload's length if it is longer than [`MAX_PAYLOAD`].
 pub fn frame<T: Serialize>(value: &T) -> Result<Vec<u8>, usize> {
     let payload = wire::encode(value);
-    let length = u32::try_from(payload.len()).ok().filter(|_| payload.len() <= MAX_PAYLOAD);
-    let length = length.ok_or(payload.len())?;
+    if payload.len() > MAX_PAYLOAD {
+        return Err(payload.len());
+    }
+    let length = u32::try_from(payload.len()).map_err(|_| payload.len())?;
     let mut frame = Vec::with_capacity(4 + payload.len());
     frame.extend_from_slice(&length.to_be_bytes());
     frame.extend_from_slice(&payload);
@@ -104,21 +106,20 @@ impl fmt::Display for NodeAddresses {
     }
 }
 
+/// Returns the address with this name in the text of a ready file.
+fn address(text: &str, name: &str) -> Result<SocketAddr, String> {
+    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    let address = line.ok_or_else(|| format!("the node's ready file has no line \"{name} IP:PORT\""))?;
+    address.parse().map_err(|_| format!("the node's ready file has {address:?} after {name:?}, not IP:PORT"))
+}
+
 impl FromStr for NodeAddresses {
     type Err = String;
     fn from_str(text: &str) -> Result<NodeAddresses, String> {
-        let address = |name: &str| -> Result<SocketAddr, String> {
-            let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-            let address =
-                line.ok_or_else(|| format!("the node's ready file has no line \"{name} IP:PORT\""))?;
-            address
-                .parse()
-                .map_err(|_| format!("the node's ready file has {address:?} after {name:?}, not IP:PORT"))
-        };
         Ok(NodeAddresses {
-            peers: address("peers")?,
-            clients: address("clients")?,
-            control: address("control")?,
+            peers: address(text, "peers")?,
+            clients: address(text, "clients")?,
+            control: address(text, "control")?,
         })
     }
 }

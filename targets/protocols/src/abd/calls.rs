@@ -102,8 +102,10 @@ impl Abd {
     /// Returns the call with this execution id, if it is in progress. Responses to an earlier incarnation
     /// match no call.
     fn pending(&mut self, execution: ExecutionId) -> Option<(u64, &mut Pending)> {
-        let pending = self.calls.get_mut(&execution.call).filter(|_| execution.boot == self.boot)?;
-        Some((execution.call, pending))
+        if execution.boot != self.boot {
+            return None;
+        }
+        Some((execution.call, self.calls.get_mut(&execution.call)?))
     }
 
     /// Counts a response to a query. The newest version of a majority is at least as new as anything written
@@ -160,10 +162,12 @@ impl Abd {
     pub(super) fn count_store_reply(&mut self, from: NodeId, execution: ExecutionId, out: &mut Output) {
         let majority = self.majority();
         // Planted bug any-answer-counts: an acknowledgement is counted for the call that has waited longest.
-        let waiting = |(_, pending): &(&u64, &mut Pending)| matches!(pending.phase, Phase::Propagate(..));
-        let found = match self.has(Bug::AnyAnswerCounts) {
-            true => self.calls.iter_mut().find(waiting).map(|(call, pending)| (*call, pending)),
-            false => self.pending(execution),
+        let found = if self.has(Bug::AnyAnswerCounts) {
+            let waiting =
+                self.calls.iter_mut().find(|(_, pending)| matches!(pending.phase, Phase::Propagate(..)));
+            waiting.map(|(call, pending)| (*call, pending))
+        } else {
+            self.pending(execution)
         };
         let Some((call, pending)) = found else { return };
         let Phase::Propagate(_, holders) = &mut pending.phase else { return };

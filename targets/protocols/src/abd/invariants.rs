@@ -56,11 +56,12 @@ impl Invariants {
         }
         let (first, by) = *self.written.entry((key, tag)).or_insert((value, node));
         if first != value {
-            let show = |value: Option<Value>| value.map_or("nothing".to_owned(), |value| value.to_string());
+            let [first, value] =
+                [first, value].map(|value| value.map_or("nothing".to_owned(), |value| value.to_string()));
             return Err(violation(
                 "a tag names one write",
                 "Lynch and Shvartsman (1997): tags are unique, for they hold their writer's name",
-                format!("{key} with tag {tag:?} is {} on {by}, but {} on {node}", show(first), show(value)),
+                format!("{key} with tag {tag:?} is {first} on {by}, but {value} on {node}"),
             ));
         }
         Ok(())
@@ -68,8 +69,11 @@ impl Invariants {
 
     /// When a write completes, a majority stores it or a newer version.
     fn majority_holds(&self, node: NodeId, abd: &Abd, key: Key, tag: Tag) -> CheckResult {
-        let holds = |of: &&NodeId| self.tags.get(&(**of, key)).is_some_and(|stored| *stored >= tag);
-        let holders: Vec<String> = abd.nodes.iter().filter(holds).map(ToString::to_string).collect();
+        let holders = abd
+            .nodes
+            .iter()
+            .filter(|holder| self.tags.get(&(**holder, key)).is_some_and(|stored| *stored >= tag));
+        let holders: Vec<String> = holders.map(ToString::to_string).collect();
         if holders.len() > abd.nodes.len() / 2 {
             return Ok(());
         }

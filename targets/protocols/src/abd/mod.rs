@@ -142,7 +142,9 @@ impl Protocol for Abd {
         for record in disk {
             match record {
                 Record::Boot { number } => boot = number,
-                Record::Version { key, version } => drop(versions.insert(key, version)),
+                Record::Version { key, version } => {
+                    versions.insert(key, version);
+                }
             }
         }
         Abd {

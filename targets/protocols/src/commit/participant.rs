@@ -155,7 +155,9 @@ impl Participant {
                 }
                 self.call_ids.insert(*call_id, CallState::Done(outcome.clone()));
             }
-            RecordKind::Voted(txn) => drop(self.vote_yes(now, txn)),
+            RecordKind::Voted(txn) => {
+                self.vote_yes(now, txn);
+            }
             RecordKind::Refused(id) => self.vote_no(now, *id),
             RecordKind::PreCommitted(id) => {
                 if let Some(known) = self.txns.get_mut(id) {
@@ -221,8 +223,7 @@ impl Participant {
         let node = self.me;
         let attempt = id.attempt();
         let time = Some(*at);
-        let record = |step| ledger::Record { node, txn, attempt, step, time };
-        self.ledger.extend(steps.into_iter().map(record));
+        self.ledger.extend(steps.into_iter().map(|step| ledger::Record { node, txn, attempt, step, time }));
     }
 
     /// Returns what this node has stored about a transaction; `None` if it has not voted on it.
@@ -257,9 +258,9 @@ impl Participant {
         (call_id, call): (CallId, Call),
         out: &mut Vec<Effect<M, R>>,
     ) -> Option<Txn> {
-        let mut answer = |outcome| out.push(Effect::Reply { id, outcome });
         if let Call::Ledger { after } = call {
-            answer(Outcome::Ok(Reply::Ledger(LogPage::of(self.me, &self.ledger, after))));
+            let page = LogPage::of(self.me, &self.ledger, after);
+            out.push(Effect::Reply { id, outcome: Outcome::Ok(Reply::Ledger(page)) });
             return None;
         }
         let mops = match &call {
@@ -267,25 +268,23 @@ impl Participant {
             call => mops_of(call),
         };
         let Some(mops) = mops else {
-            answer(Outcome::Fail(FailReason::Unserved));
+            out.push(Effect::Reply { id, outcome: Outcome::Fail(FailReason::Unserved) });
             return None;
         };
         let nodes = participants(&mops, &self.nodes);
         let Some(coordinator) = nodes.first().copied() else {
-            answer(Outcome::Ok(Reply::Txn(Vec::new())));
+            out.push(Effect::Reply { id, outcome: Outcome::Ok(Reply::Txn(Vec::new())) });
             return None;
         };
         if coordinator != self.me || self.stopping {
             let hint = Some(coordinator);
-            answer(Outcome::Fail(match self.stopping {
-                true => FailReason::Stopping,
-                false => FailReason::NotLeader { hint },
-            }));
+            let reason = if self.stopping { FailReason::Stopping } else { FailReason::NotLeader { hint } };
+            out.push(Effect::Reply { id, outcome: Outcome::Fail(reason) });
             return None;
         }
         match self.call_ids.get(&call_id) {
             Some(CallState::Done(outcome)) => {
-                answer(outcome.clone());
+                out.push(Effect::Reply { id, outcome: outcome.clone() });
                 return None;
             }
             // A retry waits for the same attempt as the first call.
@@ -363,9 +362,10 @@ impl Participant {
     /// Returns why a call is rejected at a locked key.
     fn lock_conflict(&self, now: Time, key: history::Key, holder: TxnId) -> FailReason {
         let since = self.txns.get(&holder).map_or(now, |known| known.since);
-        match now.since(since) > self.lock_age_limit {
-            true => FailReason::Other(format!("{key} is locked by a transaction that has no decision yet")),
-            false => FailReason::Aborted,
+        if now.since(since) > self.lock_age_limit {
+            FailReason::Other(format!("{key} is locked by a transaction that has no decision yet"))
+        } else {
+            FailReason::Aborted
         }
     }
 
@@ -446,7 +446,9 @@ impl Participant {
             self.apply_decision(now, id, commit);
             self.write(now, RecordKind::Decided(id, commit), out);
             let txn = self.txns.get(&id).and_then(|known| known.txn.clone());
-            if let Some(txn) = txn.filter(|_| self.waiting.contains_key(&id)) {
+            if let Some(txn) = txn
+                && self.waiting.contains_key(&id)
+            {
                 self.respond(&txn, commit, results, out);
             }
         }
@@ -456,9 +458,10 @@ impl Participant {
         let Some(known) = self.txns.get_mut(&id) else { return };
         self.undecided.remove(&id);
         self.decided.push((id, commit));
-        self.committed += u64::from(commit);
-        (known.state, known.since) = (if commit { TxnState::Committed } else { TxnState::Aborted }, now);
+        known.state = if commit { TxnState::Committed } else { TxnState::Aborted };
+        known.since = now;
         if commit {
+            self.committed += 1;
             // Planted bug locks-not-recovered: the changes were lost together with the locks.
             if self.unlocked
                 && known.recovered
@@ -517,15 +520,17 @@ impl Participant {
 
 /// Returns the outcome of a committed transaction for its client.
 fn committed_outcome(mops: &[Mop], results: Option<&MopResults>) -> Outcome {
-    let result = |place: usize, mop: &Mop| match is_write(mop) {
-        true => Some(MopResult::Done),
-        false => {
-            let mut results = results.into_iter().flatten();
-            results.find(|(at, _)| *at as usize == place).map(|(_, result)| result.clone())
-        }
-    };
-    let all: Option<Vec<MopResult>> =
-        mops.iter().enumerate().map(|(place, mop)| result(place, mop)).collect();
+    let all: Option<Vec<MopResult>> = mops
+        .iter()
+        .enumerate()
+        .map(|(place, mop)| {
+            if is_write(mop) {
+                return Some(MopResult::Done);
+            }
+            let (_, result) = results?.iter().find(|(at, _)| *at as usize == place)?;
+            Some(result.clone())
+        })
+        .collect();
     match all {
         Some(all) => Outcome::Ok(Reply::Txn(all)),
         None => Outcome::Unknown(UnknownReason::Other(

@@ -31,10 +31,11 @@ impl Slot {
     /// Returns the slot after an increment by `by`; `None` if it would overflow.
     pub(super) fn count(self, by: i64) -> Option<Slot> {
         let amount = by.unsigned_abs();
-        Some(match by > 0 {
-            true => Slot { up: self.up.checked_add(amount)?, ..self },
-            false => Slot { down: self.down.checked_add(amount)?, ..self },
-        })
+        if by > 0 {
+            Some(Slot { up: self.up.checked_add(amount)?, ..self })
+        } else {
+            Some(Slot { down: self.down.checked_add(amount)?, ..self })
+        }
     }
 }
 

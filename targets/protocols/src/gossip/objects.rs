@@ -96,9 +96,11 @@ impl Objects {
     pub(super) fn replace(&mut self, name: ObjectId, state: ObjectState) {
         match (name, state) {
             (ObjectId::Counter(key), ObjectState::Counter(counter)) => {
-                drop(self.counters.insert(key, counter))
+                self.counters.insert(key, counter);
             }
-            (ObjectId::Set(key), ObjectState::Set(set)) => drop(self.sets.insert(key, set)),
+            (ObjectId::Set(key), ObjectState::Set(set)) => {
+                self.sets.insert(key, set);
+            }
             _ => return,
         }
         self.changed(name);
@@ -108,10 +110,14 @@ impl Objects {
     /// change that these objects cover: a node that receives them lacks no change up to there.
     pub(super) fn changed_since(&self, change: u64, most: usize) -> (Vec<(ObjectId, ObjectState)>, u64) {
         let mut changed = self.order.range(change + 1..);
-        let state = |name: &ObjectId| self.state(*name).map(|state| (*name, state));
         let mut last = change;
-        let taken = changed.by_ref().take(most).inspect(|(at, _)| last = **at);
-        let states: Vec<_> = taken.filter_map(|(_, name)| state(name)).collect();
+        let mut states = Vec::new();
+        for (at, name) in changed.by_ref().take(most) {
+            last = *at;
+            if let Some(state) = self.state(*name) {
+                states.push((*name, state));
+            }
+        }
         let all = if changed.next().is_some() { last } else { self.changes };
         (states, all)
     }

@@ -84,13 +84,12 @@ pub fn raft_kind(message: &Message) -> &'static str {
 }
 
 pub fn raft_message(message: &Message, call: CallText) -> String {
-    let yes = |granted: bool| if granted { "yes" } else { "no" };
     let rest = match message {
         Message::PreVote { term, last } | Message::RequestVote { term, last } => {
             format!("term {term}, log ends {}", position(*last))
         }
         Message::PreVoteReply { term, granted } | Message::Vote { term, granted } => {
-            format!("term {term}: {}", yes(*granted))
+            format!("term {term}: {}", if *granted { "yes" } else { "no" })
         }
         Message::Append { term, previous, entries, commit, round } => {
             let indexes = previous.index + 1..;

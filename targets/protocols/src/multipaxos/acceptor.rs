@@ -98,10 +98,9 @@ impl MultiPaxos {
         let known = self.prefix();
         // Chosen commands need not be accepted again, but then it must be durable that they are chosen.
         let repeats = slots.iter().any(|slot| *slot <= known);
-        let is_new = |(slot, _): &(u64, Command)| {
-            *slot > known && self.accepted.get(slot).is_none_or(|(by, _)| *by != ballot)
-        };
-        let new_entries: Vec<(u64, Command)> = entries.into_iter().filter(is_new).collect();
+        let mut new_entries = entries;
+        new_entries
+            .retain(|(slot, _)| *slot > known && self.accepted.get(slot).is_none_or(|(by, _)| *by != ballot));
         if !new_entries.is_empty() || repeats {
             self.promised = self.promised.max(ballot);
             let accepted = new_entries.iter().map(|(slot, command)| (*slot, (ballot, command.clone())));

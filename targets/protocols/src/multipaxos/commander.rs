@@ -137,8 +137,10 @@ impl MultiPaxos {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let ballot = leader.ballot;
         for peer in &leader.peers {
-            let lacks = |proposal: &Proposal| !proposal.fresh && !proposal.accepted.has(peer.node);
-            let lacking = leader.proposals.iter().filter(|(_, proposal)| lacks(proposal));
+            let lacking = leader
+                .proposals
+                .iter()
+                .filter(|(_, proposal)| !proposal.fresh && !proposal.accepted.has(peer.node));
             let again = lacking.map(|(slot, proposal)| (*slot, proposal.command.clone()));
             let entries: Vec<_> = again.take(Self::MAX_SLOTS as usize).collect();
             if !entries.is_empty() {

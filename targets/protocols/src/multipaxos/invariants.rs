@@ -183,8 +183,11 @@ impl Invariants {
                 format!("{node} promised ballot {promised}, but then accepted slot {slot} under {ballot}");
             return violated("no acceptance below a promise", "Paxos Made Simple §2.2", explanation);
         }
-        let fresh = || Proposed { command, witness: node, accepted: BTreeSet::new() };
-        let proposed = self.proposed.entry((slot, ballot)).or_insert_with(fresh);
+        let proposed = self.proposed.entry((slot, ballot)).or_insert_with(|| Proposed {
+            command,
+            witness: node,
+            accepted: BTreeSet::new(),
+        });
         proposed.accepted.insert(node);
         if proposed.command != command {
             let explanation = format!(

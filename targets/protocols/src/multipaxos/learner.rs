@@ -76,16 +76,18 @@ impl MultiPaxos {
         if after > known {
             return;
         }
-        // A leader may get a late reply with what a higher ballot has chosen in place of its own proposal. It
-        // would acknowledge that to its client, and announce the slot as chosen under its ballot.
-        let fits = |(command, slot): &(Command, u64)| match &self.role {
-            RoleState::Leader(leader) => {
-                leader.proposals.get(slot).is_some_and(|own| own.command == *command)
+        let mut new_entries = Vec::new();
+        for (command, slot) in commands.into_iter().skip((known - after) as usize).zip(known + 1..) {
+            // A leader may get a late reply with what a higher ballot has chosen in place of its own
+            // proposal. It would acknowledge that to its client, and announce the slot as chosen under its
+            // ballot.
+            if let RoleState::Leader(leader) = &self.role
+                && leader.proposals.get(&slot).is_none_or(|proposal| proposal.command != command)
+            {
+                break;
             }
-            _ => true,
-        };
-        let new_entries = commands.into_iter().skip((known - after) as usize).zip(known + 1..);
-        let new_entries: Vec<Command> = new_entries.take_while(fits).map(|(command, _)| command).collect();
+            new_entries.push(command);
+        }
         if !new_entries.is_empty() {
             out.push(Effect::Persist(Record::Chosen { after: known, commands: new_entries.clone() }));
             for command in new_entries {

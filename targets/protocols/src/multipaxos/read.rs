@@ -116,8 +116,7 @@ impl MultiPaxos {
         let applied = self.prefix();
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Reads { confirmed, waiting, .. } = &mut leader.reads;
-        let is_ready = |read: &Read| read.round <= *confirmed && read.slot <= applied;
-        while waiting.front().is_some_and(is_ready)
+        while waiting.front().is_some_and(|read| read.round <= *confirmed && read.slot <= applied)
             && let Some(Read { id, call, .. }) = waiting.pop_front()
         {
             out.push(Effect::Reply { id, outcome: self.store.read(&call) });

@@ -62,9 +62,11 @@ impl ClusterInvariants<Paxos> for Invariants {
 impl Invariants {
     fn step(&mut self, node: NodeId, seen: &mut Observed, state: &Paxos) -> CheckResult {
         let boots = !std::mem::replace(&mut seen.up, true);
-        let everything = || self.instances.keys().chain(state.acceptors.keys());
-        let touched: BTreeSet<Key> =
-            if boots { everything().copied().collect() } else { state.touched.iter().copied().collect() };
+        let touched: BTreeSet<Key> = if boots {
+            self.instances.keys().chain(state.acceptors.keys()).copied().collect()
+        } else {
+            state.touched.iter().copied().collect()
+        };
         for key in touched {
             self.check_instance(node, seen, state, key)?;
         }
@@ -80,9 +82,12 @@ impl Invariants {
         if let Some(acceptor) = state.acceptors.get(&key) {
             let accepted = acceptor.accepted.as_ref().map_or(Ballot::NONE, |(ballot, _)| *ballot);
             let now = (acceptor.promised, accepted);
-            let before = seen.acceptors.insert(key, now).unwrap_or((Ballot::NONE, Ballot::NONE));
-            if let Some(latest) = acceptor.accepted.filter(|_| accepted != before.1) {
-                instance.acceptance(node, (key, before.0), latest)?;
+            let (promised_before, accepted_before) =
+                seen.acceptors.insert(key, now).unwrap_or((Ballot::NONE, Ballot::NONE));
+            if accepted != accepted_before
+                && let Some(latest) = acceptor.accepted
+            {
+                instance.acceptance(node, (key, promised_before), latest)?;
             }
         }
         if let Some(proposer) = state.proposers.get(&key) {
@@ -187,11 +192,10 @@ impl Instance {
                 format!("{node} considers {value:?} chosen for {key}, but {chosen:?} was chosen");
             return violated("only a single value is chosen", "Paxos Made Simple §2.1", explanation);
         }
-        let majority = |acceptors: &BTreeSet<NodeId>| acceptors.len() > nodes / 2;
         let under = self
             .accepted
             .iter()
-            .filter(|(_, (accepted, acceptors))| *accepted == value && majority(acceptors));
+            .filter(|(_, (accepted, acceptors))| *accepted == value && acceptors.len() > nodes / 2);
         let under: Vec<Ballot> = under.map(|(ballot, _)| *ballot).collect();
         let Some(&first) = under.first() else {
             let explanation = format!(
@@ -199,33 +203,34 @@ impl Instance {
             );
             return violated("chosen means accepted by a majority", "Paxos Made Simple §2.2", explanation);
         };
-        let check = |ballot: &Ballot| {
-            let mut higher = self.accepted.range(*ballot..);
-            higher.try_for_each(|(higher, (accepted, _))| {
-                higher_ballots_agree(key, (*ballot, value), (*higher, *accepted))
-            })
-        };
         // Some acceptors may have lost their acceptance in a crash, before it was durable. So the value may
         // have been chosen under a higher ballot than the first that a majority seems to have accepted.
-        let ballot = under.iter().find(|ballot| check(ballot).is_ok());
-        let checked = ballot.map_or_else(|| check(&first), |_| Ok(()));
-        self.chosen = Some((*ballot.unwrap_or(&first), value));
-        checked
+        let agreed = under.into_iter().find(|ballot| self.check_higher_ballots(key, *ballot, value).is_ok());
+        let ballot = agreed.unwrap_or(first);
+        self.chosen = Some((ballot, value));
+        self.check_higher_ballots(key, ballot, value)
+    }
+
+    /// Checks that all ballots above `ballot` have the value that was chosen under it.
+    fn check_higher_ballots(&self, key: Key, ballot: Ballot, value: Proposal) -> CheckResult {
+        for (higher, (accepted, _)) in self.accepted.range(ballot..) {
+            higher_ballots_agree(key, (ballot, value), (*higher, *accepted))?;
+        }
+        Ok(())
     }
 }
 
 /// P2b and P2c: if a value is chosen, then every higher-numbered proposal has that value.
 fn higher_ballots_agree(
     key: Key,
-    chosen: (Ballot, Proposal),
+    (chosen_ballot, chosen): (Ballot, Proposal),
     (ballot, value): (Ballot, Proposal),
 ) -> CheckResult {
-    if ballot <= chosen.0 || value == chosen.1 {
+    if ballot <= chosen_ballot || value == chosen {
         return Ok(());
     }
     let explanation = format!(
-        "for {key}, {:?} was chosen under ballot {}, but {value:?} is accepted under ballot {ballot}",
-        chosen.1, chosen.0
+        "for {key}, {chosen:?} was chosen under ballot {chosen_ballot}, but {value:?} is accepted under ballot {ballot}"
     );
     violated("a chosen value stays chosen", "Paxos Made Simple §2.2", explanation)
 }

@@ -224,8 +224,8 @@ impl Paxos {
         self.touched.clone_from(&due);
         for key in due {
             let Some(proposer) = self.proposers.get_mut(&key) else { continue };
-            let expired = |waiting: &Waiting| now >= waiting.since + Self::TIME_LIMIT;
-            let (expired, left): (Vec<_>, _) = proposer.waiting.drain(..).partition(expired);
+            let (expired, left): (Vec<_>, _) =
+                proposer.waiting.drain(..).partition(|waiting| now >= waiting.since + Self::TIME_LIMIT);
             proposer.waiting = left;
             let refusal = FailReason::NotLeader { hint: None };
             for waiting in expired {

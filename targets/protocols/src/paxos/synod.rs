@@ -107,8 +107,7 @@ impl<V: Clone> Attempt<V> {
         promised.add(from);
         if let Some((ballot, value)) = accepted {
             // Planted bug first-value-found: the first reported value is used, whatever its ballot.
-            let better = |best: &(Ballot, V)| ballot > best.0 && bug != Some(Bug::FirstValueFound);
-            if found.as_ref().is_none_or(better) {
+            if found.as_ref().is_none_or(|(best, _)| ballot > *best && bug != Some(Bug::FirstValueFound)) {
                 *found = Some((ballot, value));
             }
         }

@@ -38,9 +38,9 @@ impl PaxosCommit {
         if ballot < ballots.promised {
             return;
         }
-        let same =
-            |(node, prepared): &(NodeId, bool)| ballots.accepted.get(node) == Some(&(ballot, *prepared));
-        if !votes.iter().all(same) {
+        let is_repeated =
+            votes.iter().all(|(node, prepared)| ballots.accepted.get(node) == Some(&(ballot, *prepared)));
+        if !is_repeated {
             ballots.accept(ballot, &votes);
             // Planted bug acceptor-forgets: the acceptance is not persisted.
             if !self.has(Bug::AcceptorForgets) {

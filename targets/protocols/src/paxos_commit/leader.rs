@@ -41,8 +41,9 @@ pub(super) enum Phase {
 impl PaxosCommit {
     /// Starts a client's transaction on keys of several nodes, as its coordinator.
     pub(super) fn begin(&mut self, now: Time, txn: Txn, out: &mut Output) {
-        let prepare = |to: &NodeId| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) };
-        out.extend(txn.nodes.iter().map(prepare));
+        out.extend(
+            txn.nodes.iter().map(|to| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) }),
+        );
         let proposed = txn.nodes.iter().map(|node| (*node, true)).collect();
         let phase = Phase::Proposing(proposed, BTreeMap::new());
         let repeat_at = now + self.interval(0);
@@ -108,12 +109,16 @@ impl PaxosCommit {
         if reports.len() < majority {
             return;
         }
-        let found = |node: &NodeId| {
-            let all = reports.values().flatten().filter(|(of, _, _)| of == node);
-            let last = all.max_by_key(|(_, ballot, _)| *ballot);
-            (*node, last.is_some_and(|(_, _, prepared)| *prepared))
-        };
-        let proposed = leading.txn.nodes.iter().map(found).collect();
+        let proposed = leading
+            .txn
+            .nodes
+            .iter()
+            .map(|node| {
+                let all = reports.values().flatten().filter(|(of, _, _)| of == node);
+                let last = all.max_by_key(|(_, ballot, _)| *ballot);
+                (*node, last.is_some_and(|(_, _, prepared)| *prepared))
+            })
+            .collect();
         leading.phase = Phase::Proposing(proposed, BTreeMap::new());
         self.propose(id, None, out);
     }
@@ -149,8 +154,12 @@ impl PaxosCommit {
         for (node, _) in votes {
             accepted.entry(node).or_default().insert(from);
         }
-        let chosen = |node: &NodeId| accepted.get(node).is_some_and(|acceptors| acceptors.len() >= enough);
-        if !leading.txn.nodes.iter().all(chosen) {
+        let are_chosen = leading
+            .txn
+            .nodes
+            .iter()
+            .all(|node| accepted.get(node).is_some_and(|acceptors| acceptors.len() >= enough));
+        if !are_chosen {
             return;
         }
         let commit = proposed.values().all(|prepared| *prepared);
@@ -221,13 +230,13 @@ impl PaxosCommit {
                     );
                 }
                 Phase::Proposing(_, accepted) if *ballot == 0 => {
-                    let done = |node: &NodeId| {
-                        results.contains_key(node) && accepted.get(node).is_some_and(|by| by.len() >= enough)
-                    };
-                    let missing = txn.nodes.iter().filter(|node| !done(node));
-                    out.extend(
-                        missing.map(|to| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) }),
-                    );
+                    for node in &txn.nodes {
+                        let is_done = results.contains_key(node)
+                            && accepted.get(node).is_some_and(|by| by.len() >= enough);
+                        if !is_done {
+                            out.push(Effect::Send { to: *node, message: Message::Prepare(txn.clone()) });
+                        }
+                    }
                 }
                 Phase::Proposing(_, accepted) => {
                     repeated.push((*id, accepted.values().next().cloned().unwrap_or_default()));

@@ -36,11 +36,16 @@ pub enum Message {
     Inquire(TxnId),
 }
 
+fn vote_name(prepared: bool) -> &'static str {
+    if prepared { "prepared" } else { "aborted" }
+}
+
 fn listed(votes: &Votes) -> String {
-    let one = |(node, prepared): &(NodeId, bool)| {
-        format!("{node} {}", if *prepared { "prepared" } else { "aborted" })
-    };
-    votes.iter().map(one).collect::<Vec<_>>().join(", ")
+    votes
+        .iter()
+        .map(|(node, prepared)| format!("{node} {}", vote_name(*prepared)))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 impl fmt::Debug for Message {
@@ -56,10 +61,11 @@ impl fmt::Debug for Message {
             }
             Message::PromiseRequest(id, ballot) => write!(f, "PromiseRequest {id:?} ballot {ballot}"),
             Message::Promise(id, ballot, accepted) => {
-                let one = |(node, ballot, prepared): &(NodeId, u64, bool)| {
-                    format!(" {node} {}@{ballot}", if *prepared { "prepared" } else { "aborted" })
-                };
-                write!(f, "Promise {id:?} ballot {ballot}:{}", accepted.iter().map(one).collect::<String>())
+                write!(f, "Promise {id:?} ballot {ballot}:")?;
+                for (node, ballot, prepared) in accepted {
+                    write!(f, " {node} {}@{ballot}", vote_name(*prepared))?;
+                }
+                Ok(())
             }
             Message::Commit(id) => write!(f, "Commit {id:?}"),
             Message::Abort(id) => write!(f, "Abort {id:?}"),

@@ -166,13 +166,12 @@ impl PaxosCommit {
     /// Returns the timeouts for a ballot. Short ones double with each round until they are the usual ones: if
     /// a slow disk made every ballot miss them, no transaction would ever be decided.
     fn timing(&self, ballot: u64) -> Timing {
-        let own = self.options.timing;
+        let given = self.options.timing;
         let usual = Timing::default();
         let factor = 1 << (ballot / self.participant.nodes.len() as u64).min(10);
-        let grown = |own: Duration, usual: Duration| (own * factor).min(usual.max(own));
         Timing {
-            election: grown(own.election, usual.election),
-            heartbeat: grown(own.heartbeat, usual.heartbeat),
+            election: (given.election * factor).min(usual.election.max(given.election)),
+            heartbeat: (given.heartbeat * factor).min(usual.heartbeat.max(given.heartbeat)),
         }
     }
 

@@ -33,8 +33,9 @@ impl PaxosCommit {
         let Some(results) = vote else { return };
         self.inquire_at.entry(id).or_insert((now + self.options.timing.election, false));
         let votes = vec![(self.participant.me, true)];
-        let propose = |to: &NodeId| Effect::Send { to: *to, message: Message::Propose(id, 0, votes.clone()) };
-        out.extend(self.participant.nodes.iter().map(propose));
+        for to in &self.participant.nodes {
+            out.push(Effect::Send { to: *to, message: Message::Propose(id, 0, votes.clone()) });
+        }
         out.push(Effect::Send { to: from, message: Message::Prepared(id, results) });
     }
 
@@ -85,12 +86,14 @@ impl PaxosCommit {
             if now < *due {
                 continue;
             }
-            (*due, *inquired) = (soon, !*inquired);
-            let inquired = !*inquired;
+            // Inquiries and ballots alternate.
+            let has_inquired = *inquired;
+            *inquired = !has_inquired;
+            *due = soon;
             let Some(txn) = self.participant.local_txn(id).and_then(|known| known.txn.clone()) else {
                 continue;
             };
-            if inquired {
+            if has_inquired {
                 self.start_ballot(now, txn, BTreeMap::new(), out);
             } else {
                 let others = txn.nodes.iter().filter(|node| **node != self.participant.me);

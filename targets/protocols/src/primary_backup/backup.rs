@@ -41,9 +41,11 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
             }
             Message::Copy { after, entries, stable, .. } => {
                 self.restart_timeout(now);
-                let message = match self.receive_copy(after, entries, stable, out) {
-                    true => Message::Ack { epoch, end: self.log.end() },
-                    false => self.fetch_request(epoch),
+                let fits = self.receive_copy(after, entries, stable, out);
+                let message = if fits {
+                    Message::Ack { epoch, end: self.log.end() }
+                } else {
+                    self.fetch_request(epoch)
                 };
                 out.push(Effect::Send { to: from, message });
             }
@@ -81,7 +83,8 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
             if self.applied > after {
                 // Only entries that were not stable can be replaced, and only an asynchronous primary has
                 // applied such entries.
-                (self.store, self.applied) = (Store::default(), 0);
+                self.store = Store::default();
+                self.applied = 0;
             }
         } else if after > end {
             return false;
@@ -124,9 +127,10 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
     /// Persists a new epoch.
     pub(super) fn write_epoch(&mut self, record: Record, out: &mut Output) {
         // Planted bug backup-forgets-epoch: the epoch is not persisted.
-        match self.has(Bug::BackupForgetsEpoch) {
-            true => self.log.apply(record),
-            false => self.persist(record, out),
+        if self.has(Bug::BackupForgetsEpoch) {
+            self.log.apply(record);
+        } else {
+            self.persist(record, out);
         }
     }
 

@@ -45,7 +45,9 @@ impl<const SYNC: bool> ClusterInvariants<PrimaryBackup<SYNC>> for Invariants {
         };
         let log = &state.log;
         let booted = !std::mem::replace(&mut observed.up, true);
-        observed.incarnations += u64::from(booted);
+        if booted {
+            observed.incarnations += 1;
+        }
         let kept = if booted { 0 } else { log.kept };
         observed.log.truncate(kept as usize);
         for index in observed.log.len() as u64 + 1..=log.end() {
@@ -119,8 +121,9 @@ impl Invariants {
             return Ok(());
         }
         let new_entries = self.nodes[&node].log[known..end].to_vec();
-        let lacks = |(_, other): &(&NodeId, &Observed)| other.log.get(end - 1) != new_entries.last();
-        if let Some((other, _)) = self.nodes.iter().find(lacks) {
+        if let Some((other, _)) =
+            self.nodes.iter().find(|(_, other)| other.log.get(end - 1) != new_entries.last())
+        {
             return Err(violation(
                 "stable entries are on every node",
                 "Alsberg and Day (1976): a change is acknowledged when all hosts that it must survive on hold it",

@@ -144,23 +144,24 @@ impl<const SYNC: bool> Protocol for PrimaryBackup<SYNC> {
     type Record = Record;
     type Invariants = Invariants;
 
-    const INFO: ProtocolInfo = match SYNC {
-        true => ProtocolInfo {
+    const INFO: ProtocolInfo = if SYNC {
+        ProtocolInfo {
             name: "primary-backup",
             about: "synchronous primary-backup: a write is acknowledged when every node has it",
             serves: &Store::SERVES_WITH_LEADER,
             guarantees: &["linearizable", "strict-serializable"],
             tolerates: &["partition", "kill", "crash", "pause", "packets", "clock", "disk", "pressure"],
             detects_retries: true,
-        },
-        false => ProtocolInfo {
+        }
+    } else {
+        ProtocolInfo {
             name: "primary-backup-async",
             about: "asynchronous primary-backup: a write is acknowledged when the primary has it, and can be lost",
             serves: &Store::SERVES_WITH_LEADER,
             guarantees: &["linearizable", "strict-serializable"],
             tolerates: &[],
             detects_retries: true,
-        },
+        }
     };
     const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] =
         &[("beat", "heartbeat"), ("lack", "fetch")];

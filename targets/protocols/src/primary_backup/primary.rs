@@ -56,10 +56,11 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         self.write_epoch(Record::Lead { epoch }, out);
         let inherited = self.log.end();
         let others = self.nodes.iter().filter(|node| **node != self.me);
-        let other = |node: &NodeId| (*node, BackupState { end: 0, sent: None, last_message: now });
         self.role = RoleState::Primary(Primary {
             inherited,
-            others: others.map(other).collect(),
+            others: others
+                .map(|node| (*node, BackupState { end: 0, sent: None, last_message: now }))
+                .collect(),
             own: None,
             writes: BTreeMap::new(),
             collected: Vec::new(),
@@ -98,8 +99,7 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
                 reject(id, None, out);
             }
         }
-        let late = |(_, _, end): &(RequestId, Call, Time)| *end <= now;
-        for (id, _, _) in primary.reads.extract_if(.., |read| late(read)) {
+        for (id, _, _) in primary.reads.extract_if(.., |(_, _, deadline)| *deadline <= now) {
             let refusal = FailReason::Other("the new primary's log is not yet on every node".to_owned());
             out.push(Effect::Reply { id, outcome: Outcome::Fail(refusal) });
         }
@@ -209,8 +209,9 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
         let Some(own) = primary.own else { return };
         // Planted bug silent-backup-left-out: the primary continues without a backup that has been silent for
         // long.
-        let counts = |other: &&BackupState| !continues || now.since(other.last_message) <= limit;
-        let least = primary.others.values().filter(counts).map(|other| other.end).fold(own, u64::min);
+        let counted =
+            primary.others.values().filter(|other| !continues || now.since(other.last_message) <= limit);
+        let least = counted.map(|other| other.end).fold(own, u64::min);
         self.log.raise_stable(least);
         self.apply_up_to(self.log.stable, out);
         // Planted bug ack-before-backups: the client receives a response as soon as the primary has the entry

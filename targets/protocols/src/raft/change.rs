@@ -71,9 +71,11 @@ impl Raft {
         let mut followers: Vec<_> = followers.map(|node| (node, self.is_counted(node))).collect();
         // Planted bug removed-follower-counts: a removed voter still receives the log and counts.
         if self.has(Bug::RemovedFollowerCounts) {
-            let before = self.log.members_at(self.log.members().0.saturating_sub(1)).1;
-            let is_removed = |node: &NodeId| *node != self.me && members.all().all(|member| member != *node);
-            followers.extend(before.voters().iter().copied().filter(is_removed).map(|node| (node, true)));
+            for &node in self.previous_members().voters() {
+                if node != self.me && members.all().all(|member| member != node) {
+                    followers.push((node, true));
+                }
+            }
         }
         // Planted bug removed-leader-counts: a leader always counts itself.
         let votes = self.is_counted(self.me) || self.has(Bug::RemovedLeaderCounts);
@@ -84,9 +86,10 @@ impl Raft {
     pub(super) fn quorum(&self) -> usize {
         let members = self.members();
         // Planted bug even-majority-too-small: of an even number of voters, half are enough.
-        match self.has(Bug::EvenMajorityTooSmall) {
-            true => members.voters().len().div_ceil(2),
-            false => members.quorum(),
+        if self.has(Bug::EvenMajorityTooSmall) {
+            members.voters().len().div_ceil(2)
+        } else {
+            members.quorum()
         }
     }
 
@@ -94,8 +97,14 @@ impl Raft {
     /// uncommitted.
     pub(super) fn may_start_election(&self) -> bool {
         let (at, _) = self.log.members();
-        let before = || self.log.members_at(at.saturating_sub(1)).1;
-        self.members().is_voter(self.me) || (at > self.commit && before().is_voter(self.me))
+        self.members().is_voter(self.me) || (at > self.commit && self.previous_members().is_voter(self.me))
+    }
+
+    /// Returns the configuration before the latest one in the log.
+    fn previous_members(&self) -> &Members {
+        let (latest, _) = self.log.members();
+        let (_, members) = self.log.members_at(latest.saturating_sub(1));
+        members
     }
 
     /// Handles an administrator's request for a membership change. The request is ignored if this node is not

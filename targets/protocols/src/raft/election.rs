@@ -156,10 +156,11 @@ impl Raft {
     pub(super) fn step_down(&mut self, now: Time, out: &mut Output) {
         let role = std::mem::replace(&mut self.role, RoleState::Follower(None));
         let RoleState::Leader(mut leader) = role else { return };
-        let outcome = match self.has(Bug::DeposedReportsFailure) {
+        let outcome = if self.has(Bug::DeposedReportsFailure) {
             // Planted bug deposed-reports-failure: it reports that the writes had no effect.
-            true => Outcome::Fail(FailReason::Other("the leader has changed".to_owned())),
-            false => Outcome::Unknown(UnknownReason::Deposed),
+            Outcome::Fail(FailReason::Other("the leader has changed".to_owned()))
+        } else {
+            Outcome::Unknown(UnknownReason::Deposed)
         };
         for (_, id) in leader.pending.drain(..) {
             out.push(Effect::Reply { id, outcome: outcome.clone() });

@@ -114,7 +114,8 @@ impl Invariants {
             self.log_matching(node, LogPosition { term: entry.term, index }, log)?;
         }
         let elected = leads && !(observed.leads && observed.term == raft.term);
-        (observed.leads, observed.term) = (leads, raft.term);
+        observed.leads = leads;
+        observed.term = raft.term;
         if elected {
             self.quorum_overlap_of_leader(node, observed, raft)?;
             self.election_safety(Incarnation { node, number: observed.restarts }, raft.term)?;
@@ -186,9 +187,11 @@ impl Invariants {
         }
         observed.members = leads.cloned();
         // A leader that was paused may commit a configuration after its successor has done so.
-        let is_known =
-            |(term, index, _): &&(u64, u64, Members)| *term <= observed.term || *index <= observed.applied;
-        let known = self.committed_members.iter().rev().find(is_known);
+        let known = self
+            .committed_members
+            .iter()
+            .rev()
+            .find(|(term, index, _)| *term <= observed.term || *index <= observed.applied);
         match known {
             Some((.., committed_members)) => quorum_overlap(node, observed, committed_members),
             None => Ok(()),
@@ -259,9 +262,10 @@ impl Invariants {
             }
             None => {
                 let committed = Committed { log, term: observed.term, by: node };
-                let later = |other: &Observed| other.leads && other.term > observed.term;
-                for (&leader, observed) in self.nodes.iter().filter(|(_, other)| later(other)) {
-                    leader_completeness(leader, observed, offset, &committed)?;
+                for (&leader, other) in &self.nodes {
+                    if other.leads && other.term > observed.term {
+                        leader_completeness(leader, other, offset, &committed)?;
+                    }
                 }
                 self.committed.push(committed);
                 match self.configurations.get(&log).cloned() {

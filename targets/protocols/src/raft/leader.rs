@@ -76,7 +76,8 @@ impl Leader {
 
     /// Applies a new configuration. The log ends at `last`. Followers that remain keep their progress.
     pub(super) fn set_participants(&mut self, participants: Participants, last: u64, now: Time) {
-        (self.votes, self.quorum) = (participants.votes, participants.quorum);
+        self.votes = participants.votes;
+        self.quorum = participants.quorum;
         let mut before = std::mem::take(&mut self.followers);
         for (node, votes) in participants.followers {
             let known = before.iter().position(|follower| follower.node == node);
@@ -126,9 +127,12 @@ impl Leader {
     /// of nodes, but allocates nothing.
     fn majority(&self, own: u64, of: impl Fn(&Progress) -> u64) -> u64 {
         let voters = self.followers.iter().filter(|follower| follower.votes);
-        let numbers = || voters.clone().map(&of).chain(self.votes.then_some(own));
-        let reached = |number: u64| numbers().filter(|&other| other >= number).count() >= self.quorum;
-        numbers().filter(|&number| reached(number)).max().unwrap_or(0)
+        let of_leader = if self.votes { Some(own) } else { None };
+        let numbers = voters.map(&of).chain(of_leader);
+        let reached = numbers
+            .clone()
+            .filter(|&number| numbers.clone().filter(|&other| other >= number).count() >= self.quorum);
+        reached.max().unwrap_or(0)
     }
 }
 

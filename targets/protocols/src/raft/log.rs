@@ -158,9 +158,9 @@ impl Log {
 
     /// Returns the entries from `from` to `to`, both included.
     pub(super) fn slice(&self, from: u64, to: u64) -> &[LogEntry] {
-        let offset = |index: u64| index.saturating_sub(self.base.index) as usize;
-        let end = offset(to).min(self.entries.len());
-        let start = offset(from).saturating_sub(1).min(end);
+        let base = self.base.index;
+        let end = (to.saturating_sub(base) as usize).min(self.entries.len());
+        let start = (from.saturating_sub(base) as usize).saturating_sub(1).min(end);
         &self.entries[start..end]
     }
 

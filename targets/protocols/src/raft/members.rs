@@ -85,9 +85,12 @@ impl Members {
     }
 }
 
+fn names(nodes: &[NodeId]) -> String {
+    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ")
+}
+
 impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
         f.write_str(&names(&self.voters))?;
         if self.learners.is_empty() { Ok(()) } else { write!(f, ", learning {}", names(&self.learners)) }
     }

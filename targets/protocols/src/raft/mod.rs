@@ -212,7 +212,10 @@ impl Protocol for Raft {
         let recovered = Recovered::read(disk, Members::founders(founders));
         let Recovered { term, vote, log, snapshot } = recovered;
         let encoded_snapshot = snapshot.as_ref().map(EncodedSnapshot::new);
-        let (applied, store) = snapshot.map_or_else(Default::default, |all| (all.last.index, all.store));
+        let (applied, store) = match snapshot {
+            Some(snapshot) => (snapshot.last.index, snapshot.store),
+            None => (0, Store::default()),
+        };
         let mut raft = Raft {
             me,
             elections: Elections::default(),

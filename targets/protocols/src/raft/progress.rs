@@ -154,7 +154,8 @@ impl Progress {
             && (bytes > *received_bytes || bytes == 0)
         {
             // Zero bytes: the follower has started again, so the transfer does, too.
-            (*received_bytes, *awaiting_reply) = (bytes, false);
+            *received_bytes = bytes;
+            *awaiting_reply = false;
         }
     }
 

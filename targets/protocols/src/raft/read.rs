@@ -109,8 +109,7 @@ impl Raft {
     pub(super) fn serve_reads(&mut self, out: &mut Output) {
         let RoleState::Leader(leader) = &mut self.role else { return };
         let Reads { confirmed, waiting, .. } = &mut leader.reads;
-        let is_ready = |read: &Read| read.round <= *confirmed && read.index <= self.applied;
-        while waiting.front().is_some_and(is_ready)
+        while waiting.front().is_some_and(|read| read.round <= *confirmed && read.index <= self.applied)
             && let Some(Read { id, call, .. }) = waiting.pop_front()
         {
             out.push(Effect::Reply { id, outcome: self.store.read(&call) });

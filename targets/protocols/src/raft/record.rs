@@ -58,9 +58,13 @@ impl Recovered {
         let mut found = Recovered { term: 0, vote: None, log: Log::new(founders), snapshot: None };
         for record in records {
             match record {
-                Record::TermAndVote { term, vote } => (found.term, found.vote) = (term, vote),
+                Record::TermAndVote { term, vote } => {
+                    found.term = term;
+                    found.vote = vote;
+                }
                 Record::Snapshot { snapshot, base, members } => {
-                    (found.log, found.snapshot) = (Log::after(base, members), Some(*snapshot));
+                    found.log = Log::after(base, members);
+                    found.snapshot = Some(*snapshot);
                 }
                 Record::Truncate { from } => found.log.truncate(from),
                 // Entries after a gap are ignored. Without a planted bug there are none.

@@ -22,10 +22,12 @@ impl Raft {
     /// Persist.
     pub(super) fn publish(&mut self, index: u64, out: &mut Output) {
         self.replicate(out);
-        // Planted bug no-op-not-persisted: it does not write the no-op entry with which its term begins.
-        let skips = |entry: &LogEntry| self.has(Bug::NoOpNotPersisted) && entry.command == Command::NoOp;
-        if let Some(entry) = self.log.get(index).filter(|entry| !skips(entry)).cloned() {
-            out.push(Effect::Persist(Record::Append { index, entry }));
+        if let Some(entry) = self.log.get(index) {
+            // Planted bug no-op-not-persisted: it does not write the no-op entry with which its term begins.
+            let skips = self.has(Bug::NoOpNotPersisted) && entry.command == Command::NoOp;
+            if !skips {
+                out.push(Effect::Persist(Record::Append { index, entry: entry.clone() }));
+            }
         }
         self.request_persisted(out);
     }

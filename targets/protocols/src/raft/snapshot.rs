@@ -72,6 +72,13 @@ pub(super) struct Incoming {
     bytes: Vec<u8>,
 }
 
+impl Incoming {
+    /// Whether these chunks belong to the snapshot up to `last` that this leader sends in this term.
+    fn is_of(&self, from: NodeId, term: u64, last: LogPosition) -> bool {
+        self.from == from && self.term == term && self.last == last
+    }
+}
+
 /// The contents of a [`Message::Install`] of this node's term.
 pub(super) struct SnapshotChunk {
     pub(super) last: LogPosition,
@@ -135,11 +142,11 @@ impl Raft {
             out.push(Effect::Send { to: from, message: Message::Ack { term, matched: last.index, round } });
             return;
         }
-        let fits = |incoming: &Incoming| (incoming.from, incoming.term, incoming.last) == (from, term, last);
-        if offset == 0 && !self.incoming.as_ref().is_some_and(fits) {
+        if offset == 0 && !self.incoming.as_ref().is_some_and(|incoming| incoming.is_of(from, term, last)) {
             self.incoming = Some(Incoming { from, term, last, bytes: Vec::new() });
         }
-        let Some(incoming) = self.incoming.as_mut().filter(|incoming| fits(incoming)) else {
+        let Some(incoming) = self.incoming.as_mut().filter(|incoming| incoming.is_of(from, term, last))
+        else {
             out.push(Effect::Send { to: from, message: Message::Received { term, last, bytes: 0, round } });
             return;
         };
@@ -179,7 +186,8 @@ impl Raft {
             self.log.replace(last, members);
         }
         self.store = store.with_bug(self.options.bug);
-        (self.commit, self.applied) = (last.index, last.index);
+        self.commit = last.index;
+        self.applied = last.index;
         // Planted bug snapshot-not-persisted: the snapshot is only in memory.
         if self.has(Bug::SnapshotNotPersisted) {
             self.encoded_snapshot = Some(EncodedSnapshot::new(&snapshot));

@@ -159,10 +159,10 @@ impl Sharded {
         coordinator: Group,
         out: &mut Output,
     ) {
-        let Some(shard) = self.shards.get(usize::from(coordinator)).filter(|_| self.leads(coordinator))
-        else {
+        let Some(shard) = self.shards.get(usize::from(coordinator)) else { return };
+        if !self.leads(coordinator) {
             return;
-        };
+        }
         match shard.decided.get(&txn) {
             Some(commit) => {
                 let message = Message::Decision { txn, commit: *commit };
@@ -193,12 +193,14 @@ impl Sharded {
         match result {
             CommandResult::Done(outcome) => {
                 if let Some(Request { term: expected, id, .. }) = self.requests.remove(&(group, index)) {
-                    let outcome = match expected == term {
-                        true => outcome,
+                    let outcome = if expected == term {
+                        outcome
+                    } else if self.has(Bug::AnsweredByIndex) {
                         // Planted bug answered-by-index: the entry of another leader is taken for the
                         // client's.
-                        false if self.has(Bug::AnsweredByIndex) => Outcome::Ok(Reply::Done),
-                        false => Outcome::Unknown(UnknownReason::Deposed),
+                        Outcome::Ok(Reply::Done)
+                    } else {
+                        Outcome::Unknown(UnknownReason::Deposed)
                     };
                     out.push(Effect::Reply { id, outcome });
                 }
@@ -215,7 +217,9 @@ impl Sharded {
             CommandResult::Finished { txn } => {
                 self.finishing.remove(&(group, txn));
                 let end = self.shards.get(usize::from(group)).and_then(|shard| shard.finished.get(&txn));
-                self.ended.extend(end.map(|commit| (txn, *commit)));
+                if let Some(commit) = end {
+                    self.ended.push((txn, *commit));
+                }
             }
             CommandResult::Voted { .. } => {}
         }
@@ -269,9 +273,10 @@ impl Sharded {
                 // If no decision was proposed, only an abort can follow: the votes were in this node's memory
                 // alone. Planted bug undecided-reported-aborted: it reports an abort although a commit may be
                 // in the log.
-                let outcome = match one.deciding && !reports_abort {
-                    true => Outcome::Unknown(UnknownReason::Deposed),
-                    false => Outcome::Fail(FailReason::Aborted),
+                let outcome = if one.deciding && !reports_abort {
+                    Outcome::Unknown(UnknownReason::Deposed)
+                } else {
+                    Outcome::Fail(FailReason::Aborted)
                 };
                 out.push(Effect::Reply { id: one.id, outcome });
             }

@@ -215,11 +215,11 @@ impl Protocol for Sharded {
     /// The node counts as a leader if it leads any group. Role, term and leader are those of one group: among
     /// the groups that it leads, or else among all, the one with the latest term.
     fn status(&self) -> Status {
-        let each = || self.groups.iter().map(Raft::status);
-        let latest = each().rev().max_by_key(|status| (status.role == Role::Leader, status.term));
+        let statuses = self.groups.iter().map(Raft::status);
+        let latest = statuses.rev().max_by_key(|status| (status.role == Role::Leader, status.term));
         Status {
             committed: self.applied.iter().sum(),
-            stopped: self.stopping && each().all(|status| status.stopped),
+            stopped: self.stopping && self.groups.iter().all(|group| group.status().stopped),
             ..latest.expect("there are several groups")
         }
     }

@@ -81,8 +81,7 @@ impl Shard {
 
     /// Returns whether no other transaction holds any key of this one.
     fn could_lock(&self, txn: TxnCallId, mops: &[Mop]) -> bool {
-        let is_free = |key: &Key| self.locks.get(key).is_none_or(|holder| *holder == txn);
-        mops.iter().filter_map(key_of).all(|key| is_free(&key))
+        mops.iter().filter_map(key_of).all(|key| self.locks.get(&key).is_none_or(|holder| *holder == txn))
     }
 
     /// Returns the results of these operations without applying them.
@@ -108,8 +107,9 @@ impl Shard {
         }
         let (results, changes) = self.run(mops);
         // Planted bug locks-only-writes: keys that are only read are not locked.
-        let locked = |mop: &&Mop| bug != Some(Bug::LocksOnlyWrites) || !matches!(mop, Mop::Read { .. });
-        self.locks.extend(mops.iter().filter(locked).filter_map(key_of).map(|key| (key, txn)));
+        let locked =
+            mops.iter().filter(|mop| bug != Some(Bug::LocksOnlyWrites) || !matches!(mop, Mop::Read { .. }));
+        self.locks.extend(locked.filter_map(key_of).map(|key| (key, txn)));
         self.prepared.insert(txn, Prepared { coordinator, results: results.clone(), changes });
         Some(results)
     }

@@ -31,16 +31,15 @@ impl Bank {
         amount: i64,
         bug: Option<Bug>,
     ) -> Result<(), FailReason> {
-        let refuse = |why: &str| Err(FailReason::Other(why.to_owned()));
         let (Some(&source), Some(&target)) = (self.balances.get(&from), self.balances.get(&to)) else {
-            return refuse("no such account");
+            return Err(FailReason::Other("no such account".to_owned()));
         };
         if amount < 0 {
-            return refuse("the amount is negative");
+            return Err(FailReason::Other("the amount is negative".to_owned()));
         }
         // Planted bug overdraws: the balance is not checked.
         if source < amount && bug != Some(Bug::Overdraws) {
-            return refuse("the balance is too low");
+            return Err(FailReason::Other("the balance is too low".to_owned()));
         }
         // Planted bug transfer-to-self: the second balance replaces the first, so the amount is gained.
         if from != to || bug == Some(Bug::TransferToSelf) {

@@ -114,11 +114,17 @@ impl Store {
             // Planted bug snapshot-forgets-sessions, -tokens, -ids, -revision, -changes, -accounts: a part of
             // the state is missing in the snapshot.
             Some(Bug::SnapshotForgetsSessions) => self.sessions = Sessions::default(),
-            Some(Bug::SnapshotForgetsTokens) => self.locks.values_mut().for_each(Lock::forget_token),
+            Some(Bug::SnapshotForgetsTokens) => {
+                for lock in self.locks.values_mut() {
+                    lock.forget_token();
+                }
+            }
             Some(Bug::SnapshotForgetsIds) => self.id_generators.clear(),
             Some(Bug::SnapshotForgetsRevision) => self.revision = 0,
             Some(Bug::SnapshotForgetsChanges) => {
-                self.registers.values_mut().for_each(Register::forget_changes);
+                for register in self.registers.values_mut() {
+                    register.forget_changes();
+                }
             }
             Some(Bug::SnapshotForgetsAccounts) => self.bank.forget_half(),
             _ => {}
@@ -148,7 +154,7 @@ impl Store {
 
     /// Advances the clock by which leases expire to a reading in the log, if there is one.
     pub fn advance_clock(&mut self, at: Option<ClockReading>) {
-        for reading in at {
+        if let Some(reading) = at {
             self.clock.advance(reading);
         }
     }
@@ -182,24 +188,27 @@ impl Store {
             Call::Count { key } => Reply::Count(self.counters.get(key).copied().unwrap_or(0)),
             Call::Balances => Reply::Balances(self.bank.balances()),
             Call::Watch { key, after } => {
-                // Planted bug watch-skips-dropped: a watch from a revision that is no longer stored begins
-                // later.
-                let skips = self.has(Bug::WatchSkipsDropped);
-                let first =
-                    |register: &Register| if skips { register.forgotten().max(*after) } else { *after };
-                let register = self.registers.get(key).map(|register| register.changes(first(register)));
-                let register = register.transpose()?;
-                let set = self.sets.get(key).map(|set| set.additions(*after));
-                let mut changes = [register.unwrap_or_default(), set.unwrap_or_default()].concat();
+                let mut changes = Vec::new();
+                if let Some(register) = self.registers.get(key) {
+                    // Planted bug watch-skips-dropped: a watch from a revision that is no longer stored
+                    // begins later.
+                    let skips = self.has(Bug::WatchSkipsDropped);
+                    let first = if skips { register.forgotten().max(*after) } else { *after };
+                    changes.extend(register.changes(first)?);
+                }
+                if let Some(set) = self.sets.get(key) {
+                    changes.extend(set.additions(*after));
+                }
                 changes.sort_unstable_by_key(|(revision, _)| *revision);
                 Reply::Changes(changes)
             }
             Call::Txn { mops } => {
-                let look = |mop: &Mop| match mop {
-                    Mop::Read { key } => Ok(self.get(&self.lists, *key)),
-                    _ => Err(FailReason::Unserved),
-                };
-                Reply::Txn(mops.iter().map(look).collect::<Result<_, _>>()?)
+                let mut results = Vec::with_capacity(mops.len());
+                for mop in mops {
+                    let Mop::Read { key } = mop else { return Err(FailReason::Unserved) };
+                    results.push(self.get(&self.lists, *key));
+                }
+                Reply::Txn(results)
             }
             _ => return Err(FailReason::Unserved),
         })
@@ -335,7 +344,9 @@ impl Store {
             // Planted bug first-page-only: only the first page is returned.
             Some(Bug::FirstPageOnly) => elements.truncate(PAGE),
             // Planted bug growth-hides: an element is missing just after the hash table has doubled.
-            Some(Bug::GrowthHides) if elements.len() >= 16 && grown < 4 => drop(elements.remove(0)),
+            Some(Bug::GrowthHides) if elements.len() >= 16 && grown < 4 => {
+                elements.remove(0);
+            }
             _ => {}
         }
         elements

@@ -36,8 +36,9 @@ pub(super) enum Phase {
 impl ThreePhase {
     /// Starts a client's transaction on keys of several nodes, as its coordinator.
     pub(super) fn begin(&mut self, now: Time, txn: Txn, out: &mut Output) {
-        let prepare = |to: &NodeId| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) };
-        out.extend(txn.nodes.iter().map(prepare));
+        out.extend(
+            txn.nodes.iter().map(|to| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) }),
+        );
         let repeat_at = now + self.interval();
         let deadline = now + 2 * self.options.timing.election;
         let phase = Phase::Voting(BTreeMap::new());
@@ -77,7 +78,8 @@ impl ThreePhase {
         let nodes = nodes.unwrap_or_else(|| leading.txn.nodes.iter().copied().collect());
         let message = Message::PreCommit(id, leading.rank);
         out.extend(nodes.iter().map(|to| Effect::Send { to: *to, message: message.clone() }));
-        (leading.repeat_at, leading.deadline) = (repeat_at, deadline);
+        leading.repeat_at = repeat_at;
+        leading.deadline = deadline;
         leading.phase = Phase::PreCommitting(nodes);
     }
 
@@ -162,8 +164,9 @@ impl ThreePhase {
         if !complete && !overdue {
             return;
         }
-        let pre_committed = |report: &Option<UndecidedState>| *report == Some(UndecidedState::PreCommitted);
-        if mine != Some(TxnState::PreCommitted) && !reports.values().any(pre_committed) {
+        let is_any_pre_committed = mine == Some(TxnState::PreCommitted)
+            || reports.values().any(|report| *report == Some(UndecidedState::PreCommitted));
+        if !is_any_pre_committed {
             return self.conclude(now, id, false, out);
         }
         let uncertain = reports.iter().filter(|(_, report)| **report == Some(UndecidedState::Uncertain));
@@ -185,24 +188,23 @@ impl ThreePhase {
                 continue;
             }
             *repeat_at = now + interval;
-            let mut send = |to: NodeId, message: Message| out.push(Effect::Send { to, message });
             match phase {
                 Phase::Voting(yes) => {
                     let missing = txn.nodes.iter().filter(|node| !yes.contains_key(node));
                     for node in missing {
-                        send(*node, Message::Prepare(txn.clone()));
+                        out.push(Effect::Send { to: *node, message: Message::Prepare(txn.clone()) });
                     }
                 }
                 Phase::PreCommitting(left) => {
                     for node in left.iter() {
-                        send(*node, Message::PreCommit(*id, *rank));
+                        out.push(Effect::Send { to: *node, message: Message::PreCommit(*id, *rank) });
                     }
                 }
                 Phase::CollectingStates(reports) => {
                     let me = self.participant.me;
                     let missing = txn.nodes.iter().filter(|node| **node != me && !reports.contains_key(node));
                     for node in missing {
-                        send(*node, Message::StateRequest(*id, *rank));
+                        out.push(Effect::Send { to: *node, message: Message::StateRequest(*id, *rank) });
                     }
                 }
             }

@@ -50,8 +50,12 @@ impl ThreePhase {
     /// Returns the leader that this node follows, initially the coordinator.
     fn follow(&mut self, now: Time, id: TxnId) -> &mut Following {
         let repeat_at = now + self.options.timing.election;
-        let first = || Following { rank: 0, last_message: now, repeat_at, lost: BTreeMap::new() };
-        self.follows.entry(id).or_insert_with(first)
+        self.follows.entry(id).or_insert_with(|| Following {
+            rank: 0,
+            last_message: now,
+            repeat_at,
+            lost: BTreeMap::new(),
+        })
     }
 
     /// Returns the state of an undecided transaction, and whether this node has restarted since it voted.
@@ -87,7 +91,8 @@ impl ThreePhase {
         if rank < follow.rank {
             return None;
         }
-        (follow.rank, follow.last_message) = (rank, now);
+        follow.rank = rank;
+        follow.last_message = now;
         // This node led with a lower rank, and another considers it failed: it stops leading.
         if self.leading.get(&id).is_some_and(|leading| leading.rank < rank) {
             self.leading.remove(&id);
@@ -198,7 +203,9 @@ impl ThreePhase {
         let follow = self.follow(now, id);
         if !recovered {
             if nodes.get(usize::from(follow.rank)) == Some(&from) {
-                (follow.rank, follow.last_message, follow.repeat_at) = (follow.rank + 1, now, now);
+                follow.rank += 1;
+                follow.last_message = now;
+                follow.repeat_at = now;
             }
             return;
         }
@@ -250,7 +257,8 @@ impl ThreePhase {
             }
             follow.repeat_at = now + 2 * interval;
             if now.since(follow.last_message) >= timeout {
-                (follow.rank, follow.last_message) = (follow.rank + 1, now);
+                follow.rank += 1;
+                follow.last_message = now;
             }
             let rank = follow.rank;
             match txn.nodes.get(usize::from(rank)) {

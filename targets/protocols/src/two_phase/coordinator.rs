@@ -31,8 +31,9 @@ impl TwoPhase {
     /// Starts a client's transaction on keys of several nodes, as its coordinator. Nothing is persisted: if
     /// this node crashes, the transaction is aborted.
     pub(super) fn begin(&mut self, now: Time, txn: Txn, out: &mut Output) {
-        let prepare = |to: &NodeId| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) };
-        out.extend(txn.nodes.iter().map(prepare));
+        out.extend(
+            txn.nodes.iter().map(|to| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) }),
+        );
         let repeat_at = now + self.options.timing.heartbeat;
         let deadline = now + self.vote_timeout();
         let phase = Phase::Voting(BTreeMap::new());
@@ -91,7 +92,8 @@ impl TwoPhase {
         self.participant.respond(&coordination.txn, true, Some(results), out);
         let nodes: BTreeSet<NodeId> = coordination.txn.nodes.iter().copied().collect();
         out.extend(nodes.iter().map(|to| Effect::Send { to: *to, message: Message::Commit(id) }));
-        (coordination.phase, coordination.repeat_at) = (Phase::Committed(nodes), repeat_at);
+        coordination.phase = Phase::Committed(nodes);
+        coordination.repeat_at = repeat_at;
     }
 
     /// Aborts a transaction after a no or a missing vote, and informs all participants but `except`, which
@@ -99,9 +101,10 @@ impl TwoPhase {
     /// transaction is that it was aborted.
     pub(super) fn abort(&mut self, id: TxnId, except: Option<NodeId>, out: &mut Output) {
         let voting = matches!(self.coordinating.get(&id), Some(Coordination { phase: Phase::Voting(_), .. }));
-        let Some(Coordination { txn, .. }) = voting.then(|| self.coordinating.remove(&id)).flatten() else {
+        if !voting {
             return;
-        };
+        }
+        let Some(Coordination { txn, .. }) = self.coordinating.remove(&id) else { return };
         let others = txn.nodes.iter().filter(|node| Some(**node) != except);
         out.extend(others.map(|to| Effect::Send { to: *to, message: Message::Abort(id) }));
         self.participant.respond(&txn, false, None, out);
@@ -162,9 +165,9 @@ impl TwoPhase {
             match phase {
                 Phase::Voting(yes) => {
                     let missing = txn.nodes.iter().filter(|node| !yes.contains_key(node));
-                    let prepare =
-                        |to: &NodeId| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) };
-                    out.extend(missing.map(prepare));
+                    out.extend(
+                        missing.map(|to| Effect::Send { to: *to, message: Message::Prepare(txn.clone()) }),
+                    );
                 }
                 Phase::Resolving(_) => {}
                 Phase::Committed(left) => {

@@ -107,7 +107,9 @@ impl Protocol for TwoPhase {
         for record in &disk {
             match &record.kind {
                 RecordKind::Resolved(id, _) => core.resume_commit(now, *id),
-                RecordKind::Ended(id) => drop(core.coordinating.remove(id)),
+                RecordKind::Ended(id) => {
+                    core.coordinating.remove(id);
+                }
                 _ => {}
             }
         }

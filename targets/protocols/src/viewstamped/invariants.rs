@@ -69,7 +69,8 @@ impl Invariants {
                 );
                 return violated("views ascend", "Viewstamped Replication (2012), §8.2", explanation);
             }
-            (observed.normal, observed.last_normal) = (true, replica.view);
+            observed.normal = true;
+            observed.last_normal = replica.view;
         }
         self.check_primary(node, observed, replica)?;
         if replica.committed < observed.committed {
@@ -113,7 +114,8 @@ impl Invariants {
         let mut count = 0;
         let mut all = None;
         for entry in replica.log.iter().take(index + 1) {
-            (count, all) = (count + 1, Some(digest(all, entry)));
+            count += 1;
+            all = Some(digest(all, entry));
         }
         if count <= index || all != Some(last) {
             let explanation = format!(

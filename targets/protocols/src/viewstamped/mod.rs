@@ -342,17 +342,16 @@ impl Viewstamped {
     fn forget_old_messages(&mut self) {
         let latest: BTreeMap<NodeId, u64> =
             self.peers.iter().enumerate().map(|(index, node)| (*node, self.crash_vector.of(index))).collect();
-        let is_latest = |node: &NodeId, starts: u64| latest.get(node) == Some(&starts);
         match &mut self.status {
             ReplicaStatus::Primary(primary) => {
-                primary.backups.retain(|node, backup| is_latest(node, backup.starts))
+                primary.backups.retain(|node, backup| latest.get(node) == Some(&backup.starts));
             }
             ReplicaStatus::Changing(change) => {
-                change.announcements.retain(|node, (starts, _)| is_latest(node, *starts));
-                change.logs.retain(|node, message| is_latest(node, message.starts));
+                change.announcements.retain(|node, (starts, _)| latest.get(node) == Some(starts));
+                change.logs.retain(|node, message| latest.get(node) == Some(&message.starts));
             }
             ReplicaStatus::Recovering(recovery) => {
-                recovery.responses.retain(|node, response| is_latest(node, response.starts));
+                recovery.responses.retain(|node, response| latest.get(node) == Some(&response.starts));
             }
             ReplicaStatus::Starting
             | ReplicaStatus::Backup

@@ -94,7 +94,7 @@ impl Viewstamped {
         if lacks && self.behind_at == Some(own) {
             self.send(from, Body::GetState { view, op: own }, out);
         }
-        self.behind_at = lacks.then_some(own);
+        self.behind_at = if lacks { Some(own) } else { None };
     }
 
     /// Whether `from` is the primary of this backup's view. If it is the primary of a later view, or of one
@@ -208,7 +208,8 @@ impl Viewstamped {
         self.log.truncate(kept);
         self.log.extend(log.entries.into_iter().skip(kept - log.after));
         self.committed = self.committed.min(self.log.len());
-        (self.view, self.last_normal) = (view, view);
+        self.view = view;
+        self.last_normal = view;
         self.status = ReplicaStatus::Backup;
         self.early.clear();
         self.behind_at = None;

@@ -57,13 +57,13 @@ impl Viewstamped {
     pub(super) fn handle_recovery(&mut self, from: NodeId, (nonce, round): (u64, u64), out: &mut Output) {
         // Planted bug recovery-without-primary: backups send their logs, too.
         let from_backups = self.has(Bug::RecoveryWithoutPrimary);
-        let state = || (self.log.clone(), self.committed);
         let body = match &self.status {
-            ReplicaStatus::Primary(_) => {
-                Body::RecoveryResponse { view: self.view, nonce, state: Some(state()) }
+            ReplicaStatus::Backup if !from_backups => {
+                Body::RecoveryResponse { view: self.view, nonce, state: None }
             }
-            ReplicaStatus::Backup => {
-                Body::RecoveryResponse { view: self.view, nonce, state: from_backups.then(state) }
+            ReplicaStatus::Primary(_) | ReplicaStatus::Backup => {
+                let state = Some((self.log.clone(), self.committed));
+                Body::RecoveryResponse { view: self.view, nonce, state }
             }
             ReplicaStatus::Recovering(_) => Body::AlsoRecovering { nonce, round },
             ReplicaStatus::Unrecoverable => Body::Unrecoverable,
@@ -87,9 +87,12 @@ impl Viewstamped {
         if nonce != own {
             return;
         }
-        let length = |state: &Option<(Vec<LogEntry>, usize)>| state.as_ref().map(|(log, _)| log.len());
-        let newer = |known: &Response| (known.view, length(&known.state)) < (view, length(&state));
-        if recovery.responses.get(&from).is_none_or(newer) {
+        let length = state.as_ref().map(|(log, _)| log.len());
+        let is_newer = recovery.responses.get(&from).is_none_or(|known| {
+            let known_length = known.state.as_ref().map(|(log, _)| log.len());
+            (known.view, known_length) < (view, length)
+        });
+        if is_newer {
             recovery.responses.insert(from, Response { starts, view, state });
         }
         self.recover(now, out);

@@ -132,11 +132,18 @@ impl Viewstamped {
             return;
         }
         let logs = std::mem::take(&mut change.logs);
-        let view_of = |message: &DoViewChange| if by_length { 0 } else { message.last_normal };
-        let rank = |message: &&DoViewChange| (view_of(message), message.log.length());
         // Starts with its own log, which needs no copying, and replaces it only by a better one.
-        let Some(own) = logs.get(&me) else { return };
-        let best = logs.values().fold(own, |best, one| if rank(&one) > rank(&best) { one } else { best });
+        let Some(mut best) = logs.get(&me) else { return };
+        for other in logs.values() {
+            let is_better = if by_length || other.last_normal == best.last_normal {
+                other.log.length() > best.log.length()
+            } else {
+                other.last_normal > best.last_normal
+            };
+            if is_better {
+                best = other;
+            }
+        }
         if best.log.after > length {
             return;
         }

@@ -48,9 +48,10 @@ impl<const SYNC: bool> Zab<SYNC> {
         // Planted bug counter-runs-into-epoch: after the largest counter, the transactions of the next epoch
         // follow.
         if self.has(Bug::CounterRunsIntoEpoch) && last.epoch >= epoch {
-            return match last.counter < LARGEST_COUNTER {
-                true => Zxid { counter: last.counter + 1, ..last },
-                false => Zxid { epoch: last.epoch + 1, counter: 1 },
+            return if last.counter < LARGEST_COUNTER {
+                Zxid { counter: last.counter + 1, ..last }
+            } else {
+                Zxid { epoch: last.epoch + 1, counter: 1 }
             };
         }
         Zxid { epoch, counter: if last.epoch == epoch { last.counter + 1 } else { 1 } }
@@ -193,7 +194,7 @@ impl<const SYNC: bool> Zab<SYNC> {
         // next ping were lost.
         let lacks = last > own;
         let lost = lacks && following.behind_at == Some(own);
-        following.behind_at = lacks.then_some(own);
+        following.behind_at = if lacks { Some(own) } else { None };
         out.push(Effect::Send { to: from, message: Message::Ack { epoch, last: own } });
         if lost {
             out.push(Effect::Send { to: from, message: Message::Missing { epoch, after: own } });

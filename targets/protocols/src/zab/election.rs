@@ -113,7 +113,8 @@ impl<const SYNC: bool> Zab<SYNC> {
 
     fn adopt_vote(&mut self, vote: Vote) {
         let RoleState::Looking(looking) = &mut self.role else { return };
-        (looking.vote, looking.decided_at) = (vote, None);
+        looking.vote = vote;
+        looking.decided_at = None;
         looking.votes.insert(self.me, vote);
     }
 

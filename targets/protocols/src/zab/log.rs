@@ -161,7 +161,8 @@ impl Log {
     pub(super) fn truncate(&mut self, length: usize) {
         if length < self.len() {
             self.txns.truncate(length);
-            (self.truncations, self.last_length) = (self.truncations + 1, length);
+            self.truncations += 1;
+            self.last_length = length;
         }
     }
 

@@ -346,8 +346,7 @@ impl<const SYNC: bool> Zab<SYNC> {
         }
         if let (RoleState::Leading(leading), Some((epoch, _))) = (&self.role, self.primary()) {
             let followers = leading.followers.keys();
-            let stopping = |to: &NodeId| Effect::Send { to: *to, message: Message::Stopping { epoch } };
-            out.extend(followers.map(stopping));
+            out.extend(followers.map(|to| Effect::Send { to: *to, message: Message::Stopping { epoch } }));
         }
         self.fail_waiting(out);
         self.role = RoleState::Stopped;
