@@ -111,7 +111,11 @@ fn start_parser<'s, Parser: Default, P: Send + 's>(
     let (results, parsed) = sync_channel(1);
     scope.spawn(move || {
         let mut parser = Parser::default();
-        texts.into_iter().map(|text| parse(&mut parser, text)).try_for_each(|piece| results.send(piece))
+        for text in texts {
+            if results.send(parse(&mut parser, text)).is_err() {
+                break;
+            }
+        }
     });
     (sender, parsed)
 }
@@ -181,7 +185,7 @@ impl<S: BufRead> Iterator for Texts<S> {
             }
             self.failed = Some(error);
         }
-        if !text.is_empty() { Some(Ok(text)) } else { None }
+        if text.is_empty() { None } else { Some(Ok(text)) }
     }
 }
 
@@ -195,39 +199,55 @@ struct Lines<T> {
     stop: Option<Stop>,
 }
 
+impl<T> Lines<T> {
+    /// Parses the lines of a text, up to the first one that ends the reading.
+    fn parse(text: &[u8], mut parse: impl FnMut(&mut &[u8]) -> Result<Option<T>, Stop>) -> Lines<T> {
+        let mut rest = text;
+        // Most lines are longer, and most results are larger in memory than in the file.
+        let mut lines = Lines { parsed: Vec::with_capacity(text.len() / 64), count: 0, stop: None };
+        while !rest.is_empty() && lines.stop.is_none() {
+            lines.count += 1;
+            match parse(&mut rest) {
+                Ok(Some(content)) => lines.parsed.push((lines.count, content)),
+                Ok(None) => {}
+                Err(stop) => lines.stop = Some(stop),
+            }
+        }
+        lines
+    }
+}
+
 /// Parses a file line by line. `parse` removes the first line from a text and returns its content; `None` if
 /// the line has none. `receive` gets the content of each line in order, with its number. `line` is the number
 /// of lines that were already read. Returns the incomplete last line, if `parse` found one.
 pub(crate) fn scan_lines<Parser: Default, T: Send>(
     source: impl PieceSource,
-    mut line: usize,
+    line: usize,
     parse: impl Fn(&mut Parser, &mut &[u8]) -> Result<Option<T>, Stop> + Sync,
+    receive: impl FnMut(usize, T) -> Result<(), ReadError>,
+) -> Result<Option<Torn>, ReadError> {
+    source.parse(
+        true,
+        |parser: &mut Parser, text: Vec<u8>| Lines::parse(&text, |rest| parse(parser, rest)),
+        |pieces| pass_on(pieces, line, receive),
+    )
+}
+
+/// Passes the content of each parsed line to `receive`. `line` is the number of lines before the first piece.
+fn pass_on<T>(
+    pieces: &mut ParsedPieces<'_, Lines<T>>,
+    mut line: usize,
     mut receive: impl FnMut(usize, T) -> Result<(), ReadError>,
 ) -> Result<Option<Torn>, ReadError> {
-    let lines = |parser: &mut Parser, text: Vec<u8>| {
-        let mut rest = &text[..];
-        // Most lines are longer, and most results are larger in memory than in the file.
-        let mut lines = Lines { parsed: Vec::with_capacity(text.len() / 64), count: 0, stop: None };
-        while !rest.is_empty() && lines.stop.is_none() {
-            lines.count += 1;
-            match parse(parser, &mut rest) {
-                Ok(content) => lines.parsed.extend(content.map(|content| (lines.count, content))),
-                Err(stop) => lines.stop = Some(stop),
-            }
+    for piece in pieces {
+        let piece = piece.map_err(|source| ReadError::Io { line: line + 1, source })?;
+        for (at, content) in piece.parsed {
+            receive(line + at, content)?;
         }
-        lines
-    };
-    source.parse(true, lines, |pieces| {
-        for piece in pieces {
-            let piece = piece.map_err(|source| ReadError::Io { line: line + 1, source })?;
-            for (at, content) in piece.parsed {
-                receive(line + at, content)?;
-            }
-            line += piece.count;
-            if let Some(stop) = piece.stop {
-                return stop.at(line);
-            }
+        line += piece.count;
+        if let Some(stop) = piece.stop {
+            return stop.at(line);
         }
-        Ok(None)
-    })
+    }
+    Ok(None)
 }

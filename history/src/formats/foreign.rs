@@ -41,35 +41,41 @@ pub(super) fn describe(head: &[u8]) -> Option<&'static str> {
         return Some(what);
     }
     if text.first() != Some(&b'{') {
-        let sample = &head[..head.len().min(512)];
-        // A text may contain some damaged bytes, or use a legacy code page.
-        let strange = sample
-            .iter()
-            .filter(|byte| matches!(byte, 0..8 | 14..26 | 28..32 | 0xc0 | 0xc1 | 0xf5..))
-            .count();
-        let binary = strange * 16 > sample.len();
-        let fressian = find(head, b"history").is_some() || find(head, b"jepsen").is_some();
-        return match (binary, fressian) {
-            (true, true) => {
-                Some("a binary file; of a Jepsen test (test.fressian), check the history.edn beside it")
-            }
-            (true, false) => Some("a binary file"),
-            _ => None,
-        };
+        return describe_binary(head);
     }
+
     let keys = first_keys(text);
-    let has = |key: &str| keys.contains(&key.as_bytes());
-    if has("type") || has("process") {
+    if has(&keys, "type") || has(&keys, "process") {
         return None;
     }
-    if has("valid?") {
+    if has(&keys, "valid?") {
         return Some("the results of a checker (results.edn): check the history.edn beside it");
     }
-    let ours = has("verdict") && has("reports") || has("seed") && has("workload");
+    let ours = has(&keys, "verdict") && has(&keys, "reports") || has(&keys, "seed") && has(&keys, "workload");
     if !ours {
         return None;
     }
     Some("another file of a Tribunal run: check its folder, or the history.jsonl in it")
+}
+
+/// Describes a file that is no text. Returns `None` for a text.
+fn describe_binary(head: &[u8]) -> Option<&'static str> {
+    let sample = &head[..head.len().min(512)];
+    // A text may contain some damaged bytes, or use a legacy code page.
+    let strange =
+        sample.iter().filter(|byte| matches!(byte, 0..8 | 14..26 | 28..32 | 0xc0 | 0xc1 | 0xf5..)).count();
+    if strange * 16 <= sample.len() {
+        return None;
+    }
+
+    if find(head, b"history").is_some() || find(head, b"jepsen").is_some() {
+        return Some("a binary file; of a Jepsen test (test.fressian), check the history.edn beside it");
+    }
+    Some("a binary file")
+}
+
+fn has(keys: &[&[u8]], key: &str) -> bool {
+    keys.contains(&key.as_bytes())
 }
 
 /// Returns the keys of the first map of a text, as far as the text goes.
@@ -92,8 +98,9 @@ fn first_keys(text: &[u8]) -> Vec<&[u8]> {
                 at += length + 1;
             }
             b':' if depth == 1 => {
-                let end = |byte: &u8| byte.is_ascii_whitespace() || b",{}[]()\"".contains(byte);
-                let length = rest.iter().position(end).unwrap_or(rest.len());
+                let end =
+                    rest.iter().position(|byte| byte.is_ascii_whitespace() || b",{}[]()\"".contains(byte));
+                let length = end.unwrap_or(rest.len());
                 keys.push(&rest[..length]);
                 at += length;
             }

@@ -78,7 +78,7 @@ impl<'v> Sessions<'v> {
             zero_is_initial,
             written_zero: FxHashSet::default(),
             read_initial: FxHashSet::default(),
-            buffered: zero_is_initial.then(Vec::new),
+            buffered: if zero_is_initial { Some(Vec::new()) } else { None },
             mops: Vec::new(),
             processes: FxHashMap::default(),
             next: 0,
@@ -147,18 +147,19 @@ impl<'v> Sessions<'v> {
             _ => Mop::Read { key: mop.key },
         });
         let call = Call::Txn { mops: call_mops.collect() };
-        let outcome = match committed {
-            true => Outcome::Ok(Reply::Txn(mops.iter().map(|mop| self.result(mop)).collect())),
-            false => Outcome::Fail(FailReason::Aborted),
+        let outcome = if committed {
+            Outcome::Ok(Reply::Txn(mops.iter().map(|mop| self.result(mop)).collect()))
+        } else {
+            Outcome::Fail(FailReason::Aborted)
         };
-        let assign = ProcessId(self.processes.len() as u32);
-        let process = *self.processes.entry(session).or_insert(assign);
+        let next_process = ProcessId(self.processes.len() as u32);
+        let process = *self.processes.entry(session).or_insert(next_process);
         self.event(line, Event::Invoke { process, node: NodeId(0), call })?;
         self.event(line, Event::Complete { process, outcome })
     }
 
-    /// Returns the result of a micro-operation of a committed transaction. That of a read is `None` for the
-    /// initial value.
+    /// Returns the result of a micro-operation of a committed transaction. A read of the initial value
+    /// returns `None`.
     fn result(&mut self, mop: &RegisterMop) -> MopResult {
         if mop.write {
             return MopResult::Done;

@@ -53,13 +53,13 @@ impl FaultTable {
         let mut name = self.variant.map(|name| typed::name(&name));
         let flaps = name.take_if(|name| kind == FaultKind::Partition && name == FLAP).is_some();
         let variant = name.map(|name| variant_named(kind, &name)).transpose()?;
-        let range = |written: Option<Notation<NumberRange>>| written.map(|Notation(range)| range);
+        let usual_every_ms = if flaps { Some(USUAL_EVERY_MS) } else { None };
         let numbers = FaultParameters {
             trouble: self.trouble.map(|Notation(trouble)| trouble),
             only: self.only.or(self.own),
             jump_ms: range(self.jump_ms),
             rate_ppm: range(self.rate_ppm),
-            every_ms: range(self.every_ms).or(flaps.then_some(USUAL_EVERY_MS)),
+            every_ms: range(self.every_ms).or(usual_every_ms),
             times: range(self.times),
             down_ms: range(self.down_ms),
             up_ms: range(self.up_ms),
@@ -69,14 +69,15 @@ impl FaultTable {
         numbers.check(kind, variant, flaps)?;
         let spec = FaultSpec {
             kind,
-            variant: variant.or(numbers.grudge.as_ref().map(|_| FaultVariant::Grudge)),
+            variant: if numbers.grudge.is_some() { variant.or(Some(FaultVariant::Grudge)) } else { variant },
             of: self.of.map(|Notation(of)| of),
             when: self.when.map(|Notation(when)| when),
             weight: self.weight.map_or(1, |Notation(weight)| weight),
             lasting: self.lasting.map(|Notation(span)| span),
             parameters: numbers,
         };
-        spec.check().map(|()| spec)
+        spec.check()?;
+        Ok(spec)
     }
 }
 
@@ -98,8 +99,8 @@ impl FaultSpec {
         if *of == Some(Selector::Subject) && when.is_none() {
             return Err("the selector subject needs an event to wait for, such as @new-leader".to_owned());
         }
-        let is_own = self.own_name().is_some() && variant.is_none();
-        if numbers.only.is_some() && !is_own && (*kind != FaultKind::Packets || variant.is_none()) {
+        let is_custom = self.own_name().is_some() && variant.is_none();
+        if numbers.only.is_some() && !is_custom && (*kind != FaultKind::Packets || variant.is_none()) {
             let why =
                 "only variants of packets can be limited to one kind of messages, as in packets:loss=append";
             return Err(why.to_owned());
@@ -118,9 +119,11 @@ impl FaultSpec {
 /// Returns the names of the variants of a kind of fault, separated by commas; `None` if the kind has no
 /// variants.
 fn variant_names(kind: FaultKind) -> Option<String> {
-    let flap = if kind == FaultKind::Partition { Some(FLAP) } else { None };
-    let names: Vec<&str> = FaultVariant::of(kind).map(|(_, name, _)| name).chain(flap).collect();
-    if !names.is_empty() { Some(names.join(", ")) } else { None }
+    let mut names: Vec<&str> = FaultVariant::of(kind).map(|(_, name, _)| name).collect();
+    if kind == FaultKind::Partition {
+        names.push(FLAP);
+    }
+    if names.is_empty() { None } else { Some(names.join(", ")) }
 }
 
 fn variant_named(kind: FaultKind, name: &str) -> Result<FaultVariant, String> {
@@ -132,10 +135,18 @@ fn variant_named(kind: FaultKind, name: &str) -> Result<FaultVariant, String> {
 }
 
 fn grudge(written: BTreeMap<String, Vec<Notation<NodeId>>>) -> Result<BTreeMap<NodeId, Vec<NodeId>>, String> {
-    let row = |(receiver, senders): (String, Vec<Notation<NodeId>>)| {
-        Ok((typed::name(&receiver).parse()?, senders.into_iter().map(|Notation(node)| node).collect()))
-    };
-    written.into_iter().map(row).collect()
+    let mut grudge = BTreeMap::new();
+    for (receiver, senders) in written {
+        grudge.insert(
+            typed::name(&receiver).parse()?,
+            senders.into_iter().map(|Notation(node)| node).collect(),
+        );
+    }
+    Ok(grudge)
+}
+
+fn range(written: Option<Notation<NumberRange>>) -> Option<NumberRange> {
+    written.map(|Notation(range)| range)
 }
 
 impl FaultParameters {
@@ -170,6 +181,7 @@ impl FaultParameters {
                 return Err(format!("{name} must be {low} to {high}, not {wrong}"));
             }
         }
+
         if let Some(trouble) = &self.trouble {
             if kind != FaultKind::Packets || variant.is_some() {
                 return Err(

@@ -138,11 +138,11 @@ fn flap(intent: &Intent, nodes: &[NodeId], rng: &mut Rng) -> Result<Series, Stri
     let mut series = Series::new();
     let every = every(intent);
     for number in 0..intent.parameters.number::<u32>(&TIMES) {
-        // A cut without links would be skipped.
-        let any = rng.pick(&links).ok_or("a single node has no links")?.0;
+        // A cut without links would be skipped, so one link is drawn to fall back on.
+        let &(fallback, _) = rng.pick(&links).ok_or("a single node has no links")?;
         let mut down: Vec<Link> = links.iter().filter(|(_, is_cut)| *is_cut).map(|(link, _)| *link).collect();
         if down.is_empty() {
-            down.push(any);
+            down.push(fallback);
         }
 
         let mut at = every * number;
@@ -154,7 +154,9 @@ fn flap(intent: &Intent, nodes: &[NodeId], rng: &mut Rng) -> Result<Series, Stri
         series.push((at, cut(intent, down)));
 
         for (_, is_cut) in &mut links {
-            *is_cut = if rng.coin(0.5) { rng.permille(share) } else { *is_cut };
+            if rng.coin(0.5) {
+                *is_cut = rng.permille(share);
+            }
         }
     }
     Ok(series)
@@ -200,10 +202,14 @@ pub fn links(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Re
 
 /// Returns those links of a grudge that exist among the current members.
 fn given_links(intent: &Intent, nodes: &[NodeId]) -> Vec<Link> {
-    let exists = |end: &End| end.node().is_none_or(|node| nodes.contains(&node));
     let given = intent.parameters.links().into_iter().flatten();
-    let existing = given.filter(|(from, to)| from != to && exists(from) && exists(to));
+    let existing = given.filter(|(from, to)| from != to && exists(*from, nodes) && exists(*to, nodes));
     existing.map(|(from, to)| Link::between(*from, *to)).collect()
+}
+
+/// Whether an end is the clients, or one of these nodes.
+fn exists(end: End, nodes: &[NodeId]) -> bool {
+    end.node().is_none_or(|node| nodes.contains(&node))
 }
 
 /// Returns the links from some nodes to others.
@@ -221,7 +227,11 @@ fn between(left: &[NodeId], right: &[NodeId]) -> Vec<Link> {
 /// symmetric where possible; this one cuts single directions, which works for any number of nodes from three.
 fn majorities_ring(ring: &[NodeId]) -> Vec<Link> {
     let size = ring.len();
-    let senders = |receiver: usize| (majority(size)..size).map(move |step| (receiver + step) % size);
-    let link = |receiver: usize, sender: usize| Link { from: ring[sender], to: ring[receiver] };
-    (0..size).flat_map(|receiver| senders(receiver).map(move |sender| link(receiver, sender))).collect()
+    let mut cut = Vec::new();
+    for receiver in 0..size {
+        for step in majority(size)..size {
+            cut.push(Link { from: ring[(receiver + step) % size], to: ring[receiver] });
+        }
+    }
+    cut
 }

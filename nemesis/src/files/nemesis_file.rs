@@ -79,12 +79,13 @@ impl NemesisFile {
 
         let file =
             NemesisFile { list, interval: written.interval.map(|Notation(interval)| interval), timing };
-        file.check_rounds().map(|()| file)
+        file.check_rounds()?;
+        Ok(file)
     }
 
     /// Refuses times that rounds would ignore.
     fn check_rounds(&self) -> Result<(), String> {
-        let has_times = self.timing.between.or(self.timing.lasting).is_some();
+        let has_times = self.timing.between.is_some() || self.timing.lasting.is_some();
         if self.list.order.rounds && has_times {
             return Err(
                 "with rounds, only `interval` sets how long faults last; remove `between` and `lasting`"
@@ -111,13 +112,13 @@ impl NemesisFile {
 const NO_FAULTS: &str = "the file has no faults: list some, as in faults = [\"kill\", \"partition\"]";
 
 fn read_list(written: &Value, registry: &Registry) -> Result<FaultList, String> {
-    let items = written.as_array().map_or(std::slice::from_ref(written), Vec::as_slice);
-    let text = |item: &Value| {
-        item.as_str()
-            .map(str::to_owned)
-            .ok_or_else(|| format!("{item} is no fault: write it in quotation marks, as \"kill:one\""))
-    };
-    let items: Vec<String> = items.iter().map(text).collect::<Result<_, _>>()?;
+    let mut items = Vec::new();
+    for item in written.as_array().map_or(std::slice::from_ref(written), Vec::as_slice) {
+        let Some(text) = item.as_str() else {
+            return Err(format!("{item} is no fault: write it in quotation marks, as \"kill:one\""));
+        };
+        items.push(text);
+    }
 
     if items.is_empty() {
         return Err(NO_FAULTS.to_owned());
@@ -128,11 +129,11 @@ fn read_list(written: &Value, registry: &Registry) -> Result<FaultList, String> 
 /// Returns the faults of an older file. They keep their order and their repetitions, on which its seeds
 /// depend.
 fn of_tables(tables: &[Notation<FaultSpec>], registry: &Registry) -> FaultList {
-    let request = |Notation(spec): &Notation<FaultSpec>| {
+    let requests = tables.iter().map(|Notation(spec)| {
         let request = Request::from(spec);
         Request { when: request.when.map(|written| registry.trigger(written)), ..request }
-    };
-    let faults = Selection::These(tables.iter().map(request).collect());
+    });
+    let faults = Selection::These(requests.collect());
     FaultList { faults, last: Selection::These(Vec::new()), order: Order::default() }
 }
 
@@ -158,8 +159,8 @@ impl NemesisSpec {
     pub fn read(text: &str, interval: Duration) -> Result<NemesisSpec, String> {
         let file = NemesisFile::read(text, &Registry::default())?;
         let schedule = file.schedule(&[], interval);
-        for request in schedule.faults.iter() {
-            FaultSpec::exactly(request).map(drop)?;
+        for request in &schedule.faults {
+            FaultSpec::exactly(request)?;
         }
 
         let plain = Order { together: schedule.order.together, ..Order::default() };
@@ -170,7 +171,8 @@ impl NemesisSpec {
             return Err("a NemesisSpec cannot have `all`, @end or an order of faults; use Faults::read_file"
                 .to_owned());
         }
-        Ok(compat::random::split(&schedule).0)
+        let (spec, _style) = compat::random::split(&schedule);
+        Ok(spec)
     }
 }
 

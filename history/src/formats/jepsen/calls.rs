@@ -98,14 +98,12 @@ impl CallParser {
             Some(f) => tape.word(f).ok_or("the :f of the record is not a name")?,
             None => b"txn",
         };
-        let invocation =
-            |call, keyed| Ok(Request::Call(Invocation { call, keyed, echo: false, number: None }));
-        let keyed_txns = self.dialect.keyed_txns;
-        let has_txn = |value| is_txn(tape, value) || (keyed_txns && keyed_txn(tape, value).is_some());
         let (call, keyed) = match f {
             b"add" | b"read" if self.dialect.rows => return Ok(Request::Rows),
             b"txn" | b"send" | b"poll" => (self.txn(tape, record)?, false),
-            _ if record.value.is_some_and(has_txn) => (self.txn(tape, record)?, false),
+            _ if record.value.is_some_and(|value| self.has_txn(tape, value)) => {
+                (self.txn(tape, record)?, false)
+            }
             b"read" | b"read-init" | b"get" => self.read(f, tape, record)?,
             b"dequeue" | b"drain" | b"release" | b"unlock" | b"generate" => {
                 self.read_call(f, tape, record)?
@@ -154,7 +152,12 @@ impl CallParser {
                 ));
             }
         };
-        invocation(call, keyed)
+        Ok(Request::Call(Invocation { call, keyed, echo: false, number: None }))
+    }
+
+    /// Whether a value is a transaction, which may have a key around it.
+    fn has_txn(&self, tape: &Tape, value: usize) -> bool {
+        is_txn(tape, value) || (self.dialect.keyed_txns && keyed_txn(tape, value).is_some())
     }
 
     /// Splits the value of a record into the key of the object and the value itself, if it has a key.
@@ -219,8 +222,8 @@ impl CallParser {
         let target = self.target(tape, record, keyed)?;
         let key = self.key_or_first(tape, target.key)?;
         let place = self.unversioned(tape, target.value.ok_or("the record has no :value")?);
-        let text = !self.dialect.plain_get && matches!(f, b"append" | b"put");
-        if let (Node::Text { .. }, true) = (tape.node(place), text) {
+        let is_piece_of_text = !self.dialect.plain_get && matches!(f, b"append" | b"put");
+        if is_piece_of_text && let Node::Text { .. } = tape.node(place) {
             self.piece(&tape.text(place)?)?;
         }
         let value = self.written(tape, place)?;
@@ -238,8 +241,10 @@ impl CallParser {
 
     /// A deletion writes the value that stands for nil.
     fn delete(&mut self, tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
+        // The value is the key, or a pair that begins with it.
         let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
-        let key = record.key.or(value.map(|value| tape.pair(value).map_or(value, |(key, _)| key)));
+        let key_in_value = value.map(|value| tape.pair(value).map_or(value, |(key, _)| key));
+        let key = record.key.or(key_in_value);
         Ok((Call::Write { key: self.key_or_first(tape, key)?, value: self.absent()? }, false))
     }
 
@@ -361,9 +366,12 @@ impl CallParser {
         if !self.dialect.keyed_txns {
             return Ok(value);
         }
-        let keyed = keyed_txn(tape, value);
-        self.scope = keyed.map(|(key, _)| forms::name(tape, key)).transpose()?;
-        Ok(keyed.map_or(value, |(_, txn)| txn))
+        let Some((key, txn)) = keyed_txn(tape, value) else {
+            self.scope = None;
+            return Ok(value);
+        };
+        self.scope = Some(forms::name(tape, key)?);
+        Ok(txn)
     }
 
     /// Parses the micro-operation at position `at` of the tape.
@@ -411,7 +419,10 @@ impl CallParser {
     }
 
     fn key_or_first(&mut self, tape: &Tape, place: Option<usize>) -> ParseResult<Key> {
-        place.map_or(Ok(Key(0)), |place| self.key(tape, place))
+        match place {
+            Some(place) => self.key(tape, place),
+            None => Ok(Key(0)),
+        }
     }
 
     /// Returns the key that the file names at this place of the tape. The keys of JSON maps are always

@@ -144,10 +144,7 @@ impl Tape {
 
     /// Returns the positions of the forms inside a collection; none for an atom.
     pub fn inside(&self, at: usize) -> impl Iterator<Item = usize> + '_ {
-        let end = match self.nodes[at] {
-            Node::Map { next } | Node::Items { next, .. } => next as usize,
-            _ => at + 1,
-        };
+        let end = self.after(at);
         let mut next = at + 1;
         std::iter::from_fn(move || {
             let form = next;
@@ -217,7 +214,7 @@ impl Tape {
         self.nodes.clear();
         self.text.clear();
         self.text.reserve(parts.iter().map(|part| part.len()).sum());
-        for part in parts.iter() {
+        for part in parts {
             self.text.extend_from_slice(part);
         }
         self.nodes.reserve(self.text.len() / 4);
@@ -282,9 +279,12 @@ impl Tape {
             Node::Int(number) => return into.extend(number.to_string().bytes()),
             Node::Word { start, end } => {
                 let word = self.slice(start, end);
-                // The word of `##Inf` lacks the first character.
-                let plain = || if word.starts_with(b"#") { [b"#", word].concat() } else { word.to_vec() };
-                return into.extend(atom(word, false).unwrap_or_else(plain));
+                return match atom(word, false) {
+                    Some(replacement) => into.extend(replacement),
+                    // The word of `##Inf` lacks the first character.
+                    None if word.starts_with(b"#") => into.extend([b"#", word].concat()),
+                    None => into.extend_from_slice(word),
+                };
             }
             Node::Text { start, end, .. } => {
                 let text = self.slice(start, end);
