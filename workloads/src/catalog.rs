@@ -112,8 +112,8 @@ pub fn lookup(name: &str) -> Result<&'static WorkloadInfo, String> {
 /// report the outcomes of its distributed transactions, or else the first workload that it supports. Returns
 /// `None` if it supports no workload.
 pub fn default_workload(calls: &[CallKind]) -> Option<&'static WorkloadInfo> {
-    let served = |entry: &&WorkloadInfo| entry.calls.iter().all(|call| calls.contains(call));
-    [&crate::commit::INFO].into_iter().chain(WORKLOADS).find(served)
+    let mut candidates = [&crate::commit::INFO].into_iter().chain(WORKLOADS);
+    candidates.find(|workload| workload.calls.iter().all(|call| calls.contains(call)))
 }
 
 impl WorkloadInfo {
@@ -138,13 +138,17 @@ impl WorkloadInfo {
     pub fn level(&self, name: &str) -> Result<&'static str, String> {
         let levels = self.levels();
         let plain = history::typed::name(name);
-        let find = |name: &str| levels.iter().copied().find(|level| *level == name);
-        find(&plain)
-            .or_else(|| find(plain.parse::<checkers::transactions::internal::Level>().ok()?.name()))
-            .ok_or_else(|| {
-                let levels = levels.join(", ");
-                format!("the workload {} cannot be checked against {name:?}: use one of {levels}", self.name)
-            })
+        if let Some(level) = levels.iter().find(|level| **level == plain) {
+            return Ok(level);
+        }
+        if let Ok(alias) = plain.parse::<checkers::transactions::internal::Level>()
+            && let Some(level) = levels.iter().find(|level| **level == alias.name())
+        {
+            return Ok(level);
+        }
+
+        let levels = levels.join(", ");
+        Err(format!("the workload {} cannot be checked against {name:?}: use one of {levels}", self.name))
     }
 
     /// Creates the workload for a run. Its history is checked against the consistency level `expect`, with
@@ -156,15 +160,11 @@ impl WorkloadInfo {
         let levels = self.levels();
         let level = self.level(expect.unwrap_or(levels[0]))?;
         self.check_settings(settings)?;
+
         let (main, finale) = (self.make)(settings, level, rng);
-        let is_sent = |call: &CallKind| *call != CallKind::Ledger || crate::commit::reads_ledgers(level);
-        Ok(Workload {
-            name: self.name,
-            calls: self.calls.iter().copied().filter(is_sent).collect(),
-            main,
-            finale,
-            checkers: (self.checkers)(level),
-        })
+        let mut calls = self.calls.to_vec();
+        calls.retain(|call| *call != CallKind::Ledger || crate::commit::reads_ledgers(level));
+        Ok(Workload { name: self.name, calls, main, finale, checkers: (self.checkers)(level) })
     }
 
     fn check_settings(&self, settings: &Settings) -> Result<(), String> {

@@ -23,7 +23,9 @@ impl<G: Generator> Generator for Limit<G> {
             return GeneratorStep::Done;
         }
         let step = self.inner.next(context);
-        self.left -= u64::from(matches!(step, GeneratorStep::Call { .. }));
+        if matches!(step, GeneratorStep::Call { .. }) {
+            self.left -= 1;
+        }
         step
     }
 
@@ -160,13 +162,23 @@ impl UntilOk {
     /// free that have failed to make the call. A node that is down rejects calls at once, so its clients are
     /// free most of the time.
     fn next_process(&self, call: &Attempts, context: &Context<'_>) -> Option<ProcessId> {
-        let worker = |process: &ProcessId| process.0 % context.workers;
-        let first = call.tried.last().unwrap_or(&self.last_worker).wrapping_add(1);
-        let distance = |process: &ProcessId| {
-            (worker(process) + context.workers - first % context.workers) % context.workers
-        };
-        let new = context.free.iter().filter(|process| !call.tried.contains(&worker(process)));
-        new.min_by_key(|process| distance(process)).copied()
+        let workers = context.workers;
+        let first = call.tried.last().unwrap_or(&self.last_worker).wrapping_add(1) % workers.max(1);
+        let untried = context.free.iter().filter(|process| !call.tried.contains(&(process.0 % workers)));
+        untried.min_by_key(|process| (process.0 % workers + workers - first) % workers).copied()
+    }
+
+    /// Removes the first waiting call that is due and has a free process, and returns both.
+    fn take_due(&mut self, context: &Context<'_>) -> Option<(Attempts, ProcessId)> {
+        for (index, (call, not_before)) in self.waiting.iter().enumerate() {
+            if *not_before <= context.now
+                && let Some(process) = self.next_process(call, context)
+            {
+                let (call, _) = self.waiting.remove(index)?;
+                return Some((call, process));
+            }
+        }
+        None
     }
 
     fn postpone_failed(&mut self, now: Time) {
@@ -187,17 +199,14 @@ impl Generator for UntilOk {
         if context.now >= give_up || (self.waiting.is_empty() && self.open.is_empty()) {
             return GeneratorStep::Done;
         }
-        let due = self.waiting.iter().enumerate().filter(|(_, (_, not_before))| *not_before <= context.now);
-        let mut due = due.filter_map(|(index, (call, _))| Some((index, self.next_process(call, context)?)));
-        let next = due.next();
-        let Some(((earlier, _), process)) =
-            next.and_then(|(index, process)| Some((self.waiting.remove(index)?, process)))
-        else {
+
+        let Some((earlier, process)) = self.take_due(context) else {
             // Calls that are due already wait for a process.
             let later = self.waiting.iter().map(|(_, not_before)| *not_before);
             let soonest = later.filter(|not_before| *not_before > context.now).min();
             return GeneratorStep::Wait(soonest.unwrap_or(Time::NEVER).min(give_up));
         };
+
         let Attempts { call, number, mut tried } = earlier;
         let worker = process.0 % context.workers;
         if number == 0 {

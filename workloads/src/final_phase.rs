@@ -89,6 +89,17 @@ impl Agreement {
             }
         }
     }
+
+    /// Removes the first waiting read whose worker is free. Returns the process of that worker, and the key.
+    fn take_read(&mut self, context: &Context<'_>) -> Option<(ProcessId, Key)> {
+        for (index, &(worker, key)) in self.waiting.iter().enumerate() {
+            if let Some(&process) = context.free.iter().find(|free| free.0 % context.workers == worker) {
+                self.waiting.remove(index);
+                return Some((process, key));
+            }
+        }
+        None
+    }
 }
 
 impl Generator for Agreement {
@@ -107,12 +118,8 @@ impl Generator for Agreement {
             let all = self.keys.iter().flat_map(|key| (0..context.workers).map(|worker| (worker, *key)));
             self.waiting = all.collect();
         }
-        let free = |worker: u32| context.free.iter().copied().find(|free| free.0 % context.workers == worker);
-        let found = self.waiting.iter().enumerate().find_map(|(at, (worker, _))| Some((at, free(*worker)?)));
-        let Some((process, (_, key))) = found.and_then(|(at, free)| Some((free, self.waiting.remove(at)?)))
-        else {
-            return GeneratorStep::Wait(Time::NEVER);
-        };
+
+        let Some((process, key)) = self.take_read(context) else { return GeneratorStep::Wait(Time::NEVER) };
         self.open.insert(process, key);
         GeneratorStep::Call { process, call: (self.read)(key), node: None }
     }

@@ -42,16 +42,23 @@ impl KeyDistribution {
         if self == KeyDistribution::Uniform {
             return rng.below(count as u64) as usize;
         }
-        let weight = |rank: usize| match self {
+        let mut left = rng.fraction() * (0..count).map(|rank| self.weight(rank)).sum::<f64>();
+        for rank in 0..count {
+            left -= self.weight(rank);
+            if left < 0.0 {
+                return rank;
+            }
+        }
+        count - 1
+    }
+
+    /// Returns how likely the key with this rank is, relative to the first.
+    fn weight(self, rank: usize) -> f64 {
+        match self {
+            KeyDistribution::Uniform => 1.0,
+            KeyDistribution::Zipf => 1.0 / (rank as f64 + 1.0),
             KeyDistribution::Exponential => 0.5f64.powi(rank.min(1000) as i32),
-            _ => 1.0 / (rank as f64 + 1.0),
-        };
-        let mut left = rng.fraction() * (0..count).map(weight).sum::<f64>();
-        let hit = (0..count).find(|rank| {
-            left -= weight(*rank);
-            left < 0.0
-        });
-        hit.unwrap_or(count - 1)
+        }
     }
 }
 
@@ -135,8 +142,8 @@ impl Keys {
 
     /// Returns a random key that is not in `busy`; `None` if 16 attempts find none.
     pub(crate) fn draw_except(&mut self, busy: &BTreeSet<Key>, workers: u32, rng: &mut Rng) -> Option<Key> {
-        let mut ranks = (0..16).map(|_| self.rank(workers, rng)).collect::<Vec<_>>().into_iter();
-        let rank = ranks.find(|rank| !busy.contains(&self.active[*rank].key))?;
+        let ranks: Vec<_> = (0..16).map(|_| self.rank(workers, rng)).collect();
+        let rank = ranks.into_iter().find(|rank| !busy.contains(&self.active[*rank].key))?;
         Some(self.take(rank))
     }
 

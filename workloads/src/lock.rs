@@ -51,13 +51,19 @@ fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
 struct Holders {
     /// The lease; `None` for locks that are held until they are released.
     lease: Option<Duration>,
-    /// The requests for locks: when the lease would expire, and until when the holder would then pause, if it
-    /// does.
-    requested: BTreeMap<ProcessId, (Time, Option<Time>)>,
+    /// The locks that clients have requested.
+    requested: BTreeMap<ProcessId, RequestedLock>,
     /// The locks that clients hold, or held without having noticed their loss.
     held: BTreeMap<ProcessId, HeldLock>,
     /// The lock that each client has released last, if it has made no other call since.
     released: BTreeMap<ProcessId, Key>,
+}
+
+struct RequestedLock {
+    /// When its lease would expire.
+    until: Time,
+    /// Until when the holder would pause, if it does.
+    paused_until: Option<Time>,
 }
 
 struct HeldLock {
@@ -73,17 +79,22 @@ impl Holders {
         let free = inputs.context.free;
         let now = inputs.context.now;
         let all = free.len() == inputs.context.workers as usize;
-        let paused_until = |process: &ProcessId| {
-            self.held.get(process).and_then(|held| held.paused_until).is_some_and(|until| now < until)
-        };
-        let ready: Vec<ProcessId> = free.iter().copied().filter(|process| !paused_until(process)).collect();
+        let ready: Vec<ProcessId> =
+            free.iter().copied().filter(|process| !self.is_paused(*process, now)).collect();
         if ready.is_empty() && all { free.to_vec() } else { ready }
+    }
+
+    fn is_paused(&self, process: ProcessId, now: Time) -> bool {
+        self.held.get(&process).and_then(|held| held.paused_until).is_some_and(|until| now < until)
     }
 
     fn acquire(&mut self, process: ProcessId, inputs: &mut CallInputs<'_>) -> Call {
         let until = self.lease.map_or(Time::NEVER, |lease| inputs.context.now + lease);
-        let paused_until = self.lease.filter(|_| inputs.rng.permille(PAUSES)).map(|lease| until + lease);
-        self.requested.insert(process, (until, paused_until));
+        let paused_until = match self.lease {
+            Some(lease) if inputs.rng.permille(PAUSES) => Some(until + lease),
+            _ => None,
+        };
+        self.requested.insert(process, RequestedLock { until, paused_until });
         Call::Acquire { key: inputs.key(), lease_ms: self.lease.map(|lease| lease.as_millis() as u64) }
     }
 }
@@ -102,10 +113,10 @@ impl MainCalls for Holders {
         }
         let released = self.released.remove(&process);
         let call = match self.held.get(&process) {
-            None => match released.filter(|_| inputs.edge(150)) {
-                Some(key) => Call::Release { key },
-                None if inputs.edge(30) => Call::Release { key: inputs.key() },
-                None => self.acquire(process, inputs),
+            None => match released {
+                Some(key) if inputs.edge(150) => Call::Release { key },
+                _ if inputs.edge(30) => Call::Release { key: inputs.key() },
+                _ => self.acquire(process, inputs),
             },
             Some(&HeldLock { key, token, .. }) => match inputs.rng.below(4) {
                 0 if !resumed => Call::Release { key },
@@ -123,7 +134,7 @@ impl MainCalls for Holders {
         }
         match (call, outcome) {
             (Call::Acquire { key, .. }, Outcome::Ok(Reply::Held(token))) => {
-                let (until, paused_until) = requested.unwrap_or((Time::NEVER, None));
+let RequestedLock { until, paused_until } = requested.unwrap_or(RequestedLock { until: Time::NEVER, paused_until: None });
                 let held = HeldLock { key: *key, token: token.unwrap_or(0), until, paused_until };
                 self.held.insert(process, held);
             }

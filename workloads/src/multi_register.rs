@@ -64,19 +64,23 @@ impl MainCalls for Groups {
         let mut places: Vec<u64> = (0..GROUP).collect();
         inputs.rng.shuffle(&mut places);
         places.truncate(inputs.rng.between(1, GROUP) as usize);
-        let mops = places.into_iter().map(|place| {
+        let mut mops = Vec::with_capacity(places.len());
+        for place in places {
             let key = register(group, place);
-            match inputs.rng.coin(0.5) {
-                true => Mop::Read { key },
-                false => Mop::Write { key, value: Value(inputs.rng.below(VALUES) as i64) },
+            if inputs.rng.coin(0.5) {
+                mops.push(Mop::Read { key });
+            } else {
+                mops.push(Mop::Write { key, value: Value(inputs.rng.below(VALUES) as i64) });
             }
-        });
-        let mops = mops.collect();
+        }
         Some((inputs.free_process(), Call::Txn { mops }))
     }
 
     fn drawn_keys(&self, call: &Call) -> Vec<Key> {
-        Vec::from_iter(MultiRegister.key(call))
+        match MultiRegister.key(call) {
+            Some(group) => vec![group],
+            None => Vec::new(),
+        }
     }
 }
 
@@ -92,6 +96,25 @@ pub enum Part {
     Read(usize, Option<Value>),
     /// A write of this value to the register with this index.
     Write(usize, Value),
+}
+
+fn place_in_group(key: Key) -> usize {
+    (key.0 % GROUP) as usize
+}
+
+fn written_part(mop: &Mop) -> Option<Part> {
+    match mop {
+        Mop::Write { key, value } => Some(Part::Write(place_in_group(*key), *value)),
+        _ => None,
+    }
+}
+
+fn completed_part(mop: &Mop, result: &MopResult) -> Option<Part> {
+    match (mop, result) {
+        (Mop::Read { key }, MopResult::Value(value)) => Some(Part::Read(place_in_group(*key), *value)),
+        (mop, MopResult::Done) => written_part(mop),
+        _ => None,
+    }
 }
 
 impl Model for MultiRegister {
@@ -126,22 +149,13 @@ impl Model for MultiRegister {
 impl Object for MultiRegister {
     fn meaning(&self, op: &Op<'_>) -> Interpretation<Self::Action> {
         let Call::Txn { mops } = op.call else { return Interpretation::Unsupported };
-        let place = |key: &Key| (key.0 % GROUP) as usize;
-        let write = |mop: &Mop| match mop {
-            Mop::Write { key, value } => Some(Part::Write(place(key), *value)),
-            _ => None,
-        };
-        let read = |(mop, result): (&Mop, &MopResult)| match (mop, result) {
-            (Mop::Read { key }, MopResult::Value(value)) => Some(Part::Read(place(key), *value)),
-            (mop, MopResult::Done) => write(mop),
-            _ => None,
-        };
         match op.outcome {
             Outcome::Fail(_) => Interpretation::Nothing,
             Outcome::Unknown(_) if op.call.is_read() => Interpretation::Nothing,
-            Outcome::Unknown(_) => Interpretation::Action(mops.iter().filter_map(write).collect()),
+            Outcome::Unknown(_) => Interpretation::Action(mops.iter().filter_map(written_part).collect()),
             Outcome::Ok(Reply::Txn(results)) if results.len() == mops.len() => {
-                let parts: Option<Box<[Part]>> = mops.iter().zip(results).map(read).collect();
+                let parts: Option<Box<[Part]>> =
+                    mops.iter().zip(results).map(|(mop, result)| completed_part(mop, result)).collect();
                 parts.map_or(Interpretation::Unsupported, Interpretation::Action)
             }
             Outcome::Ok(_) => Interpretation::Unsupported,

@@ -63,8 +63,12 @@ impl MainCalls for Registers {
             4..7 => Call::Write { key, value: known.attempt(inputs) },
             _ => {
                 let expected = known.expected_value(inputs.rng);
-                let same = expected.filter(|_| inputs.rng.permille(50));
-                Call::Cas { key, expected, new: same.unwrap_or_else(|| known.attempt(inputs)) }
+                // Some compare-and-sets write the value that they expect.
+                let new = match expected {
+                    Some(same) if inputs.rng.permille(50) => same,
+                    _ => known.attempt(inputs),
+                };
+                Call::Cas { key, expected, new }
             }
         };
         Some((inputs.free_process(), call))

@@ -38,28 +38,39 @@ impl Schedule {
         }
         Schedule { begin: None, clients }
     }
+
+    /// Returns when the next call of a process's client is due, if the client has one.
+    fn due(&self, process: ProcessId, workers: u32, begin: Time) -> Option<Due> {
+        let client = process.0 % workers;
+        let first = self.clients.get(&client)?.front()?;
+        Some(Due { time: begin + Duration::from_nanos(first.time.0), client, process })
+    }
+}
+
+/// The next call of a free client. These are ordered by their times first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Due {
+    time: Time,
+    client: u32,
+    process: ProcessId,
 }
 
 impl Generator for Schedule {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
         let begin = *self.begin.get_or_insert(context.now);
-        let due = |process: &ProcessId| {
-            let client = process.0 % context.workers;
-            let first = self.clients.get(&client)?.front()?;
-            Some((begin + Duration::from_nanos(first.time.0), client, *process))
+        let earliest =
+            context.free.iter().filter_map(|process| self.due(*process, context.workers, begin)).min();
+        let Some(Due { time, client, process }) = earliest else {
+            let is_done = self.clients.values().all(VecDeque::is_empty);
+            return if is_done { GeneratorStep::Done } else { GeneratorStep::Wait(Time::NEVER) };
         };
-        match context.free.iter().filter_map(due).min() {
-            Some((time, _, _)) if time > context.now => GeneratorStep::Wait(time),
-            Some((_, client, process)) => {
-                let next = self.clients.get_mut(&client).and_then(VecDeque::pop_front);
-                next.map_or(GeneratorStep::Done, |ScheduledCall { node, call, .. }| GeneratorStep::Call {
-                    process,
-                    call,
-                    node: Some(node),
-                })
-            }
-            None if self.clients.values().all(VecDeque::is_empty) => GeneratorStep::Done,
-            None => GeneratorStep::Wait(Time::NEVER),
+        if time > context.now {
+            return GeneratorStep::Wait(time);
+        }
+
+        match self.clients.get_mut(&client).and_then(VecDeque::pop_front) {
+            Some(ScheduledCall { node, call, .. }) => GeneratorStep::Call { process, call, node: Some(node) },
+            None => GeneratorStep::Done,
         }
     }
 }

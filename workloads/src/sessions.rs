@@ -38,15 +38,16 @@ impl MainCalls for SessionCalls {
     /// the others.
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let process = inputs.free_process();
-        let again = self.last.get(&process).copied().filter(|_| inputs.rng.coin(0.5));
-        let reads = if again.is_some() { 2.0 / 3.0 } else { 0.5 };
-        let key = again.unwrap_or_else(|| inputs.key());
+        let (key, share_of_reads) = match self.last.get(&process) {
+            Some(&last) if inputs.rng.coin(0.5) => (last, 2.0 / 3.0),
+            _ => (inputs.key(), 0.5),
+        };
         self.last.insert(process, key);
-        let reads = inputs.rng.coin(reads);
+
+        let is_read = inputs.rng.coin(share_of_reads);
         let earlier = inputs.key_to_read(key);
-        Some((
-            process,
-            if reads { Call::Read { key: earlier } } else { Call::Write { key, value: inputs.value() } },
-        ))
+        let call =
+            if is_read { Call::Read { key: earlier } } else { Call::Write { key, value: inputs.value() } };
+        Some((process, call))
     }
 }

@@ -6,7 +6,7 @@ use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::{Context, Edge, Generator, GeneratorStep, Settings};
 use checkers::Watch;
-use history::{Call, CallKind, Event, FailReason, Key, Outcome, ProcessId, Reply, Rng};
+use history::{Call, CallKind, Event, FailReason, Key, Outcome, ProcessId, Rng};
 use std::collections::BTreeMap;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -44,16 +44,12 @@ impl Revisions {
     /// changes since that revision, every further watch from there would fail. So the next one starts at the
     /// newest revision of all registers.
     fn observe(&mut self, key: Key, outcome: &Outcome) {
-        match outcome {
-            Outcome::Ok(Reply::Changes(changes)) => {
-                if let Some((revision, _)) = changes.last() {
-                    let seen = self.seen.entry(key).or_default();
-                    *seen = (*seen).max(*revision);
-                    self.newest = self.newest.max(*revision);
-                }
-            }
-            Outcome::Fail(FailReason::Other(_)) => drop(self.seen.insert(key, self.newest)),
-            _ => {}
+        if let Some([.., (revision, _)]) = outcome.changes() {
+            let seen = self.seen.entry(key).or_default();
+            *seen = (*seen).max(*revision);
+            self.newest = self.newest.max(*revision);
+        } else if let Outcome::Fail(FailReason::Other(_)) = outcome {
+            self.seen.insert(key, self.newest);
         }
     }
 }
@@ -74,16 +70,27 @@ struct FinalReads {
 const REFUSALS: u64 = 5;
 const SKIPPED: u64 = 32;
 
+impl FinalReads {
+    fn watch(&self, key: Key) -> Call {
+        let refusals = self.refusals.get(&key).copied().unwrap_or(0);
+        let skipped = refusals.saturating_sub(REFUSALS) * SKIPPED;
+        Call::Watch { key, after: self.revisions.of(key) + skipped }
+    }
+}
+
 impl Generator for FinalReads {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
-        let FinalReads { revisions, refusals, running, .. } = self;
-        let skipped =
-            |key: &Key| refusals.get(key).map_or(0, |count| count.saturating_sub(REFUSALS) * SKIPPED);
-        let read = |key: &Key| Call::Watch { key: *key, after: revisions.of(*key) + skipped(key) };
-        match running.get_or_insert_with(|| until_ok(revisions.seen.keys().map(read))).next(context) {
+        let running = match &mut self.running {
+            Some(running) => running,
+            None => {
+                let watches = until_ok(self.revisions.seen.keys().map(|key| self.watch(*key)));
+                self.running.insert(watches)
+            }
+        };
+        match running.next(context) {
             // The revision may have changed since an earlier attempt.
             GeneratorStep::Call { process, call: Call::Watch { key, .. }, node } => {
-                GeneratorStep::Call { process, call: read(&key), node }
+                GeneratorStep::Call { process, call: self.watch(key), node }
             }
             step => step,
         }
@@ -101,9 +108,9 @@ impl Generator for FinalReads {
             Event::Complete { process, outcome } => {
                 if let Some(key) = self.open.remove(process) {
                     self.revisions.observe(key, outcome);
-                    let is_refused =
-                        self.running.is_some() && matches!(outcome, Outcome::Fail(FailReason::Other(_)));
-                    *self.refusals.entry(key).or_default() += u64::from(is_refused);
+                    if self.running.is_some() && matches!(outcome, Outcome::Fail(FailReason::Other(_))) {
+                        *self.refusals.entry(key).or_default() += 1;
+                    }
                 }
             }
             _ => {}
@@ -130,20 +137,16 @@ impl MainCalls for Watchers {
         if inputs.rng.coin(0.5) {
             return Some((process, Call::Write { key, value: inputs.value() }));
         }
-        let own = self.seen.get(&(process, key)).copied();
-        Some((process, Call::Watch { key, after: own.unwrap_or_else(|| self.latest.of(key)) }))
+        let after = self.seen.get(&(process, key)).copied().unwrap_or_else(|| self.latest.of(key));
+        Some((process, Call::Watch { key, after }))
     }
 
     fn completed(&mut self, process: ProcessId, call: &Call, outcome: &Outcome) {
         let Call::Watch { key, after } = call else { return };
-        match outcome {
-            Outcome::Ok(Reply::Changes(changes)) => {
-                if let Some((revision, _)) = changes.last() {
-                    self.seen.insert((process, *key), *revision);
-                }
-            }
-            Outcome::Fail(_) => drop(self.seen.remove(&(process, *key))),
-            _ => {}
+        if let Some([.., (revision, _)]) = outcome.changes() {
+            self.seen.insert((process, *key), *revision);
+        } else if outcome.is_fail() {
+            self.seen.remove(&(process, *key));
         }
         // A client may only have been further behind than the others.
         if !outcome.is_fail() || *after >= self.latest.of(*key) {
@@ -155,7 +158,7 @@ impl MainCalls for Watchers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::Value;
+    use history::{Reply, Value};
 
     #[test]
     fn a_register_without_its_old_changes_is_watched_from_the_newest_revision() {

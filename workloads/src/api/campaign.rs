@@ -22,11 +22,17 @@ const SURVEY_WRITES: usize = 16;
 /// The number of pairs between two later surveys.
 const PAIRS_PER_SURVEY: u32 = 30;
 
-/// The share of a run after which no more writes to the database are failed.
+/// The share of a run after which no more faults are injected into writes to the database.
 const END_OF_INTERRUPTIONS: f64 = 0.7;
 
 /// How often a refused write is drawn again.
 const TRIES: usize = 3;
+
+/// The length at which a write and its prerequisites get no further prerequisite.
+const MAX_PREREQUISITES: usize = 8;
+
+/// How many levels of recipes within recipes are followed.
+const MAX_RECIPE_DEPTH: usize = 3;
 
 struct Campaign<'s> {
     session: &'s mut Session,
@@ -48,10 +54,38 @@ struct Campaign<'s> {
 struct Knowledge {
     tries: u32,
     successes: u32,
-    /// The fewest writes after which it has changed a read.
+    /// The fewest earlier writes after which this write has changed a read.
     recipe: Option<Vec<usize>>,
-    /// How often a refusal has seemed to change one.
+    /// How often this write was refused, but seemed to change a read.
     suspicions: u32,
+}
+
+impl Knowledge {
+    /// Returns how much the write has been used. A success counts more once its effect has been seen.
+    fn uses(&self) -> f64 {
+        let weight_of_success = if self.recipe.is_some() { 1.0 } else { 0.5 };
+        1.0 + f64::from(self.successes) * weight_of_success + f64::from(self.tries) / 3.0
+    }
+}
+
+/// A write of a survey that has changed a read.
+struct Effect {
+    write: usize,
+    /// The id of the step that has made the write.
+    step: u32,
+    /// Each read that has changed, with the changed field.
+    changes: BTreeSet<(String, String)>,
+}
+
+/// A pair of writes that could be tried next.
+struct Candidate {
+    pair: [usize; 2],
+    /// How often the pair was tried, relative to how promising it is.
+    load: f64,
+}
+
+fn least_loaded(candidates: Vec<Candidate>) -> Option<Candidate> {
+    candidates.into_iter().min_by(|a, b| a.load.total_cmp(&b.load))
 }
 
 /// A serial space in which requests are drawn.
@@ -74,15 +108,12 @@ pub async fn run(
         Some(described) => described,
         None => fetch_description(session, &options).await?,
     };
-    // A template replaces the operation of its name.
-    for (own, more) in [(&mut templates.writes, described.writes), (&mut templates.reads, described.reads)] {
-        own.extend(
-            more.into_iter().filter(|it| own.iter().all(|own| own.name != it.name)).collect::<Vec<_>>(),
-        );
-    }
-    templates.writes.retain(|it| templates.reads.iter().all(|read| read.name != it.name));
-    let [writes, reads] = [&templates.writes, &templates.reads]
-        .map(|all| all.iter().map(|it| it.name.clone()).collect::<Vec<_>>());
+    add_described(&mut templates.writes, described.writes);
+    add_described(&mut templates.reads, described.reads);
+    templates.writes.retain(|write| templates.reads.iter().all(|read| read.name != write.name));
+
+    let writes = names(&templates.writes);
+    let reads = names(&templates.reads);
     if writes.is_empty() || reads.is_empty() {
         return Err(format!(
             "`include` leaves {} writes and {} reads, but both are needed",
@@ -101,16 +132,13 @@ pub async fn run(
     let has_database = options.database.is_some();
     let drawer =
         Drawer::new(options, &described.base, &[&templates.setup[..], &templates.writes].concat(), rng);
-    let knowledge = vec![Knowledge::default(); outline.writes.len()];
-    let scene = Scene::default();
-    let tried = BTreeMap::new();
     let mut campaign = Campaign {
         session,
         templates,
         drawer,
-        scene,
-        knowledge,
-        tried,
+        scene: Scene::default(),
+        knowledge: vec![Knowledge::default(); outline.writes.len()],
+        tried: BTreeMap::new(),
         trials: 0,
         setup_error: None,
         has_set_up: false,
@@ -120,34 +148,70 @@ pub async fn run(
     Ok(())
 }
 
-pub fn ignored(session: &Session, options: &ApiWorkload) -> Vec<String> {
-    let usual = redis_commands::IGNORED.into_iter().filter(|_| session.conditions.speaks_redis);
-    options.ignore.iter().map(|it| it.trim_start_matches('.')).chain(usual).map(str::to_owned).collect()
+/// Adds the operations of a description to the templates. A template replaces the operation of its name.
+fn add_described(templates: &mut Vec<Operation>, mut described: Vec<Operation>) {
+    described.retain(|operation| templates.iter().all(|template| template.name != operation.name));
+    templates.extend(described);
 }
 
+fn names(operations: &[Operation]) -> Vec<String> {
+    operations.iter().map(|operation| operation.name.clone()).collect()
+}
+
+/// Returns the fields of answers that are never compared.
+pub fn ignored(session: &Session, options: &ApiWorkload) -> Vec<String> {
+    let mut fields: Vec<_> =
+        options.ignore.iter().map(|field| field.trim_start_matches('.').to_owned()).collect();
+    if session.conditions.speaks_redis {
+        fields.extend(redis_commands::IGNORED.map(str::to_owned));
+    }
+    fields
+}
+
+/// Requests the OpenAPI document or the table of Redis commands from a node.
 async fn fetch_description(session: &mut Session, options: &ApiWorkload) -> Result<Described, String> {
-    let step = |text: &str| Step { id: 0, operation: text.to_owned(), text: text.to_owned() };
     if let Some(path) = &options.openapi {
-        return openapi::read(&session.ask(&step(&format!("GET {path}")), Role::Other).await?.body, options);
+        let document = fetch(session, &format!("GET {path}")).await?;
+        return openapi::read(&document, options);
     }
     if options.include.is_none() {
         return Ok(Described::default());
     }
-    let docs = session
-        .ask(&step("COMMAND DOCS"), Role::Other)
-        .await
-        .map_err(|why| why + "; it needs Redis 7 or later")?;
-    let table = session.ask(&step("COMMAND"), Role::Other).await?;
-    let [docs, table] = [docs, table].map(|it| serde_json::from_str(&it.body).unwrap_or_default());
+
+    let docs = fetch(session, "COMMAND DOCS").await.map_err(|why| why + "; it needs Redis 7 or later")?;
+    let table = fetch(session, "COMMAND").await?;
+    let docs = serde_json::from_str(&docs).unwrap_or_default();
+    let table = serde_json::from_str(&table).unwrap_or_default();
     Ok(redis_commands::read(&docs, &table, options))
+}
+
+/// Makes a request that is no part of an experiment, and returns the body of its answer.
+async fn fetch(session: &mut Session, request: &str) -> Result<String, String> {
+    let step = Step { id: 0, operation: request.to_owned(), text: request.to_owned() };
+    Ok(session.ask(&step, Role::Other).await?.body)
+}
+
+/// Returns the path in a text such as `GET /issues?page=2`.
+fn path_of(request: &str) -> Option<&str> {
+    request.split([' ', '?']).nth(1)
+}
+
+/// Returns the path of a `DELETE` operation without its last segment.
+fn deletes_from(operation: &str) -> Option<&str> {
+    let path = operation.strip_prefix("DELETE")?;
+    let (collection, _) = path.trim_end_matches('/').rsplit_once('/')?;
+    Some(collection)
 }
 
 /// Returns whether an operation deletes from a collection of the same name, but with a shorter path.
 fn deletes_higher(operation: &str, collection: &str) -> bool {
-    let other = operation.strip_prefix("DELETE").and_then(|it| it.trim_end_matches('/').rsplit_once('/'));
-    other.is_some_and(|(other, _)| {
-        other.len() < collection.len() && other.rsplit('/').next() == collection.rsplit('/').next()
-    })
+    let Some(other) = deletes_from(operation) else { return false };
+    other.len() < collection.len() && other.rsplit('/').next() == collection.rsplit('/').next()
+}
+
+/// Returns how strongly `fill` prefers a write. One with more decisions needs more tries.
+fn complexity(operation: &Operation) -> f64 {
+    (operation.decisions() as f64 + 1.0).powi(2)
 }
 
 fn lacks_value(operation: &Operation) -> String {
@@ -158,11 +222,11 @@ impl Campaign<'_> {
     /// Logs in, and tries the setup.
     async fn log_in(&mut self, mut outline: Outline) -> Result<(), String> {
         for (id, operation) in (0..).zip(&self.templates.login) {
-            let text =
-                self.drawer.draw(operation, &self.scene, None).ok_or_else(|| lacks_value(operation))?.text;
-            let step = Step { id, operation: operation.name.clone(), text };
-            let answer =
-                serde_json::from_str(&self.session.ask(&step, Role::Login).await?.body).unwrap_or_default();
+            let drawn =
+                self.drawer.draw(operation, &self.scene, None).ok_or_else(|| lacks_value(operation))?;
+            let step = Step { id, operation: operation.name.clone(), text: drawn.text };
+            let answer = self.session.ask(&step, Role::Login).await?;
+            let answer = serde_json::from_str(&answer.body).unwrap_or_default();
             self.scene.made.push(Made { step: id, operation: step.operation.clone(), answer });
             self.session.login.push(step);
         }
@@ -170,16 +234,19 @@ impl Campaign<'_> {
         while self.begin().await.is_broken && self.session.progress() < 0.5 && self.trials < 100 {
             self.session.catch_up().await;
         }
-        if let Some(why) = self.setup_error.take().filter(|_| !self.has_set_up) {
+        if let Some(why) = self.setup_error.take()
+            && !self.has_set_up
+        {
             return Err(format!("in `setup`, {why}"));
         }
-        if let Some(header) =
-            self.templates.headers.iter().find(|it| !self.session.headers.contains_key(&it.name))
-        {
-            return Err(lacks_value(header));
+        for header in &self.templates.headers {
+            if !self.session.headers.contains_key(&header.name) {
+                return Err(lacks_value(header));
+            }
         }
-        outline.headers =
-            self.session.conditions.headers.clone().into_iter().chain(self.session.headers.clone()).collect();
+
+        outline.headers = self.session.conditions.headers.clone();
+        outline.headers.extend(self.session.headers.clone());
         self.session.announce(outline).await;
         Ok(())
     }
@@ -202,15 +269,13 @@ impl Campaign<'_> {
         // A failure could also hit the background work of a pair, so these experiments have a time of their
         // own.
         if has_database && self.session.is_concurrent() {
-            let mut writes: Vec<_> =
-                (0..self.knowledge.len()).filter(|it| self.knowledge[*it].successes > 0).collect();
-            self.drawer.rng.shuffle(&mut writes);
-            for (round, write) in
-                (0..3).flat_map(|round| writes.iter().map(move |it| (round, *it))).collect::<Vec<_>>()
-            {
-                if self.session.progress() < END_OF_INTERRUPTIONS {
-                    self.try_interruptions(write, round).await;
-                    self.session.catch_up().await;
+            let writes = self.shuffled_successful_writes();
+            for round in 0..3 {
+                for &write in &writes {
+                    if self.session.progress() < END_OF_INTERRUPTIONS {
+                        self.try_interruptions(write, round).await;
+                        self.session.catch_up().await;
+                    }
                 }
             }
             self.session.settle().await;
@@ -219,12 +284,20 @@ impl Campaign<'_> {
         let mut turn = 0;
         while self.session.progress() < 1.0 {
             turn += 1;
-            match self.next_pair(turn).filter(|_| turn % PAIRS_PER_SURVEY > 0) {
-                Some(pair) => self.try_pair(pair).await,
-                None => self.survey().await,
+            match self.next_pair(turn) {
+                Some(pair) if !turn.is_multiple_of(PAIRS_PER_SURVEY) => self.try_pair(pair).await,
+                _ => self.survey().await,
             }
             self.session.catch_up().await;
         }
+    }
+
+    /// Returns the writes that have ever succeeded, in random order.
+    fn shuffled_successful_writes(&mut self) -> Vec<usize> {
+        let mut writes: Vec<_> =
+            (0..self.knowledge.len()).filter(|&write| self.knowledge[write].successes > 0).collect();
+        self.drawer.rng.shuffle(&mut writes);
+        writes
     }
 
     /// Begins a space with the requests of `setup`.
@@ -235,10 +308,13 @@ impl Campaign<'_> {
             Episode { space: self.session.new_space(), trial, scene: self.scene.clone(), is_broken: false };
         for operation in self.templates.setup.clone() {
             self.complete_headers(&episode.scene);
-            let drawn = self.drawer.draw(&operation, &episode.scene, None);
-            let why = match &drawn {
-                Some(drawn) if self.send(&mut episode, &operation.name, drawn, Role::Other).await => continue,
-                Some(_) => self.session.why_refused(&Step { operation: operation.name, ..Step::default() }),
+            let why = match self.drawer.draw(&operation, &episode.scene, None) {
+                Some(drawn) => {
+                    if self.send(&mut episode, &operation.name, &drawn, Role::Other).await {
+                        continue;
+                    }
+                    self.session.why_refused(&Step { operation: operation.name, ..Step::default() })
+                }
                 None => lacks_value(&operation),
             };
             self.setup_error = Some(why);
@@ -270,10 +346,8 @@ impl Campaign<'_> {
 
         // The second request of a pair is meant to conflict with the first.
         let counts = role != Role::Other && place == 0;
-        let answer = self
-            .session
-            .write(space, trial.number, &step, Some(place).filter(|_| role == Role::Twin), counts)
-            .await;
+        let place_in_pair = if role == Role::Twin { Some(place) } else { None };
+        let answer = self.session.write(space, trial.number, &step, place_in_pair, counts).await;
         *is_broken |= answer.is_none();
         let answer = answer.unwrap_or_default();
         if !*is_broken && place == 0 {
@@ -286,15 +360,10 @@ impl Campaign<'_> {
         }
         trial.setup.push(step);
         if answer.is_success() {
-            // `DELETE /issues/1/labels/2` deletes no label.
-            let collection =
-                operation.strip_prefix("DELETE").and_then(|it| it.trim_end_matches('/').rsplit_once('/'));
-            if collection.is_some_and(|(path, _)| {
-                self.templates.writes.iter().all(|it| !deletes_higher(&it.name, path))
-            }) {
-                scene.deleted.extend(
-                    drawn.text.split([' ', '?']).nth(1).map(|it| it.trim_end_matches('/').to_owned()),
-                );
+            if self.deletes_object(operation)
+                && let Some(path) = path_of(&drawn.text)
+            {
+                scene.deleted.push(path.trim_end_matches('/').to_owned());
             }
             scene.made.push(Made {
                 step: id,
@@ -305,69 +374,77 @@ impl Campaign<'_> {
         answer.is_success()
     }
 
+    /// Returns whether an operation deletes the object that it names. `DELETE /issues/1/labels/2` deletes no
+    /// label if there is also `DELETE /labels/2`.
+    fn deletes_object(&self, operation: &str) -> bool {
+        let Some(collection) = deletes_from(operation) else { return false };
+        !self.templates.writes.iter().any(|write| deletes_higher(&write.name, collection))
+    }
+
     /// Draws a write and makes it. Returns whether it has succeeded; `None` if it cannot be made yet.
     async fn attempt(&mut self, episode: &mut Episode, write: usize) -> Option<bool> {
         let operation = &self.templates.writes[write];
-        let drawn = self.drawer.draw(operation, &episode.scene, None).filter(|_| !episode.is_broken)?;
+        let drawn = self.drawer.draw(operation, &episode.scene, None)?;
+        if episode.is_broken {
+            return None;
+        }
+
         let has_succeeded = self.send(episode, &operation.name.clone(), &drawn, Role::Setup).await;
         self.knowledge[write].tries += 1;
-        self.knowledge[write].successes += u32::from(has_succeeded);
+        if has_succeeded {
+            self.knowledge[write].successes += 1;
+        }
         Some(has_succeeded)
     }
 
     /// Chooses the reads of an episode, and makes them.
     async fn read(&mut self, episode: &mut Episode, is_wanted: impl Fn(&Operation) -> bool) {
-        let mut all = BTreeMap::new();
-        for operation in self.templates.reads.iter().filter(|it| is_wanted(it)) {
-            all.extend(
-                self.drawer
-                    .variants(operation, &episode.scene)
-                    .into_iter()
-                    .map(|it| (it.text.clone(), (&operation.name, it))),
-            );
+        let mut by_text = BTreeMap::new();
+        for operation in &self.templates.reads {
+            if !is_wanted(operation) {
+                continue;
+            }
+            for drawn in self.drawer.variants(operation, &episode.scene) {
+                let step = Step { id: 0, operation: operation.name.clone(), text: drawn.text.clone() };
+                by_text.insert(drawn.text.clone(), (step, drawn));
+            }
         }
-        let step = |(operation, drawn): &(&String, Drawn)| Step {
-            id: 0,
-            operation: (*operation).clone(),
-            text: drawn.text.clone(),
-        };
-        episode.trial.reads = all.values().map(step).collect();
+        let (steps, requests): (Vec<Step>, Vec<Drawn>) = by_text.into_values().unzip();
+        episode.trial.reads = steps;
 
         let successes =
             if episode.is_broken { None } else { self.session.read(&episode.space, &episode.trial).await };
         episode.is_broken = successes.is_none();
-        for ((_, drawn), has_succeeded) in all.values().zip(successes.unwrap_or_default()) {
+        for (drawn, has_succeeded) in requests.iter().zip(successes.unwrap_or_default()) {
             self.drawer.learn(drawn, &mut Scene::default(), has_succeeded);
             // Redis refuses a read only for its syntax, or for the type of its key.
             if !has_succeeded && self.session.conditions.speaks_redis {
-                episode.trial.reads.retain(|it| it.text != drawn.text);
+                episode.trial.reads.retain(|read| read.text != drawn.text);
             }
         }
     }
 
     /// Chooses one of the writes that have seldom succeeded, unless they always fail.
     fn rare_write(&mut self, factor: impl Fn(&Operation) -> f64) -> usize {
-        let weight = |(it, operation): (&Knowledge, _)| {
-            let uses = 1.0
-                + f64::from(it.successes) * if it.recipe.is_some() { 1.0 } else { 0.5 }
-                + f64::from(it.tries) / 3.0;
-            factor(operation) / (uses * uses)
-        };
-        self.drawer
-            .weighted(&self.knowledge.iter().zip(&self.templates.writes).map(weight).collect::<Vec<_>>())
+        let mut weights = Vec::new();
+        for (known, operation) in self.knowledge.iter().zip(&self.templates.writes) {
+            let uses = known.uses();
+            weights.push(factor(operation) / (uses * uses));
+        }
+        self.drawer.weighted(&weights)
     }
 
     /// Makes writes of one group in a space, which is then compared at rest.
     async fn fill(&mut self) {
-        let weight = |it: &Operation| (it.decisions() as f64 + 1.0).powi(2);
         let mut episode = self.begin().await;
-        let mut write = self.rare_write(weight);
+        let mut write = self.rare_write(complexity);
         let group = self.templates.writes[write].group.clone();
-        for _ in 0..self.drawer.rng.pick(&[1, 3, 10, 30, 60]).copied().unwrap_or(1) {
+        let count = self.drawer.rng.pick(&[1, 3, 10, 30, 60]).copied().unwrap_or(1);
+        for _ in 0..count {
             self.attempt(&mut episode, write).await;
-            write = self.rare_write(|it| weight(it) * if it.group == group { 1.0 } else { 0.01 });
+            write = self.rare_write(|next| complexity(next) * if next.group == group { 1.0 } else { 0.01 });
         }
-        self.read(&mut episode, |it| it.group == group || it.group.is_empty()).await;
+        self.read(&mut episode, |read| read.group == group || read.group.is_empty()).await;
         self.session.keep(episode.space, Arc::new(episode.trial));
     }
 
@@ -375,51 +452,64 @@ impl Campaign<'_> {
     /// objects.
     fn with_prerequisites(&mut self, scene: &Scene) -> Vec<usize> {
         let write = self.rare_write(|_| 1.0);
-        let path = |it: usize| self.templates.writes[it].name.split([' ', '?']).nth(1).unwrap_or_default();
-        let parent = path(write).rsplit_once('/').map(|it| it.0);
-        let is_sibling = |it: &usize| {
-            *it != write
-                && (path(*it) == path(write) || path(write).ends_with('}') && Some(path(*it)) == parent)
-        };
-        let siblings: Vec<_> = (0..self.knowledge.len()).filter(is_sibling).collect();
+        let siblings = self.siblings(write);
+        let sibling = self.drawer.rng.pick(&siblings);
 
         let known = &self.knowledge[write];
-        let may_need_one = known.recipe.is_none()
+        let may_need_sibling = known.recipe.is_none()
             && (known.tries > 0 || self.templates.writes[write].name.starts_with("DELETE"));
-        let mut all: Vec<_> = [write]
-            .into_iter()
-            .chain(self.drawer.rng.pick(&siblings).copied().filter(|_| may_need_one))
-            .collect();
+        let mut writes = vec![write];
+        if may_need_sibling && let Some(&sibling) = sibling {
+            writes.push(sibling);
+        }
+
         let mut next = 0;
-        while let Some(later) = all.get(next).copied() {
-            let creators = self.creators(later, scene, self.templates.writes[later].fields().count() < 6);
-            all.extend(
-                creators
-                    .into_iter()
-                    .filter(|it| !all[next..].contains(it) && all.len() < 8)
-                    .collect::<Vec<_>>(),
-            );
+        while next < writes.len() && writes.len() < MAX_PREREQUISITES {
+            let later = writes[next];
+            let has_few_fields = self.templates.writes[later].fields().count() < 6;
+            let mut creators = self.creators(later, scene, has_few_fields);
+            creators.retain(|creator| !writes[next..].contains(creator));
+            writes.extend(creators);
             next += 1;
         }
-        all
+        writes
     }
 
-    /// Returns the writes that create the objects which the required or all fields of a write name, and which
-    /// a scene lacks.
-    fn creators(&self, write: usize, scene: &Scene, are_all: bool) -> Vec<usize> {
+    /// Returns the other writes with the same path. For `/labels/{id}`, the writes of `/labels` count too.
+    fn siblings(&self, write: usize) -> Vec<usize> {
+        let path = path_of(&self.templates.writes[write].name).unwrap_or_default();
+        let parent = path.rsplit_once('/').map(|(parent, _)| parent);
+
+        let mut siblings = Vec::new();
+        for (other, operation) in self.templates.writes.iter().enumerate() {
+            let other_path = path_of(&operation.name).unwrap_or_default();
+            let is_parent = path.ends_with('}') && Some(other_path) == parent;
+            if other != write && (other_path == path || is_parent) {
+                siblings.push(other);
+            }
+        }
+        siblings
+    }
+
+    /// Returns the writes that create the objects which a write names and a scene lacks. Without
+    /// `with_optional`, only the required fields of the write count.
+    fn creators(&self, write: usize, scene: &Scene, with_optional: bool) -> Vec<usize> {
+        let kinds = self.drawer.missing_kinds(&self.templates.writes[write], scene, with_optional);
+        kinds.iter().filter_map(|kind| self.creator(kind)).filter(|&creator| creator != write).collect()
+    }
+
+    /// Returns the write with the shortest name that creates this kind of object.
+    fn creator(&self, kind: &str) -> Option<usize> {
         let writes = &self.templates.writes;
-        let creator = |kind: String| {
-            let all = (0..writes.len())
-                .filter(|it| super::ids::created_by(&writes[*it].name).as_ref() == Some(&kind));
-            all.min_by_key(|it| writes[*it].name.len()).filter(|it| *it != write)
-        };
-        self.drawer.missing_kinds(&writes[write], scene, are_all).into_iter().filter_map(creator).collect()
+        (0..writes.len())
+            .filter(|&write| super::ids::created_by(&writes[write].name).as_deref() == Some(kind))
+            .min_by_key(|&write| writes[write].name.len())
     }
 
+    /// Makes serial writes in one space and reads it after each, to learn their effects and their recipes.
     async fn survey(&mut self) {
-        // The writes with an effect, each with its step and the fields that it has changed.
         let mut episode = self.begin().await;
-        let mut done = Vec::<(usize, u32, BTreeSet<(String, String)>)>::new();
+        let mut effects = Vec::<Effect>::new();
         self.read(&mut episode, |_| true).await;
         let end = episode.trial.setup.len() + SURVEY_WRITES;
         let mut planned = Vec::new();
@@ -427,44 +517,47 @@ impl Campaign<'_> {
             if planned.is_empty() && episode.trial.setup.len() < end {
                 planned = self.with_prerequisites(&episode.scene);
             }
-            let Some(write) = planned.pop().filter(|_| self.session.progress() < 1.0) else { break };
+            let Some(write) = planned.pop() else { break };
+            if self.session.progress() >= 1.0 {
+                break;
+            }
+
             let Some(has_succeeded) = self.attempt(&mut episode, write).await else { continue };
-            let last = self.session.evidence.spaces.get(&episode.space).and_then(|it| it.setup.last());
-            if last.is_some_and(|it| (401..=405).contains(&it.answer.status)) {
+            // With these statuses, the server has refused the request before it could change anything.
+            if let Some(space) = self.session.evidence.spaces.get(&episode.space)
+                && let Some(last) = space.setup.last()
+                && (401..=405).contains(&last.answer.status)
+            {
                 continue;
             }
             self.read(&mut episode, |_| true).await;
 
             let evidence = &self.session.evidence;
-            let Some((space, last)) =
-                evidence.spaces.get(&episode.space).and_then(|it| Some((it, it.setup.last()?)))
-            else {
-                continue;
-            };
+            let Some(space) = evidence.spaces.get(&episode.space) else { continue };
+            let Some(last) = space.setup.last() else { continue };
             let changes = evidence.last_changes(space);
             let known = &mut self.knowledge[write];
             if changes.is_empty() || episode.is_broken {
                 continue;
             }
             if has_succeeded {
-                let is_needed = |(_, id, other): &&(usize, u32, BTreeSet<_>)| {
-                    last.step.text.contains(&format!("${{{id}/")) || !other.is_disjoint(&changes)
-                };
-                let recipe: Vec<_> = done.iter().filter(is_needed).map(|it| it.0).collect();
-                known.recipe = [known.recipe.take(), Some(recipe)].into_iter().flatten().min_by_key(Vec::len);
-                done.push((write, last.step.id, changes));
+                let mut recipe = Vec::new();
+                for earlier in &effects {
+                    let uses_its_answer = last.step.text.contains(&format!("${{{}/", earlier.step));
+                    if uses_its_answer || !earlier.changes.is_disjoint(&changes) {
+                        recipe.push(earlier.write);
+                    }
+                }
+                if known.recipe.as_ref().is_none_or(|shortest| recipe.len() < shortest.len()) {
+                    known.recipe = Some(recipe);
+                }
+                effects.push(Effect { write, step: last.step.id, changes });
             } else if (400..500).contains(&last.answer.status)
                 && known.suspicions < 3
                 && self.session.is_concurrent()
             {
-                (known.suspicions, self.trials) = (known.suspicions + 1, self.trials + 1);
-                let mut alone = Trial { number: self.trials, ..episode.trial.clone() };
-                alone.pair.extend(alone.setup.pop());
-                // With twins before and after the subject, a field that follows the time shows as noise.
-                if let Some(twin) = self.session.prepare(&alone).await {
-                    self.session.read(&twin, &alone).await;
-                }
-                self.session.race(&Arc::new(alone), 0, Duration::ZERO, true).await;
+                known.suspicions += 1;
+                self.repeat_refusal(&episode.trial).await;
             }
         }
 
@@ -478,6 +571,22 @@ impl Campaign<'_> {
         }
     }
 
+    /// Repeats the last write of a survey as an experiment of its own, because the write was refused but
+    /// seemed to change a read.
+    async fn repeat_refusal(&mut self, survey: &Trial) {
+        self.trials += 1;
+        let mut alone = Trial { number: self.trials, ..survey.clone() };
+        if let Some(refused) = alone.setup.pop() {
+            alone.pair.push(refused);
+        }
+
+        // With twins before and after the subject, a field that follows the time shows as noise.
+        if let Some(twin) = self.session.prepare(&alone).await {
+            self.session.read(&twin, &alone).await;
+        }
+        self.session.race(&Arc::new(alone), 0, Duration::ZERO, true).await;
+    }
+
     /// Returns the reads and the fields that a write changes.
     fn footprint(&self, write: usize) -> BTreeSet<&str> {
         let changes = self.session.evidence.footprint(&self.templates.writes[write].name).unwrap_or_default();
@@ -487,72 +596,93 @@ impl Campaign<'_> {
     /// Returns the pair that was tried least for how much its writes have in common. Most races are those of
     /// a write with itself, so these pairs come first, and get every second turn.
     fn next_pair(&mut self, turn: u32) -> Option<[usize; 2]> {
-        let mut known: Vec<_> =
-            (0..self.knowledge.len()).filter(|it| self.knowledge[*it].successes > 0).collect();
-        self.drawer.rng.shuffle(&mut known);
-        let tries = |pair: [usize; 2]| f64::from(self.tried.get(&pair).copied().unwrap_or(0));
-        let least = |pairs: Vec<(f64, [usize; 2])>| pairs.into_iter().min_by(|a, b| a.0.total_cmp(&b.0));
+        let writes = self.shuffled_successful_writes();
+        let footprints: BTreeMap<_, _> = writes.iter().map(|&write| (write, self.footprint(write))).collect();
 
-        // A write with more effects has more ways to race. One that keeps a count also shows a race that
-        // would otherwise be harmless.
-        let footprints: BTreeMap<_, _> = known.iter().map(|it| (*it, self.footprint(*it))).collect();
-        let of_itself = |it: &usize| {
-            let write = &self.templates.writes[*it];
-            let effects = (footprints[it].len() as f64 + 1.0).sqrt().min(3.0);
-            let is_creation = super::ids::created_by(&write.name).is_some() && write.name.starts_with("POST");
-            let of_count = if self.session.evidence.keeps_count(&write.name) { 5 } else { 1 };
-            // Each two fields of an update are a pair of their own.
-            let factor = if is_creation { 1 } else { write.optional_fields().clamp(of_count, 10) };
-            (tries([*it; 2]) / (effects * factor as f64), [*it; 2])
-        };
-        let (load, own) = least(known.iter().map(of_itself).collect())?;
-        if load == 0.0 || turn % 2 == 1 {
-            return Some(own);
+        let with_themselves = writes.iter().map(|write| self.against_itself(*write, &footprints[write]));
+        let with_itself = least_loaded(with_themselves.collect())?;
+        if with_itself.load == 0.0 || turn % 2 == 1 {
+            return Some(with_itself.pair);
         }
 
-        let pairs =
-            known.iter().flat_map(|one| known.iter().map(move |other| [*one, *other])).filter(|[a, b]| a < b);
-        let related = pairs.filter_map(|pair| {
-            let [one, other] = pair.map(|it| &footprints[&it]);
-            let common = one.intersection(other).count() as f64;
-            if common > 0.0 {
-                Some(((tries(pair) + 1.0) * ((one.len() + other.len()) as f64 / common).sqrt(), pair))
-            } else {
-                None
+        let mut related = Vec::new();
+        for one in &writes {
+            for other in writes.iter().filter(|other| one < *other) {
+                let common = footprints[one].intersection(&footprints[other]).count();
+                if common == 0 {
+                    continue;
+                }
+                let pair = [*one, *other];
+                let total = footprints[one].len() + footprints[other].len();
+                let load = (f64::from(self.tries(pair)) + 1.0) * (total as f64 / common as f64).sqrt();
+                related.push(Candidate { pair, load });
             }
-        });
-        Some(least(related.collect()).map_or(own, |it| it.1))
+        }
+        Some(least_loaded(related).unwrap_or(with_itself).pair)
     }
 
-    /// Adds a write to a list after those of its recipe, unless it is there.
+    /// Rates the pair of a write with itself.
+    fn against_itself(&self, write: usize, footprint: &BTreeSet<&str>) -> Candidate {
+        let operation = &self.templates.writes[write];
+        // A write with more effects has more ways to race.
+        let effects = (footprint.len() as f64 + 1.0).sqrt().min(3.0);
+        let is_creation =
+            super::ids::created_by(&operation.name).is_some() && operation.name.starts_with("POST");
+        // A write that keeps a count also shows a race that would otherwise be harmless.
+        let least_factor = if self.session.evidence.keeps_count(&operation.name) { 5 } else { 1 };
+        // Each two fields of an update are a pair of their own.
+        let factor = if is_creation { 1 } else { operation.optional_fields().clamp(least_factor, 10) };
+
+        let pair = [write; 2];
+        Candidate { pair, load: f64::from(self.tries(pair)) / (effects * factor as f64) }
+    }
+
+    /// Returns how often a pair was tried.
+    fn tries(&self, pair: [usize; 2]) -> u32 {
+        self.tried.get(&pair).copied().unwrap_or(0)
+    }
+
+    /// Adds the writes of a write's recipe to a list, and then, unless `depth` is 0, the write itself. No
+    /// write is added twice.
     fn add_with_recipe(&self, write: usize, depth: usize, list: &mut Vec<usize>) {
-        for earlier in self.knowledge[write].recipe.iter().flatten().filter(|_| depth < 3) {
-            self.add_with_recipe(*earlier, depth + 1, list);
+        if depth < MAX_RECIPE_DEPTH
+            && let Some(recipe) = &self.knowledge[write].recipe
+        {
+            for &earlier in recipe {
+                self.add_with_recipe(earlier, depth + 1, list);
+            }
         }
         if depth > 0 && !list.contains(&write) {
             list.push(write);
         }
     }
 
+    /// Returns how strongly a write is preferred in the preparation of a pair with this footprint.
+    fn relevance(&self, write: usize, of_pair: &BTreeSet<&str>) -> f64 {
+        if self.knowledge[write].successes == 0 {
+            return 0.0;
+        }
+        let is_deletion = self.templates.writes[write].name.starts_with("DELETE");
+        if is_deletion || self.footprint(write).is_disjoint(of_pair) { 0.1 } else { 1.0 }
+    }
+
     /// Returns the writes that precede a pair: those that it needs, and from its second round on some related
     /// ones.
     fn preparation(&mut self, pair: [usize; 2], round: u32) -> Vec<usize> {
-        let own = &self.footprint(pair[0]) | &self.footprint(pair[1]);
-        let weight = |it: usize| match self.footprint(it).intersection(&own).count() {
-            _ if self.knowledge[it].successes == 0 => 0.0,
-            0 => 0.1,
-            _ if self.templates.writes[it].name.starts_with("DELETE") => 0.1,
-            _ => 1.0,
-        };
-        let weights: Vec<_> = (0..self.knowledge.len()).map(weight).collect();
+        let of_pair = &self.footprint(pair[0]) | &self.footprint(pair[1]);
+        let weights: Vec<_> =
+            (0..self.knowledge.len()).map(|write| self.relevance(write, &of_pair)).collect();
 
         let mut list = Vec::new();
         for write in pair {
             self.add_with_recipe(write, 0, &mut list);
         }
         // With a second object, a write can also race with itself for what both have in common.
-        if pair[0] == pair[1] && round % 4 >= 2 {
-            list.extend(self.creators(pair[0], &self.scene, false).last());
+        if pair[0] == pair[1]
+            && round % 4 >= 2
+            && let Some(creator) = self.creators(pair[0], &self.scene, false).pop()
+        {
+            list.push(creator);
         }
         for _ in 0..self.drawer.rng.below(u64::from(round.min(3)) + 1) {
             let further = self.drawer.weighted(&weights);
@@ -609,9 +739,10 @@ impl Campaign<'_> {
     /// Makes the next round of a pair of writes. Each round of a write with itself varies something else, so
     /// a refusal must not skip it.
     async fn try_pair(&mut self, pair: [usize; 2]) {
-        let round = self.tried.get(&pair).copied().unwrap_or(0);
+        let round = self.tries(pair);
         self.tried.insert(pair, round + 1);
-        for _ in 0..if pair[0] == pair[1] { TRIES } else { 1 } {
+        let attempts = if pair[0] == pair[1] { TRIES } else { 1 };
+        for _ in 0..attempts {
             if self.try_round(pair, round).await {
                 break;
             }
@@ -626,26 +757,36 @@ impl Campaign<'_> {
         let preparation = self.preparation(pair, round);
         self.make_all(&mut episode, preparation).await;
 
-        let is_split = pair[0] == pair[1]
-            && !(round as usize).is_multiple_of(self.templates.writes[pair[0]].optional_fields().clamp(1, 5));
-        let Some(first) =
-            self.draw_with_objects(&mut episode, pair[0], is_split.then_some(Variation::Wide)).await
-        else {
+        // In a split round, two requests of one write set different optional fields.
+        let is_same_write = pair[0] == pair[1];
+        let period = self.templates.writes[pair[0]].optional_fields().clamp(1, 5);
+        let is_split = is_same_write && !(round as usize).is_multiple_of(period);
+        let variation = if is_split { Some(Variation::Wide) } else { None };
+        let Some(first) = self.draw_with_objects(&mut episode, pair[0], variation).await else {
             return false;
         };
         first.favour(&mut episode.scene);
-        let operation = &self.templates.writes[pair[1]];
-        let second = match first.choices.keys().cycle().nth((round - round / 4) as usize) {
-            _ if pair[0] != pair[1] => self.draw_with_objects(&mut episode, pair[1], None).await,
-            _ if is_split => self.drawer.draw(operation, &episode.scene, Some(Variation::Complement(&first))),
-            Some(place) if !round.is_multiple_of(4) => {
-                self.drawer.draw(operation, &episode.scene, Some(Variation::OneChange(&first, place)))
-            }
-            _ => Some(first.clone()),
-        };
-        let Some(second) = second.filter(|_| !episode.is_broken) else { return false };
 
-        let [one, other] = pair.map(|it| self.templates.writes[it].name.clone());
+        let operation = &self.templates.writes[pair[1]];
+        // Every fourth round sends equal requests. The other rounds change each choice in turn.
+        let changed_place = first.choices.keys().cycle().nth((round - round / 4) as usize);
+        let second = if !is_same_write {
+            self.draw_with_objects(&mut episode, pair[1], None).await
+        } else if is_split {
+            self.drawer.draw(operation, &episode.scene, Some(Variation::Complement(&first)))
+        } else if let Some(place) = changed_place
+            && !round.is_multiple_of(4)
+        {
+            self.drawer.draw(operation, &episode.scene, Some(Variation::OneChange(&first, place)))
+        } else {
+            Some(first.clone())
+        };
+        let Some(second) = second else { return false };
+        if episode.is_broken {
+            return false;
+        }
+
+        let [one, other] = pair.map(|write| self.templates.writes[write].name.clone());
         let begin = self.session.now();
         if !self.send(&mut episode, &one, &first, Role::Twin).await {
             return false;
@@ -654,17 +795,17 @@ impl Campaign<'_> {
         let duration = self.session.now().since(begin) / 2;
 
         // A footprint may lack what a write changes only sometimes, or in the background.
-        let is_thorough = round % 4 == 1 || pair.iter().any(|it| self.footprint(*it).is_empty());
+        let is_thorough = round % 4 == 1 || pair.iter().any(|write| self.footprint(*write).is_empty());
         let changed: BTreeSet<_> =
-            pair.iter().flat_map(|it| self.footprint(*it)).map(str::to_owned).collect();
-        self.read(&mut episode, |it| is_thorough || is_split || changed.contains(&it.name)).await;
+            pair.iter().flat_map(|write| self.footprint(*write)).map(str::to_owned).collect();
+        self.read(&mut episode, |read| is_thorough || is_split || changed.contains(&read.name)).await;
         if !episode.is_broken && !episode.trial.reads.is_empty() {
             let trial = Arc::new(episode.trial);
             self.session.race(&trial, 0, Duration::ZERO, true).await;
 
             // Equal requests reach their critical steps together. Of different ones, either may need a head
             // start.
-            let head_starts: &[f64] = match (pair[0] == pair[1], is_split) {
+            let head_starts: &[f64] = match (is_same_write, is_split) {
                 (true, false) => &[0.0, 0.0, 0.3],
                 (true, true) => &[0.5, 0.5, 1.0, 1.0],
                 _ => &[0.5],

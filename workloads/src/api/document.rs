@@ -37,17 +37,17 @@ impl Reader<'_> {
     fn value(&mut self, depth: usize) -> Result<Option<Json>, String> {
         let (event, mark) = self.parser.next_token().map_err(|why| why.to_string())?;
         let begin = self.size;
-        let failed = |why: &str| format!("{why} in line {}", mark.line());
         self.size += size_of::<Json>();
         if depth > MAX_DEPTH || self.size > 2 * MAX_DOCUMENT {
-            return Err(failed("its nesting or its aliases make it too large"));
+            return Err(format!("its nesting or its aliases make it too large in line {}", mark.line()));
         }
 
         let (anchor, value) = match event {
             Event::StreamStart | Event::DocumentStart => return self.value(depth),
             Event::Alias(anchor) => {
-                let (value, size) =
-                    self.anchors.get(&anchor).ok_or_else(|| failed("an alias is part of itself"))?;
+                let Some((value, size)) = self.anchors.get(&anchor) else {
+                    return Err(format!("an alias is part of itself in line {}", mark.line()));
+                };
                 self.size += size;
                 (0, value.clone())
             }
@@ -55,9 +55,7 @@ impl Reader<'_> {
                 self.size += text.len();
                 (anchor, if style == TScalarStyle::Plain { scalar(text) } else { text.into() })
             }
-            Event::SequenceStart(anchor, _) => {
-                (anchor, std::iter::from_fn(|| self.value(depth + 1).transpose()).collect::<Result<_, _>>()?)
-            }
+            Event::SequenceStart(anchor, _) => (anchor, self.sequence(depth + 1)?.into()),
             Event::MappingStart(anchor, _) => (anchor, self.mapping(depth + 1)?.into()),
             _ => return Ok(None),
         };
@@ -68,19 +66,30 @@ impl Reader<'_> {
         Ok(Some(value))
     }
 
+    fn sequence(&mut self, depth: usize) -> Result<Vec<Json>, String> {
+        let mut elements = Vec::new();
+        while let Some(element) = self.value(depth)? {
+            elements.push(element);
+        }
+        Ok(elements)
+    }
+
+    /// Reads a mapping. Its direct entries replace those that the merge key `<<` brings in.
     fn mapping(&mut self, depth: usize) -> Result<Map<String, Json>, String> {
         let mut merged = Map::new();
-        let mut own = Map::new();
+        let mut direct = Map::new();
         while let Some(key) = self.value(depth)? {
             match self.value(depth)?.unwrap_or_default() {
                 Json::Object(fields) if key == "<<" => merged.extend(fields),
                 Json::Array(all) if key == "<<" => {
                     merged.extend(all.iter().rev().filter_map(Json::as_object).flat_map(Map::clone))
                 }
-                value => drop(own.insert(super::ids::plain(&key), value)),
+                value => {
+                    direct.insert(super::ids::plain(&key), value);
+                }
             }
         }
-        merged.append(&mut own);
+        merged.append(&mut direct);
         Ok(merged)
     }
 }
@@ -88,8 +97,8 @@ impl Reader<'_> {
 fn scalar(text: String) -> Json {
     match Yaml::from_str(&text) {
         Yaml::Null => Json::Null,
-        Yaml::Boolean(it) => it.into(),
-        Yaml::Integer(it) => it.into(),
+        Yaml::Boolean(flag) => flag.into(),
+        Yaml::Integer(number) => number.into(),
         real @ Yaml::Real(_) => real.as_f64().into(),
         _ => text.into(),
     }

@@ -4,7 +4,7 @@ use super::ids::{self, Made, Reference, plain};
 use super::operation::{Encoding, Field, Operation, Part, Shape};
 use super::{ApiWorkload, Values};
 use history::Rng;
-use serde_json::{Map, Value as Json};
+use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often a name gets the same value as before in its space, so that requests meet.
@@ -18,16 +18,23 @@ pub struct Drawer {
     base: String,
     /// The kinds of objects that the operations create.
     kinds: BTreeSet<String>,
-    /// For each place and choice: the number of its successes, and of its tries.
-    scores: BTreeMap<String, Vec<[f64; 2]>>,
+    /// For each place in a request: the score of each choice.
+    scores: BTreeMap<String, Vec<Score>>,
     pub rng: Rng,
+}
+
+/// How often the system has accepted a choice.
+#[derive(Clone, Copy, Default)]
+struct Score {
+    successes: f64,
+    tries: f64,
 }
 
 /// What the requests of one space build on.
 #[derive(Debug, Clone, Default)]
 pub struct Scene {
     pub made: Vec<Made>,
-    /// The paths of its deletions. Writes leave these objects alone, but reads do not.
+    /// The paths of the deleted objects. Writes leave these objects alone, but reads do not.
     pub deleted: Vec<String>,
     favourites: BTreeMap<String, Json>,
 }
@@ -37,7 +44,7 @@ pub struct Drawn {
     pub text: String,
     /// The choice at each place that has several.
     pub choices: BTreeMap<String, usize>,
-    /// Its values that become favourites if it succeeds.
+    /// The values that become favourites if the request succeeds, each after its name.
     named: Vec<(String, Json)>,
 }
 
@@ -58,7 +65,8 @@ struct Drawing<'d> {
     scene: &'d Scene,
     operation: &'d Operation,
     variation: Option<Variation<'d>>,
-    /// If all requests are enumerated: what is left of the number of this one, whose digits are its choices.
+    /// If all requests are enumerated: the rest of this request's number. Each choice takes one digit from
+    /// it.
     number: Option<usize>,
     encoding: Encoding,
     drawn: Drawn,
@@ -71,13 +79,23 @@ impl Drawn {
             scene.favourites.entry(name.clone()).or_insert_with(|| value.clone());
         }
     }
+
+    /// Returns the choice at a place, if it is among the first `count` ones.
+    fn choice_at(&self, place: &str, count: usize) -> Option<usize> {
+        self.choices.get(place).copied().filter(|&choice| choice < count)
+    }
+
+    /// Returns the first value that was drawn for a name.
+    fn value_of(&self, name: &str) -> Option<&Json> {
+        self.named.iter().find(|(other, _)| other == name).map(|(_, value)| value)
+    }
 }
 
 impl Drawer {
     pub fn new(options: ApiWorkload, base: &str, writes: &[Operation], rng: Rng) -> Drawer {
         let base = options.base.as_deref().unwrap_or(base).trim_matches('/');
         let base = if base.is_empty() { " /".to_owned() } else { format!(" /{base}/") };
-        let kinds = writes.iter().filter_map(|it| ids::created_by(&it.name)).collect();
+        let kinds = writes.iter().filter_map(|write| ids::created_by(&write.name)).collect();
         Drawer { options, base, kinds, scores: BTreeMap::new(), rng }
     }
 
@@ -88,79 +106,108 @@ impl Drawer {
         scene: &Scene,
         variation: Option<Variation<'_>>,
     ) -> Option<Drawn> {
-        let encoding = Encoding::Hole;
-        let drawn = Drawn::default();
-        Some(
-            Drawing { drawer: self, scene, operation, variation, number: None, encoding, drawn }.request()?.0,
-        )
+        let mut drawing = Drawing::new(self, scene, operation);
+        drawing.variation = variation;
+        drawing.request()
     }
 
     /// Returns all requests of a read if they are few, and else some.
     pub fn variants(&mut self, operation: &Operation, scene: &Scene) -> Vec<Drawn> {
         let mut all = Vec::new();
-        for number in (0..=MAX_VARIANTS).map(Some) {
-            let encoding = Encoding::Hole;
-            let drawn = Drawn::default();
-            match (Drawing { drawer: self, scene, operation, variation: None, number, encoding, drawn })
-                .request()
-            {
-                Some((drawn, Some(0))) => all.push(drawn),
-                _ => return all,
+        for number in 0..=MAX_VARIANTS {
+            let mut drawing = Drawing::new(self, scene, operation);
+            drawing.number = Some(number);
+            let Some(drawn) = drawing.request() else { return all };
+            // If the choices have not used up the number, it is beyond the last request.
+            if drawing.number != Some(0) {
+                return all;
             }
+            all.push(drawn);
         }
         (0..3).filter_map(|_| self.draw(operation, scene, None)).collect()
     }
 
+    /// Counts a success or a refusal for each choice of a request.
     pub fn learn(&mut self, drawn: &Drawn, scene: &mut Scene, has_succeeded: bool) {
         for (place, choice) in &drawn.choices {
             let scores = self.scores.entry(place.clone()).or_default();
-            scores.resize(scores.len().max(choice + 1), [0.0; 2]);
-            scores[*choice] = [scores[*choice][0] + f64::from(has_succeeded), scores[*choice][1] + 1.0];
+            scores.resize(scores.len().max(choice + 1), Score::default());
+            scores[*choice].tries += 1.0;
+            if has_succeeded {
+                scores[*choice].successes += 1.0;
+            }
         }
         if has_succeeded {
             drawn.favour(scene);
         }
     }
 
-    /// Returns the kinds of objects that the required or all fields of an operation name, and that the scene
-    /// lacks.
-    pub fn missing_kinds(&self, operation: &Operation, scene: &Scene, are_all: bool) -> Vec<String> {
-        let is_listed =
-            |field: &Field| matches!(self.options.values.get(&field.name), Some(Values::Listed(_)));
-        let references =
-            operation.fields().filter(|it| (are_all || it.is_required) && !is_listed(it)).map(Reference::of);
-        let missing = references.filter(|it| it.among(&scene.made).is_empty());
-        missing.filter_map(|it| it.kinds.into_iter().find(|kind| self.kinds.contains(kind))).collect()
+    /// Returns the kinds of objects that the fields of an operation name, and that the scene lacks. Without
+    /// `with_optional`, only required fields count.
+    pub fn missing_kinds(&self, operation: &Operation, scene: &Scene, with_optional: bool) -> Vec<String> {
+        let mut missing = Vec::new();
+        for field in operation.fields() {
+            let is_wanted = with_optional || field.is_required;
+            let is_listed = matches!(self.options.values.get(&field.name), Some(Values::Listed(_)));
+            if !is_wanted || is_listed {
+                continue;
+            }
+
+            let reference = Reference::of(field);
+            if reference.among(&scene.made).is_empty()
+                && let Some(kind) = reference.kinds.into_iter().find(|kind| self.kinds.contains(kind))
+            {
+                missing.push(kind);
+            }
+        }
+        missing
     }
 
-    /// Returns the place of one of these weights, with a chance in proportion to it.
+    /// Returns a random index into the weights, with a probability in proportion to its weight.
     pub fn weighted(&mut self, weights: &[f64]) -> usize {
         let mut left = self.rng.fraction() * weights.iter().sum::<f64>();
-        let is_reached = |weight: &f64| {
+        for (index, weight) in weights.iter().enumerate() {
             left -= weight;
-            left < 0.0
-        };
-        weights.iter().position(is_reached).unwrap_or(0)
+            if left < 0.0 {
+                return index;
+            }
+        }
+        0
+    }
+
+    fn score(&self, place: &str, choice: usize) -> Score {
+        self.scores.get(place).and_then(|scores| scores.get(choice)).copied().unwrap_or_default()
     }
 }
 
-impl Drawing<'_> {
-    fn request(mut self) -> Option<(Drawn, Option<usize>)> {
+impl<'d> Drawing<'d> {
+    fn new(drawer: &'d mut Drawer, scene: &'d Scene, operation: &'d Operation) -> Drawing<'d> {
+        Drawing {
+            drawer,
+            scene,
+            operation,
+            variation: None,
+            number: None,
+            encoding: Encoding::Hole,
+            drawn: Drawn::default(),
+        }
+    }
+
+    fn request(&mut self) -> Option<Drawn> {
         let mut text = String::new();
         for (at, part) in self.operation.parts.iter().enumerate() {
             match part {
-                Part::Text(own) if at == 0 => text += &own.replacen(" /", &self.drawer.base, 1),
-                Part::Text(own) => text += own,
+                Part::Text(literal) if at == 0 => text += &literal.replacen(" /", &self.drawer.base, 1),
+                Part::Text(literal) => text += literal,
                 Part::Value(field, encoding) => {
                     self.encoding = *encoding;
-                    text += &encoded(
-                        &self.value(field, &field.shape, &format!("{} {at}", self.operation.name))?,
-                        *encoding,
-                    );
+                    let place = format!("{} {at}", self.operation.name);
+                    let value = self.value(field, &field.shape, &place)?;
+                    text += &encoded(&value, *encoding);
                 }
             }
         }
-        Some((Drawn { text, ..self.drawn }, self.number))
+        Some(Drawn { text, ..std::mem::take(&mut self.drawn) })
     }
 
     /// Chooses among values with these weights, and prefers those that have succeeded at this place.
@@ -170,23 +217,25 @@ impl Drawing<'_> {
             return 0;
         }
         for (choice, weight) in weights.iter_mut().enumerate() {
-            let [successes, tries] =
-                self.drawer.scores.get(place).and_then(|it| it.get(choice)).unwrap_or(&[0.0; 2]);
+            let Score { successes, tries } = self.drawer.score(place, choice);
             let rate = (successes + 0.5) / (tries + 1.0);
             *weight *= rate * rate * rate;
         }
 
-        let earlier = |drawn: &Drawn| drawn.choices.get(place).copied().filter(|it| *it < count);
         let fixed = match self.variation {
-            Some(Variation::OneChange(drawn, changed)) if changed == place => {
-                weights[earlier(drawn).unwrap_or(0)] = 0.0;
+            Some(Variation::OneChange(earlier, changed)) if changed == place => {
+                weights[earlier.choice_at(place, count).unwrap_or(0)] = 0.0;
                 None
             }
-            Some(Variation::OneChange(drawn, _)) => earlier(drawn),
-            Some(Variation::Complement(drawn)) if self.encoding == Encoding::Segment => earlier(drawn),
-            _ => self.number.map(|it| it % count),
+            Some(Variation::OneChange(earlier, _)) => earlier.choice_at(place, count),
+            Some(Variation::Complement(earlier)) if self.encoding == Encoding::Segment => {
+                earlier.choice_at(place, count)
+            }
+            _ => self.number.map(|number| number % count),
         };
-        self.number = self.number.map(|it| it / count);
+        if let Some(number) = &mut self.number {
+            *number /= count;
+        }
         let choice = fixed.unwrap_or_else(|| self.drawer.weighted(&weights));
         self.drawn.choices.insert(place.to_owned(), choice);
         choice
@@ -195,10 +244,10 @@ impl Drawing<'_> {
     fn value(&mut self, field: &Field, shape: &Shape, place: &str) -> Option<Json> {
         let given = match self.drawer.options.values.get(&field.name) {
             Some(Values::Listed(all)) => Some(all.clone()),
-            Some(Values::From { operations, field: name }) => Some(self.typed(
-                ids::named(&self.scene.made, operations, name.as_ref().unwrap_or(&field.name)),
-                shape,
-            )),
+            Some(Values::From { operations, field: name }) => {
+                let symbols = ids::named(&self.scene.made, operations, name.as_ref().unwrap_or(&field.name));
+                Some(self.typed(symbols, shape))
+            }
             None => None,
         };
 
@@ -207,10 +256,12 @@ impl Drawing<'_> {
                 Some(Json::Array(vec![self.value(field, element, place)?]))
             }
             (Shape::Sequence(fields), _) => {
-                Some(self.fields(fields, place)?.into_iter().map(|it| it.1).collect())
+                Some(self.fields(fields, place)?.into_iter().map(|(_, value)| value).collect())
             }
             (_, Some(given)) => self.one_of(field, &given, place),
-            (Shape::Object(fields), _) => Some(Map::from_iter(self.fields(fields, place)?).into()),
+            (Shape::Object(fields), _) => {
+                Some(Json::Object(self.fields(fields, place)?.into_iter().collect()))
+            }
             (Shape::OneOf(shapes), _) => {
                 let choice = self.choose(place, vec![1.0; shapes.len()]);
                 self.value(field, shapes.get(choice)?, &format!("{place}|{choice}"))
@@ -224,74 +275,99 @@ impl Drawing<'_> {
     /// Returns the id of an object of the scene if the field names one, and else one of these values.
     fn id_or(&mut self, field: &Field, shape: &Shape, values: &[Json], place: &str) -> Option<Json> {
         let reference = Reference::of(field);
-        let mut all = self.typed(reference.among(&self.scene.made), shape);
-        let own = ids::created_by(&self.operation.name);
-        let is_created =
-            reference.kinds.iter().any(|it| self.drawer.kinds.contains(it) && Some(it) != own.as_ref());
+        let mut candidates = self.typed(reference.among(&self.scene.made), shape);
+        let needs_object = self.needs_object(&reference, &values[0], !candidates.is_empty());
 
-        // The answer to a creation need not repeat the name that it has supplied.
-        let is_of_kind =
-            |made: &Made| ids::created_by(&made.operation).is_some_and(|it| reference.kinds.contains(&it));
-        let is_made = self.scene.made.iter().any(is_of_kind);
-        let needs_object = match values[0].is_number() {
-            // A guessed number would be the id of an object of another space.
-            true => reference.is_id || !all.is_empty() || is_created && !is_made,
-            false if self.encoding == Encoding::Segment && is_created => {
-                !is_made || reference.is_id && !all.is_empty() || plain(&values[0]).starts_with('0')
-            }
-            false => reference.is_id && (is_created || !all.is_empty() || self.encoding == Encoding::Hole),
-        };
+        // Only reads, which are enumerated, name deleted objects.
         if self.number.is_none() {
-            all.retain(|it| {
-                !self.scene.deleted.iter().any(|path| path.ends_with(plain(it).trim_matches(BARE)))
+            candidates.retain(|id| {
+                !self.scene.deleted.iter().any(|path| path.ends_with(plain(id).trim_matches(BARE)))
             });
         }
-        if !needs_object && (all.is_empty() || self.choose(&format!("{place}&"), vec![5.0, 1.0]) == 1) {
-            all = values
-                .iter()
-                .take(if self.encoding == Encoding::Segment { 2 } else { values.len() })
-                .cloned()
-                .collect();
+
+        // One time in six, a field that may also name no object gets a plain value.
+        if !needs_object && (candidates.is_empty() || self.choose(&format!("{place}&"), vec![5.0, 1.0]) == 1)
+        {
+            let count = if self.encoding == Encoding::Segment { 2 } else { values.len() };
+            candidates = values.iter().take(count).cloned().collect();
         }
-        self.one_of(field, &all, place)
+        self.one_of(field, &candidates, place)
+    }
+
+    /// Returns whether a field must get its value from an earlier answer. `example` is a value of its schema,
+    /// and `has_ids` says whether an earlier answer has a value for it.
+    fn needs_object(&self, reference: &Reference, example: &Json, has_ids: bool) -> bool {
+        let created_here = ids::created_by(&self.operation.name);
+        let has_other_creator = reference
+            .kinds
+            .iter()
+            .any(|kind| self.drawer.kinds.contains(kind) && Some(kind) != created_here.as_ref());
+
+        // The answer to a creation need not repeat the name that the request has supplied.
+        let mut made_kinds = self.scene.made.iter().filter_map(|made| ids::created_by(&made.operation));
+        let is_made = made_kinds.any(|kind| reference.kinds.contains(&kind));
+
+        if example.is_number() {
+            // A guessed number would be the id of an object of another space.
+            reference.is_id || has_ids || (has_other_creator && !is_made)
+        } else if self.encoding == Encoding::Segment && has_other_creator {
+            let is_uuid = plain(example).starts_with('0');
+            !is_made || (reference.is_id && has_ids) || is_uuid
+        } else {
+            reference.is_id && (has_other_creator || has_ids || self.encoding == Encoding::Hole)
+        }
     }
 
     /// Returns the last two symbols as values. In JSON, one that stands for a number is marked to lose its
     /// quotation marks.
     fn typed(&self, mut symbols: Vec<String>, shape: &Shape) -> Vec<Json> {
-        let is_number = |symbol: &str| {
-            let (step, pointer) = symbol[2..symbol.len() - 1].split_once('/').unwrap_or_default();
-            let made = self.scene.made.iter().find(|it| it.step.to_string() == step);
-            let wants_number = matches!(shape, Shape::Scalar(values) if values[0].is_number());
-            wants_number
-                || made.and_then(|it| it.answer.pointer(&format!("/{pointer}"))).is_some_and(Json::is_number)
-        };
-        let last = symbols.split_off(symbols.len().saturating_sub(2)).into_iter();
-        last.map(|it| {
-            if self.encoding == Encoding::Json && is_number(&it) { format!("{BARE}{it}{BARE}") } else { it }
-                .into()
-        })
-        .collect()
+        let mut values = Vec::new();
+        for symbol in symbols.split_off(symbols.len().saturating_sub(2)) {
+            if self.encoding == Encoding::Json && self.is_number(&symbol, shape) {
+                values.push(format!("{BARE}{symbol}{BARE}").into());
+            } else {
+                values.push(symbol.into());
+            }
+        }
+        values
     }
 
+    /// Returns whether a symbol such as `${3/id}` stands for a number, or a field of this shape needs one.
+    fn is_number(&self, symbol: &str, shape: &Shape) -> bool {
+        if matches!(shape, Shape::Scalar(values) if values[0].is_number()) {
+            return true;
+        }
+        let (step, pointer) = symbol[2..symbol.len() - 1].split_once('/').unwrap_or_default();
+        let Some(made) = self.scene.made.iter().find(|made| made.step.to_string() == step) else {
+            return false;
+        };
+        made.answer.pointer(&format!("/{pointer}")).is_some_and(Json::is_number)
+    }
+
+    /// Chooses one of these values. If they name objects, it prefers the favourite of the scene.
     fn one_of(&mut self, field: &Field, values: &[Json], place: &str) -> Option<Json> {
         let mut weights = vec![1.0; values.len()];
         // The words of a command with many values are numbers and positions, and no names.
         let is_quantity = self.encoding == Encoding::Words && values.len() > 4;
         let names_object = !matches!(self.encoding, Encoding::Json | Encoding::Form(_)) && !is_quantity;
-        let name = format!(
-            "{}/{}",
-            field.collection.as_deref().filter(|_| field.name.len() <= 2).unwrap_or_default(),
-            field.name
-        );
-        for (weight, value) in weights.iter_mut().zip(values).filter(|_| names_object) {
+        // A name as short as `id` needs its collection to be unambiguous.
+        let collection = match &field.collection {
+            Some(collection) if field.name.len() <= 2 => collection.as_str(),
+            _ => "",
+        };
+        let name = format!("{collection}/{}", field.name);
+
+        if names_object {
             // A source and a destination should differ, and either may be the favourite.
             let is_twice = self.operation.name.matches(&format!("{{{}}}", field.name)).count() > 1;
-            let earlier = self.drawn.named.iter().find(|it| it.0 == name);
-            if earlier.is_some_and(|it| it.1 == *value) {
-                *weight = 0.1;
-            } else if self.scene.favourites.get(&name) == Some(value) && (!is_twice || earlier.is_some()) {
-                *weight = (values.len() - 1) as f64 * LOYALTY / (1.0 - LOYALTY);
+            let earlier = self.drawn.value_of(&name);
+            for (weight, value) in weights.iter_mut().zip(values) {
+                if earlier == Some(value) {
+                    *weight = 0.1;
+                } else if self.scene.favourites.get(&name) == Some(value) && (!is_twice || earlier.is_some())
+                {
+                    *weight = (values.len() - 1) as f64 * LOYALTY / (1.0 - LOYALTY);
+                }
             }
         }
 
@@ -302,34 +378,43 @@ impl Drawing<'_> {
         Some(value)
     }
 
+    /// Draws the required fields and some optional ones. Returns the name and the value of each.
     fn fields(&mut self, fields: &[Field], place: &str) -> Option<Vec<(String, Json)>> {
         let mut all = Vec::new();
-        let optional = fields.iter().filter(|it| !it.is_required).count() as f64;
+        let optional = fields.iter().filter(|field| !field.is_required).count() as f64;
         for field in fields {
             let place = format!("{place}.{}", field.name);
-            let is_in_body = self.encoding == Encoding::Json;
             let presence = format!("{place}?");
-            let chance = match self.variation {
-                _ if self.encoding == Encoding::Words => (1.0 / optional).min(0.7),
-                _ if !is_in_body => 0.3,
-                Some(Variation::Complement(drawn))
-                    if drawn.choices.get(&presence) == Some(&1) && optional > 1.0 =>
-                {
-                    0.0
-                }
-                Some(Variation::Complement(_)) => 0.8,
-                Some(Variation::Wide) => 0.5,
-                _ => (2.5 / optional).min(0.85),
-            };
-            if field.is_required || self.choose(&presence, vec![1.0 - chance, chance]) == 1 {
+            let probability = self.probability_of_presence(&presence, optional);
+            if field.is_required || self.choose(&presence, vec![1.0 - probability, probability]) == 1 {
                 match self.value(field, &field.shape, &place) {
                     Some(value) => all.push((field.name.clone(), value)),
                     None if field.is_required => return None,
-                    None => drop(self.drawn.choices.remove(&presence)),
+                    None => {
+                        self.drawn.choices.remove(&presence);
+                    }
                 }
             }
         }
         Some(all)
+    }
+
+    /// Returns how likely one of `optional` fields is included. `presence` is the place of that choice.
+    fn probability_of_presence(&self, presence: &str, optional: f64) -> f64 {
+        if self.encoding == Encoding::Words {
+            return (1.0 / optional).min(0.7);
+        }
+        if self.encoding != Encoding::Json {
+            return 0.3;
+        }
+        match self.variation {
+            Some(Variation::Complement(earlier)) => {
+                let was_present = earlier.choices.get(presence) == Some(&1);
+                if was_present && optional > 1.0 { 0.0 } else { 0.8 }
+            }
+            Some(Variation::Wide) => 0.5,
+            _ => (2.5 / optional).min(0.85),
+        }
     }
 }
 
@@ -344,22 +429,27 @@ fn encoded(value: &Json, encoding: Encoding) -> String {
         (Encoding::Hole, _) => plain(value),
         (Encoding::Form(_), Json::Object(fields)) if fields.is_empty() => String::new(),
         (Encoding::Form(before), Json::Object(fields)) => {
-            let pairs = fields
+            let pairs: Vec<_> = fields
                 .iter()
-                .map(|(name, it)| format!("{}={}", escaped(name), encoded(it, Encoding::Segment)));
-            format!("{before}{}", Vec::from_iter(pairs).join("&"))
+                .map(|(name, value)| format!("{}={}", escaped(name), encoded(value, Encoding::Segment)))
+                .collect();
+            format!("{before}{}", pairs.join("&"))
         }
-        (Encoding::Words, Json::Array(all)) => all.iter().map(|it| encoded(it, encoding)).collect(),
+        (Encoding::Words, Json::Array(all)) => all.iter().map(|element| encoded(element, encoding)).collect(),
         (Encoding::Words, _) => format!(" {}", plain(value)),
-        (_, Json::Array(all)) => all.iter().map(|it| encoded(it, encoding)).collect::<Vec<_>>().join(","),
+        (_, Json::Array(all)) => {
+            all.iter().map(|element| encoded(element, encoding)).collect::<Vec<_>>().join(",")
+        }
         _ => escaped(&plain(value)),
     }
 }
 
 /// Escapes a text for a URL, except for its symbols.
 pub fn escaped(text: &str) -> String {
-    match text.split_once("${").and_then(|(before, rest)| Some((before, rest.split_once('}')?))) {
-        Some((before, (name, after))) => format!("{}${{{name}}}{}", escaped(before), escaped(after)),
-        None => String::from_iter(form_urlencoded::byte_serialize(text.as_bytes())).replace('+', "%20"),
+    if let Some((before, rest)) = text.split_once("${")
+        && let Some((name, after)) = rest.split_once('}')
+    {
+        return format!("{}${{{name}}}{}", escaped(before), escaped(after));
     }
+    form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>().replace('+', "%20")
 }

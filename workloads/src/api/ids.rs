@@ -29,22 +29,33 @@ pub fn words(name: &str) -> Vec<String> {
         was_lower = character.is_lowercase();
         spaced.push(if character.is_alphanumeric() { character.to_ascii_lowercase() } else { ' ' });
     }
-    let singular = |word: &str| {
-        word.strip_suffix("ies").map_or(word.trim_end_matches('s').to_owned(), |it| format!("{it}y"))
-    };
     spaced.split_whitespace().map(singular).collect()
+}
+
+fn singular(word: &str) -> String {
+    match word.strip_suffix("ies") {
+        Some(stem) => format!("{stem}y"),
+        None => word.trim_end_matches('s').to_owned(),
+    }
 }
 
 /// Returns the kind of object that an operation may create: `label` for `POST /labels`, `POST /labels/create`
 /// and `POST /labels/{name}`.
 pub fn created_by(operation: &str) -> Option<String> {
-    let path =
-        operation.strip_prefix("POST ").or(operation.strip_prefix("PUT "))?.split(['?', '#']).next()?;
-    let has_name = operation.starts_with("POST") && path.ends_with('}');
-    let last =
-        path.rsplit('/').skip(has_name.into()).find(|it| !["", "create", "new", "add"].contains(it))?;
-    if !last.contains('{') { Some(words(last).concat()) } else { None }
+    let target = operation.strip_prefix("POST ").or(operation.strip_prefix("PUT "))?;
+    let path = target.split(['?', '#']).next()?;
+
+    let mut segments = path.rsplit('/');
+    let ends_with_name = operation.starts_with("POST") && path.ends_with('}');
+    if ends_with_name {
+        segments.next();
+    }
+    let last = segments.find(|segment| !["", "create", "new", "add"].contains(segment))?;
+    if last.contains('{') { None } else { Some(words(last).concat()) }
 }
+
+/// The last words of names that identify an object.
+const KEY_WORDS: [&str; 8] = ["id", "uuid", "uid", "pk", "name", "slug", "key", "number"];
 
 /// What the name of a field says about its value.
 pub struct Reference {
@@ -60,57 +71,62 @@ impl Reference {
     pub fn of(field: &Field) -> Reference {
         let mut words = words(&field.name);
         let whole = words.concat();
-        let key =
-            words.pop_if(|it| ["id", "uuid", "uid", "pk", "name", "slug", "key", "number"].contains(&&**it));
+        let key = words.pop_if(|last| KEY_WORDS.contains(&last.as_str()));
         let is_id =
-            key.as_ref().is_some_and(|it| it.ends_with("id") || it == "pk") || whole.ends_with("token");
+            key.as_ref().is_some_and(|key| key.ends_with("id") || key == "pk") || whole.ends_with("token");
 
-        // `parent_task_id` names a task.
-        let endings = (0..words.len()).map(|from| words[from..].concat()).take(if key.is_some() {
-            words.len()
-        } else {
-            1
-        });
-        let kinds = field.collection.iter().map(|it| self::words(it).concat()).chain(endings).collect();
+        let mut kinds = Vec::new();
+        if let Some(collection) = &field.collection {
+            kinds.push(self::words(collection).concat());
+        }
+        // `parent_task_id` names a parent task or a task. Without a key word, only the whole name counts.
+        let endings = (0..words.len()).map(|from| words[from..].concat());
+        kinds.extend(endings.take(if key.is_some() { words.len() } else { 1 }));
+
         let usual: &[&str] = match &key {
             None if whole == "index" => &["number"],
             None => &["id", "uuid", "name"],
             Some(_) if is_id => &["id", "uuid"],
             Some(_) => &[],
         };
-        Reference {
-            kinds,
-            is_id,
-            keys: [whole].into_iter().chain(key).chain(usual.iter().map(|it| (*it).to_owned())).collect(),
+        let mut keys = vec![whole];
+        if let Some(key) = key {
+            keys.push(key);
         }
+        keys.extend(usual.iter().map(|&name| name.to_owned()));
+        Reference { kinds, keys, is_id }
     }
 
-    /// Returns the symbols of the values that it may mean, the oldest first.
+    /// Returns the symbols of the values that the field may mean, the oldest first.
     pub fn among(&self, made: &[Made]) -> Vec<String> {
-        let of_kind = |kind: &String| {
-            symbols(made.iter().filter(|it| created_by(&it.operation).as_ref() == Some(kind)), &self.keys)
-        };
-        match self.kinds.iter().map(of_kind).find(|it| !it.is_empty()) {
-            // Any answer may have a `run_id` or a `token`.
-            None if self.is_id && self.keys[0].len() > 4 => {
-                symbols(made.iter().filter(|it| it.answer.is_object()), &self.keys[..1])
+        for kind in &self.kinds {
+            let creations =
+                made.iter().filter(|request| created_by(&request.operation).as_ref() == Some(kind));
+            let found = symbols(creations, &self.keys);
+            if !found.is_empty() {
+                return found;
             }
-            found => found.unwrap_or_default(),
         }
+
+        // Any answer may have a `run_id` or a `token`.
+        if self.is_id && self.keys[0].len() > 4 {
+            return symbols(made.iter().filter(|request| request.answer.is_object()), &self.keys[..1]);
+        }
+        Vec::new()
     }
 }
 
 /// Returns the symbols of a field in the answers to some operations. It may be nested, or be a path such as
 /// `run.info.id`.
 pub fn named(made: &[Made], operations: &Pattern, field: &str) -> Vec<String> {
-    let made = made.iter().filter(|it| operations.0.is_match(&it.operation));
+    let made = made.iter().filter(|request| operations.0.is_match(&request.operation));
     let path = field.trim_start_matches(['/', '.']);
     if !field.contains(['.', '/']) {
         return symbols(made, &[words(field).concat()]);
     }
     let pointer = format!("/{}", path.replace('.', "/"));
-    made.filter(|it| it.answer.pointer(&pointer).is_some())
-        .map(|it| format!("${{{}{pointer}}}", it.step))
+    made.filter(|request| request.answer.pointer(&pointer).is_some())
+        .map(|request| format!("${{{}{pointer}}}", request.step))
         .collect()
 }
 
@@ -119,27 +135,51 @@ pub fn named(made: &[Made], operations: &Pattern, field: &str) -> Vec<String> {
 fn symbols<'m>(made: impl Iterator<Item = &'m Made>, keys: &[String]) -> Vec<String> {
     let mut symbols = Vec::new();
     let mut values = Vec::new();
-    let is_id = |value: &Json| value.is_number() || value.as_str().is_some_and(|it| !it.is_empty());
-    for Made { step, answer, .. } in made {
-        let mut found = if is_id(answer) { Some((format!("{step}/"), answer)) } else { None };
-        let mut objects = VecDeque::from([(step.to_string(), answer)]);
-        while let Some((pointer, object)) = objects.pop_front().filter(|_| found.is_none()) {
-            let fields =
-                object.as_object().into_iter().flatten().filter(|(name, _)| !name.contains(['/', '}', '~']));
-            let is_like = |name: &str, key: &str| {
-                name.len() >= key.len() && name.len() <= key.len() + 3 && words(name).concat() == key
-            };
-            let own =
-                keys.iter().find_map(|key| fields.clone().find(|(name, it)| is_id(it) && is_like(name, key)));
-            found = own.map(|(name, value)| (format!("{pointer}/{name}"), value));
-            objects.extend(
-                fields.filter(|it| it.1.is_object()).map(|(name, it)| (format!("{pointer}/{name}"), it)),
-            );
-        }
-        if let Some((pointer, value)) = found.filter(|(_, value)| !values.contains(value)) {
+    for request in made {
+        if let Some((pointer, value)) = find_id(request, keys)
+            && !values.contains(&value)
+        {
             symbols.push(format!("${{{pointer}}}"));
             values.push(value);
         }
     }
     symbols
+}
+
+/// Searches an answer breadth first for an id with one of these names. Returns its pointer, which begins with
+/// the step, and its value. An answer may also be an id itself.
+fn find_id<'m>(Made { step, answer, .. }: &'m Made, keys: &[String]) -> Option<(String, &'m Json)> {
+    if can_be_id(answer) {
+        return Some((format!("{step}/"), answer));
+    }
+
+    let mut objects = VecDeque::from([(step.to_string(), answer)]);
+    while let Some((pointer, object)) = objects.pop_front() {
+        let Some(fields) = object.as_object() else { continue };
+        // A symbol cannot express a name with these characters.
+        let fields = fields.iter().filter(|(name, _)| !name.contains(['/', '}', '~']));
+
+        for key in keys {
+            for (name, value) in fields.clone() {
+                if can_be_id(value) && is_spelling_of(name, key) {
+                    return Some((format!("{pointer}/{name}"), value));
+                }
+            }
+        }
+        for (name, value) in fields {
+            if value.is_object() {
+                objects.push_back((format!("{pointer}/{name}"), value));
+            }
+        }
+    }
+    None
+}
+
+fn can_be_id(value: &Json) -> bool {
+    value.is_number() || value.as_str().is_some_and(|text| !text.is_empty())
+}
+
+/// Returns whether a name such as `run_id` or `runId` spells a key such as `runid`.
+fn is_spelling_of(name: &str, key: &str) -> bool {
+    name.len() >= key.len() && name.len() <= key.len() + 3 && words(name).concat() == key
 }

@@ -95,7 +95,7 @@ impl TryFrom<String> for Pattern {
         for (at, character) in text.char_indices() {
             if character == '{'
                 && !pattern.ends_with('\\')
-                && !text[at + 1..].starts_with(|it: char| it.is_ascii_digit())
+                && !text[at + 1..].starts_with(|next: char| next.is_ascii_digit())
             {
                 pattern.push('\\');
             }
@@ -118,13 +118,13 @@ impl TryFrom<Json> for Values {
                 Ok(Values::Listed(all.iter().map(templates::with_symbols).collect::<Result<_, _>>()?))
             }
             Json::Object(fields) => {
-                let text = |key: &str| fields.get(key).and_then(Json::as_str).map(str::to_owned);
-                let from = text("from").ok_or(KINDS)?;
-                let field = text("field");
-                match fields.len() == 1 + usize::from(field.is_some()) {
-                    true => Ok(Values::From { operations: from.try_into()?, field }),
-                    false => Err(KINDS.to_owned()),
+                let from = fields.get("from").and_then(Json::as_str).ok_or(KINDS)?;
+                let field = fields.get("field").and_then(Json::as_str).map(str::to_owned);
+                let known_keys = if field.is_some() { 2 } else { 1 };
+                if fields.len() != known_keys {
+                    return Err(KINDS.to_owned());
                 }
+                Ok(Values::From { operations: from.to_owned().try_into()?, field })
             }
             one => Values::try_from(Json::Array(vec![one])),
         }
@@ -138,29 +138,27 @@ impl ApiWorkload {
     /// What to change.
     pub fn check(&self, speaks_redis: bool) -> Result<(), String> {
         templates::Templates::of(self, speaks_redis)?;
-        let has_description = self.openapi.is_some() || speaks_redis && self.include.is_some();
-        Err(match () {
-            () if speaks_redis && self.openapi.is_some() => "has `openapi`, which needs driver = \"http\"",
-            () if self.openapi.as_ref().is_some_and(|it| it.contains("://")) => {
-                "has a URL in `openapi`; name a file, or only the path at which the nodes serve the document"
-            }
-            () if has_description && self.include.is_none() => {
-                "needs `include`, a pattern for the endpoints to call. Leave out those that make the server contact other hosts"
-            }
-            () if !has_description && (self.writes.is_empty() || self.reads.is_empty()) => {
-                "needs `operations`, or `openapi`, or `writes` and `reads` (docs/guides/any-api.md)"
-            }
-            () if !has_description && (self.include.is_some() || self.exclude.is_some()) => {
-                "has `include` or `exclude`, which need `openapi`"
-            }
-            () => return Ok(()),
-        }
-        .to_owned())
+        let has_description = self.openapi.is_some() || (speaks_redis && self.include.is_some());
+        let problem = if speaks_redis && self.openapi.is_some() {
+            "has `openapi`, which needs driver = \"http\""
+        } else if self.openapi.as_ref().is_some_and(|path| path.contains("://")) {
+            "has a URL in `openapi`; name a file, or only the path at which the nodes serve the document"
+        } else if has_description && self.include.is_none() {
+            "needs `include`, a pattern for the endpoints to call. Leave out those that make the server contact other hosts"
+        } else if !has_description && (self.writes.is_empty() || self.reads.is_empty()) {
+            "needs `operations`, or `openapi`, or `writes` and `reads` (docs/guides/any-api.md)"
+        } else if !has_description && (self.include.is_some() || self.exclude.is_some()) {
+            "has `include` or `exclude`, which need `openapi`"
+        } else {
+            return Ok(());
+        };
+        Err(problem.to_owned())
     }
 
     fn includes(&self, operation: &str) -> bool {
-        let matches = |pattern: &Option<Pattern>| pattern.as_ref().is_some_and(|it| it.0.is_match(operation));
-        matches(&self.include) && !matches(&self.exclude)
+        let is_included = self.include.as_ref().is_some_and(|Pattern(regex)| regex.is_match(operation));
+        let is_excluded = self.exclude.as_ref().is_some_and(|Pattern(regex)| regex.is_match(operation));
+        is_included && !is_excluded
     }
 
     /// Creates the workload with this name.
@@ -191,5 +189,5 @@ pub fn for_checking(name: &str) -> Workload {
 
 /// Returns whether a workload is of this kind.
 pub fn is_api(workload: &Workload) -> bool {
-    workload.checkers.iter().any(|it| it.name() == checkers::own_model::NAME)
+    workload.checkers.iter().any(|checker| checker.name() == checkers::own_model::NAME)
 }

@@ -76,13 +76,13 @@ impl Operation {
     }
 
     pub fn optional_fields(&self) -> usize {
-        self.fields().filter(|it| !it.is_required).count()
+        self.fields().filter(|field| !field.is_required).count()
     }
 
     /// Returns the number of decisions that make one of its requests. An operation with more of them needs
     /// more tries.
     pub fn decisions(&self) -> usize {
-        self.fields().map(|it| it.shape.decisions()).sum()
+        self.fields().map(|field| field.shape.decisions()).sum()
     }
 }
 
@@ -91,7 +91,7 @@ impl Shape {
         match self {
             Shape::Scalar(values) | Shape::Choice(values) => (values.len() > 1).into(),
             Shape::Object(fields) | Shape::Sequence(fields) => {
-                fields.iter().map(|it| usize::from(!it.is_required) + it.shape.decisions()).sum()
+                fields.iter().map(|field| usize::from(!field.is_required) + field.shape.decisions()).sum()
             }
             Shape::List(element) => element.decisions(),
             Shape::OneOf(shapes) => 1 + shapes.iter().map(Shape::decisions).sum::<usize>(),
@@ -112,6 +112,9 @@ pub fn texts(before: &str, after: &str) -> Vec<Json> {
 
 /// Returns the last segment of a path that ends before a parameter.
 pub fn collection(before: &str) -> Option<String> {
-    let segment = before.strip_suffix('/')?.rsplit('/').next();
-    segment.filter(|it| !it.is_empty() && !it.contains([' ', '}'])).map(str::to_owned)
+    let segment = before.strip_suffix('/')?.rsplit('/').next()?;
+    if segment.is_empty() || segment.contains([' ', '}']) {
+        return None;
+    }
+    Some(segment.to_owned())
 }

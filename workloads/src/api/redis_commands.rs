@@ -20,34 +20,47 @@ const LEFT_OUT: [(&[&str], &str); 2] = [
 pub const IGNORED: [&str; 7] =
     ["idle", "inactive", "seen-time", "active-time", "pending[][]", "radix-tree-keys", "radix-tree-nodes"];
 
+/// The columns of a row in the answer to `COMMAND`.
+const NAME: usize = 0;
+const FLAGS: usize = 2;
+const SUBCOMMANDS: usize = 9;
+
 pub fn read(docs: &Json, table: &Json, options: &ApiWorkload) -> Described {
-    let rows = list(table).flat_map(|row| list(&row[9]).chain([row]));
+    let rows = list(table).flat_map(|row| list(&row[SUBCOMMANDS]).chain([row]));
     let mut described = Described::default();
     for row in rows {
-        let own = row[0].as_str().unwrap_or_default();
-        let doc = own.split_once('|').map_or(&docs[own], |(parent, _)| &docs[parent]["subcommands"][own]);
-        let name = own.replace('|', " ").to_uppercase();
+        // A subcommand has a name such as `xgroup|create`.
+        let command = row[NAME].as_str().unwrap_or_default();
+        let doc = match command.split_once('|') {
+            Some((parent, _)) => &docs[parent]["subcommands"][command],
+            None => &docs[command],
+        };
+        let name = command.replace('|', " ").to_uppercase();
         let group = doc["group"].as_str().unwrap_or_default();
-        let has = |flag: &str| list(&row[2]).any(|it| it == flag);
+
         let has_key = doc["arguments"].to_string().contains(r#""type":"key""#);
+        let is_write = has_flag(row, "write");
         let is_of_data = has_key
-            && (has("write") || has("readonly"))
-            && !has("admin")
+            && (is_write || has_flag(row, "readonly"))
+            && !has_flag(row, "admin")
             && !["scripting", "server"].contains(&group);
         if !is_of_data || !options.includes(&name) {
             continue;
         }
 
-        if let Some((_, why)) =
-            LEFT_OUT.iter().find(|(names, _)| names.iter().any(|it| name.split(' ').next() == Some(it)))
-        {
+        let first_word = name.split(' ').next().unwrap_or_default();
+        if let Some((_, why)) = LEFT_OUT.iter().find(|(names, _)| names.contains(&first_word)) {
             described.skipped.insert(name, (*why).to_owned());
             continue;
         }
         let parts =
             vec![Part::Text(name.clone()), Part::Value(Field::required("", sequence(doc)), Encoding::Words)];
         let operation = Operation { name, parts, group: group.replace("generic", "") };
-        if has("write") { &mut described.writes } else { &mut described.reads }.push(operation);
+        if is_write {
+            described.writes.push(operation);
+        } else {
+            described.reads.push(operation);
+        }
     }
 
     // The order of the server's table is random.
@@ -60,20 +73,28 @@ fn list(value: &Json) -> impl Iterator<Item = &Json> {
     value.as_array().into_iter().flatten()
 }
 
+fn has_flag(row: &Json, wanted: &str) -> bool {
+    list(&row[FLAGS]).any(|flag| flag == wanted)
+}
+
+/// Returns a choice among words that are separated by spaces.
+fn choice(words: &str) -> Shape {
+    Shape::Choice(words.split(' ').map(Json::from).collect())
+}
+
 fn sequence(parent: &Json) -> Shape {
-    Shape::Sequence(list(&parent["arguments"]).filter(|it| it["token"] != "DB").map(argument).collect())
+    Shape::Sequence(list(&parent["arguments"]).filter(|doc| doc["token"] != "DB").map(argument).collect())
 }
 
 fn argument(doc: &Json) -> Field {
     let name = doc["name"].as_str().unwrap_or_default();
     let kind = doc["type"].as_str().unwrap_or_default();
-    let choice = |words: &str| Shape::Choice(words.split(' ').map(Json::from).collect());
     // Nothing may expire during a run.
     let shape = match kind {
         "block" => sequence(doc),
-        "oneof" => {
-            Shape::OneOf(list(&doc["arguments"]).map(|it| Shape::Sequence(vec![argument(it)])).collect())
-        }
+        "oneof" => Shape::OneOf(
+            list(&doc["arguments"]).map(|variant| Shape::Sequence(vec![argument(variant)])).collect(),
+        ),
         "pure-token" => Shape::Sequence(Vec::new()),
         "key" => choice("{${space}}a {${space}}b"),
         "unix-time" if name.contains("milli") => choice("1 4000000000000 4100000000000"),
@@ -91,10 +112,12 @@ fn argument(doc: &Json) -> Field {
 
     // Commands call one thing `group` or `groupname`, and should mostly get the same value for it.
     let value = Field::required(if kind == "key" { kind } else { name.trim_end_matches("name") }, shape);
-    let token = doc["token"].as_str().map(|it| Field::required("", choice(it)));
-    let is_required = list(&doc["flags"]).all(|it| it != "optional");
-    Field {
-        is_required,
-        ..Field::required(name, Shape::Sequence(token.into_iter().chain([value]).collect()))
+    let mut words = Vec::new();
+    if let Some(token) = doc["token"].as_str() {
+        words.push(Field::required("", choice(token)));
     }
+    words.push(value);
+
+    let is_required = list(&doc["flags"]).all(|flag| flag != "optional");
+    Field { is_required, ..Field::required(name, Shape::Sequence(words)) }
 }

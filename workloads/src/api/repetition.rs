@@ -4,13 +4,15 @@
 use super::session::{Session, Trial};
 use super::{ApiWorkload, campaign};
 use crate::ScheduledCall;
-use checkers::own_model::{Outline, Request, Role, Step};
+use checkers::own_model::{Outline, Request, Role};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The largest number of subjects for each pair, and the number of spaces that are compared at rest.
+/// The largest number of subjects for each pair.
 const SUBJECTS: usize = 100;
+
+/// The number of spaces that are compared at rest.
 const AT_REST: usize = 10;
 
 /// The milliseconds between the requests of a pair, in turn.
@@ -18,25 +20,30 @@ const GAPS: [u64; 7] = [0, 0, 1, 0, 3, 0, 10];
 
 /// Returns the trials whose subjects, or spaces at rest, have made these requests.
 fn trials(requests: &[Request]) -> Vec<Arc<Trial>> {
-    let is_compared = |it: &&Request| matches!(it.role, Role::Subject | Role::Read { is_at_rest: true, .. });
-    let spaces: BTreeMap<_, _> =
-        requests.iter().rev().filter(is_compared).map(|it| (it.trial, &it.space)).collect();
+    // Each trial is taken from the first of its spaces that was compared.
+    let mut spaces = BTreeMap::new();
+    for request in requests {
+        if matches!(request.role, Role::Subject | Role::Read { is_at_rest: true, .. }) {
+            spaces.entry(request.trial).or_insert(&request.space);
+        }
+    }
 
     let mut trials = BTreeMap::<u32, Trial>::new();
-    for Request { role, step, trial: number, .. } in
-        requests.iter().filter(|it| spaces.get(&it.trial) == Some(&&it.space))
-    {
+    for Request { role, step, trial: number, space, .. } in requests {
+        if spaces.get(number) != Some(&space) {
+            continue;
+        }
         let trial = trials.entry(*number).or_insert_with(|| Trial { number: *number, ..Trial::default() });
         match role {
             Role::Setup => trial.setup.push(step.clone()),
             Role::Subject => trial.pair.push(step.clone()),
-            Role::Read { .. } if !trial.reads.iter().any(|it| it.text == step.text) => {
+            Role::Read { .. } if !trial.reads.iter().any(|read| read.text == step.text) => {
                 trial.reads.push(step.clone())
             }
             _ => {}
         }
     }
-    trials.into_values().filter(|it| !it.reads.is_empty()).map(Arc::new).collect()
+    trials.into_values().filter(|trial| !trial.reads.is_empty()).map(Arc::new).collect()
 }
 
 pub async fn run(
@@ -44,15 +51,18 @@ pub async fn run(
     calls: &[ScheduledCall],
     options: &ApiWorkload,
 ) -> Result<(), String> {
-    let requests: Vec<_> = calls.iter().filter_map(|it| Request::of(&it.call)).collect();
+    let requests: Vec<_> = calls.iter().filter_map(|scheduled| Request::of(&scheduled.call)).collect();
     let trials = trials(&requests);
-    let recorded = calls.iter().find_map(|it| Outline::of(&it.call)).unwrap_or_default();
+    let recorded = calls.iter().find_map(|scheduled| Outline::of(&scheduled.call)).unwrap_or_default();
     if trials.is_empty() {
         return Err("the given operations have no experiment of this workload".to_owned());
     }
 
-    let login: BTreeMap<_, _> =
-        requests.iter().filter(|it| it.role == Role::Login).map(|it| (it.step.id, it.step.clone())).collect();
+    let login: BTreeMap<_, _> = requests
+        .iter()
+        .filter(|request| request.role == Role::Login)
+        .map(|request| (request.step.id, request.step.clone()))
+        .collect();
     session.login = login.into_values().collect();
     for step in session.login.clone() {
         session.ask(&step, Role::Login).await?;
@@ -61,21 +71,24 @@ pub async fn run(
         recorded.headers.clone().into_iter().filter(|(name, _)| options.headers.contains_key(name)).collect();
 
     // A race that is fixed may leave any status to the reads, and a single request is meant to be refused.
-    let racing = trials.iter().filter(|it| it.pair.len() == 2).flat_map(|it| &it.pair);
-    let writes =
-        BTreeSet::from_iter(racing.map(|Step { operation, .. }| operation.clone())).into_iter().collect();
+    let racing = trials.iter().filter(|trial| trial.pair.len() == 2).flat_map(|trial| &trial.pair);
+    let writes: BTreeSet<_> = racing.map(|step| step.operation.clone()).collect();
+    let writes = writes.into_iter().collect();
     let ignore = campaign::ignored(session, options);
     session.announce(Outline { writes, ignore, headers: recorded.headers, ..Outline::default() }).await;
 
-    let turns = (0..SUBJECTS).flat_map(|round| trials.iter().map(move |it| (round, it)));
-    for (round, trial) in Vec::from_iter(turns) {
-        if session.progress() >= 1.0 || trials.len() == 1 && !session.found.is_empty() {
+    for turn in 0..SUBJECTS * trials.len() {
+        let round = turn / trials.len();
+        let trial = &trials[turn % trials.len()];
+        if session.progress() >= 1.0 || (trials.len() == 1 && !session.found.is_empty()) {
             break;
         }
-        if requests.iter().any(|it| it.is_interrupted && it.trial == trial.number) {
+        if requests.iter().any(|request| request.is_interrupted && request.trial == trial.number) {
             session.interrupt(trial, 1.0).await;
         } else if !trial.pair.is_empty() {
-            session.race(trial, round, Duration::from_millis(GAPS[round % GAPS.len()]), round % 3 == 2).await;
+            let gap = Duration::from_millis(GAPS[round % GAPS.len()]);
+            let is_thorough = round % 3 == 2;
+            session.race(trial, round, gap, is_thorough).await;
         } else if round * trials.len() < AT_REST
             && let Some(space) = session.prepare(trial).await
         {
@@ -83,7 +96,7 @@ pub async fn run(
         }
         session.catch_up().await;
     }
-    if trials.iter().all(|it| !it.pair.is_empty()) {
+    if trials.iter().all(|trial| !trial.pair.is_empty()) {
         session.end_main_phase();
     }
     Ok(())

@@ -20,14 +20,23 @@ pub struct State {
     pub finale: Option<Time>,
     /// Whether the function wants the main phase to end.
     pub ends_main: bool,
-    /// The events that it has not taken yet.
+    /// The events that the function has not taken yet.
     pub events: Vec<Event>,
-    due: VecDeque<(Time, NodeId, Call)>,
+    due: VecDeque<DueCall>,
+    /// The number of calls that have begun but not ended.
     open: usize,
+    /// When the function's sleep ends.
     wake: Time,
 }
 
-/// The function's side.
+/// A call that the function has scheduled.
+struct DueCall {
+    time: Time,
+    node: NodeId,
+    call: Call,
+}
+
+/// What the function uses to make calls and to sleep.
 pub struct Clients {
     state: Arc<Mutex<State>>,
     /// The time that the rate allows for a call, and when the next one may begin.
@@ -47,11 +56,12 @@ fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
     value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Returns the generators of the main and of the final phase.
 pub fn generators<F>(rate: Option<f64>, script: impl FnOnce(Clients) -> F) -> [Box<dyn Generator>; 2]
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let interval = rate.and_then(|it| Duration::try_from_secs_f64(1.0 / it).ok()).unwrap_or_default();
+    let interval = rate.and_then(|rate| Duration::try_from_secs_f64(1.0 / rate).ok()).unwrap_or_default();
     let state = Arc::<Mutex<State>>::default();
     let script: Script =
         Some(Box::pin(script(Clients { state: Arc::clone(&state), interval, next: Time::ZERO })));
@@ -70,16 +80,16 @@ impl Clients {
     pub async fn call(&mut self, calls: Vec<(NodeId, Call)>, gap: Duration) {
         let begin = self.state().now.max(self.next);
         self.next = begin + self.interval * calls.len() as u32;
-        self.state()
-            .due
-            .extend(calls.into_iter().zip(0..).map(|((node, call), at)| (begin + gap * at, node, call)));
-        self.until(|it| it.due.is_empty() && it.open == 0).await;
+        for (at, (node, call)) in (0..).zip(calls) {
+            self.state().due.push_back(DueCall { time: begin + gap * at, node, call });
+        }
+        self.until(|state| state.due.is_empty() && state.open == 0).await;
     }
 
     pub async fn sleep(&self, time: Duration) {
         let end = self.state().now + time;
         self.state().wake = end;
-        self.until(|it| it.now >= end).await;
+        self.until(|state| state.now >= end).await;
     }
 
     async fn until(&self, holds: impl Fn(&State) -> bool) {
@@ -90,40 +100,48 @@ impl Clients {
 impl Generator for Phase {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
         let mut state = locked(&self.state);
-        (state.now, state.workers, state.nodes) = (context.now, context.workers, context.nodes.to_vec());
+        state.now = context.now;
+        state.workers = context.workers;
+        state.nodes = context.nodes.to_vec();
         if self.is_final {
             state.finale.get_or_insert(context.now);
         }
         drop(state);
 
         let mut script = locked(&self.script);
-        script.take_if(|it| it.as_mut().poll(&mut task::Context::from_waker(Waker::noop())).is_ready());
+        if let Some(future) = script.as_mut()
+            && future.as_mut().poll(&mut task::Context::from_waker(Waker::noop())).is_ready()
+        {
+            *script = None;
+        }
 
         let mut state = locked(&self.state);
-        if script.is_none() || state.ends_main && !self.is_final {
+        if script.is_none() || (state.ends_main && !self.is_final) {
             return GeneratorStep::Done;
         }
         // The first workers have open connections.
-        let process = context.free.iter().copied().min_by_key(|it| it.0 % context.workers);
-        let (Some(process), Some((time, ..))) = (process, state.due.front()) else {
+        let process = context.free.iter().copied().min_by_key(|process| process.0 % context.workers);
+        let (Some(process), Some(next)) = (process, state.due.front()) else {
             return GeneratorStep::Wait(if state.wake > context.now { state.wake } else { Time::NEVER });
         };
-        if *time > context.now {
-            return GeneratorStep::Wait(*time);
+        if next.time > context.now {
+            return GeneratorStep::Wait(next.time);
         }
+
         state.open += 1;
-        state.due.pop_front().map_or(GeneratorStep::Done, |(_, node, call)| GeneratorStep::Call {
-            process,
-            call,
-            node: Some(node),
-        })
+        match state.due.pop_front() {
+            Some(DueCall { node, call, .. }) => GeneratorStep::Call { process, call, node: Some(node) },
+            None => GeneratorStep::Done,
+        }
     }
 
-    /// Both generators observe all events.
+    /// Both generators observe all events, so only one of them records them.
     fn observe(&mut self, event: &Event) {
         if !self.is_final {
             let mut state = locked(&self.state);
-            state.open = state.open.saturating_sub(matches!(event, Event::Complete { .. }).into());
+            if matches!(event, Event::Complete { .. }) {
+                state.open = state.open.saturating_sub(1);
+            }
             state.events.push(event.clone());
         }
     }

@@ -39,8 +39,14 @@ struct Task {
     trial: Arc<Trial>,
     space: String,
     needs: Vec<Need>,
-    /// The epoch of the faults in which these were determined.
+    /// The epoch of the faults in which the needs were determined.
     epoch: u32,
+}
+
+/// A space that is compared at rest, and the experiment that has filled it.
+struct KeptSpace {
+    space: String,
+    trial: Arc<Trial>,
 }
 
 pub struct Session {
@@ -57,8 +63,7 @@ pub struct Session {
     /// The names of the anomalies so far.
     pub found: BTreeSet<String>,
     tasks: VecDeque<Task>,
-    /// The spaces that are compared at rest, each with its experiment.
-    kept: Vec<(String, Arc<Trial>)>,
+    kept: Vec<KeptSpace>,
     /// What the names of all spaces begin with.
     prefix: String,
     spaces: u32,
@@ -69,8 +74,9 @@ pub struct Session {
     /// A read that shows whether the system is back.
     probe: Option<Sent>,
     clock: CalmClock,
-    /// On that clock: the last write or settled look of each space, and the end of the last fault.
+    /// The time on `clock` of the last write or settled look of each space.
     touched: BTreeMap<String, Duration>,
+    /// The time on `clock` at which the last fault has ended.
     repaired: Duration,
 }
 
@@ -91,20 +97,23 @@ impl CalmClock {
     }
 
     fn observe(&mut self, now: Time, fault: &Fault) {
-        let strike =
-            if let Fault::Open(it) = fault { it.parameters.get(STRIKE).and_then(Json::as_str) } else { None };
-        if let Some(length) =
-            strike.and_then(|it| it.split([':', '@']).find_map(|it| it.strip_prefix("for=")))
-        {
-            let number = length.trim_end_matches(char::is_alphabetic).parse().unwrap_or(0.0);
-            let seconds =
-                if length.ends_with("ms") || length.ends_with("us") { number / 1e3 } else { number };
-            self.counted_until =
-                self.counted_until.max(now + Duration::try_from_secs_f64(seconds).unwrap_or_default());
+        if let Some(length) = strike_length(fault) {
+            self.counted_until = self.counted_until.max(now + length);
         } else if fault.kind().name() == "request" {
             self.is_delayed = !fault.is_repair();
         }
     }
+}
+
+/// Returns how long a strike lasts, if it has an option such as `for=300ms`.
+fn strike_length(fault: &Fault) -> Option<Duration> {
+    let Fault::Open(open) = fault else { return None };
+    let strike = open.parameters.get(STRIKE)?.as_str()?;
+    let length = strike.split([':', '@']).find_map(|option| option.strip_prefix("for="))?;
+
+    let number = length.trim_end_matches(char::is_alphabetic).parse().unwrap_or(0.0);
+    let seconds = if length.ends_with("ms") || length.ends_with("us") { number / 1e3 } else { number };
+    Some(Duration::try_from_secs_f64(seconds).unwrap_or_default())
 }
 
 /// Returns the value of a symbol in a space. Of several answers to one step, the last one counts.
@@ -115,6 +124,34 @@ fn symbol_value(name: &str, space: &str, answers: &[&Write]) -> Option<String> {
     let source = answers.iter().rfind(|write| id.parse() == Ok(write.step.id))?;
     let body: Json = serde_json::from_str(&source.answer.body).ok()?;
     body.pointer(format!("/{pointer}").trim_end_matches('/')).map(ids::plain)
+}
+
+/// Replaces the symbols in a text by their escaped values, or by `null` where the answers have none.
+fn filled(text: &str, space: &str, answers: &[&Write], escape: fn(&str) -> String) -> String {
+    let filled = replace_symbols(text, |name| {
+        let value = symbol_value(name, space, answers);
+        Some(escape(value.as_deref().unwrap_or("null")))
+    });
+    filled.unwrap_or_default()
+}
+
+/// Escapes a text for a string in JSON.
+fn escaped_for_body(text: &str) -> String {
+    text.replace('\\', r"\\").replace('"', "\\\"")
+}
+
+/// Returns the header `Cookie` with the latest value of each cookie that these answers have set.
+fn cookie_header(answers: &[&Write]) -> Option<String> {
+    let mut by_name = BTreeMap::new();
+    for line in answers.iter().filter_map(|write| write.answer.cookie.as_deref()) {
+        for cookie in line.split("; ") {
+            by_name.insert(cookie.split('=').next(), cookie);
+        }
+    }
+    if by_name.is_empty() {
+        return None;
+    }
+    Some(by_name.into_values().collect::<Vec<_>>().join("; "))
 }
 
 impl Session {
@@ -219,36 +256,29 @@ impl Session {
         let setup = known.into_iter().flat_map(|space| &space.setup);
         let earlier = self.evidence.logins.values().chain(setup);
         let answers: Vec<&Write> = earlier.filter(|write| write.answer.is_success()).collect();
-        let value = |name: &str| symbol_value(name, space, &answers);
 
         // A new login changes the headers and cookies, but not the ids of the data.
         let mut credentials = answers.clone();
         let logins = known.into_iter().flat_map(|space| &space.logins);
         credentials.extend(logins.filter(|login| login.answer.is_success()));
-        let credential = |name: &str| symbol_value(name, space, &credentials);
 
-        let filled = |text: &str, escape: fn(&str) -> String| {
-            replace_symbols(text, |name| Some(escape(value(name).as_deref().unwrap_or("null"))))
-                .unwrap_or_default()
-        };
-
-        let own = Sent::of(&step.text);
+        let written = Sent::of(&step.text);
         let is_first_login = role == Role::Login && known.is_none();
         let common = if is_first_login { &BTreeMap::new() } else { &self.headers };
-        let headers = common.iter().chain(&own.headers);
-        let mut headers: BTreeMap<_, _> = headers
-            .filter_map(|(name, it)| Some((name.to_lowercase(), replace_symbols(it, credential)?)))
-            .collect();
-        let cookies = credentials.iter().filter_map(|write| write.answer.cookie.as_deref());
-        let cookies = cookies.flat_map(|line| line.split("; "));
-        let cookies = BTreeMap::from_iter(cookies.map(|it| (it.split('=').next(), it)));
-        if !cookies.is_empty() {
-            headers
-                .entry("cookie".to_owned())
-                .or_insert(cookies.into_values().collect::<Vec<_>>().join("; "));
+        let mut headers = BTreeMap::new();
+        for (name, template) in common.iter().chain(&written.headers) {
+            if let Some(value) = replace_symbols(template, |symbol| symbol_value(symbol, space, &credentials))
+            {
+                headers.insert(name.to_lowercase(), value);
+            }
         }
-        let in_body = |text: &str| text.replace('\\', r"\\").replace('"', "\\\"");
-        let sent = Sent { line: filled(&own.line, draw::escaped), headers, body: filled(&own.body, in_body) };
+        if let Some(cookies) = cookie_header(&credentials) {
+            headers.entry("cookie".to_owned()).or_insert(cookies);
+        }
+
+        let line = filled(&written.line, space, &answers, draw::escaped);
+        let body = filled(&written.body, space, &answers, escaped_for_body);
+        let sent = Sent { line, headers, body };
         Request { sent, role, space: space.to_owned(), step: step.clone(), trial, ..Request::default() }
     }
 
@@ -271,19 +301,22 @@ impl Session {
         let end = self.now() + Duration::from_secs(20);
         let space = format!("{}00000", self.prefix);
         loop {
-            match self.send(self.node(0), self.request(&space, 0, step, role)).await {
+            let may_be_starting = match self.send(self.node(0), self.request(&space, 0, step, role)).await {
                 Some(answer) if answer.is_success() => return Ok(answer),
-                answer if answer.as_ref().is_none_or(|it| it.status >= 500) && self.now() < end => {
-                    self.pause().await
-                }
-                _ => return Err(self.why_refused(step)),
+                Some(answer) => answer.status >= 500,
+                None => true,
+            };
+            if !may_be_starting || self.now() >= end {
+                return Err(self.why_refused(step));
             }
+            self.pause().await;
         }
     }
 
     pub fn why_refused(&self, Step { operation, .. }: &Step) -> String {
-        let refusal = self.evidence.counts.get(operation).map_or("", |it| &it.last_refusal);
-        format!("{operation} has failed: {}", String::from_iter(refusal.replace('\n', " ").chars().take(300)))
+        let refusal = self.evidence.counts.get(operation).map_or("", |counts| &counts.last_refusal);
+        let excerpt: String = refusal.replace('\n', " ").chars().take(300).collect();
+        format!("{operation} has failed: {excerpt}")
     }
 
     /// Makes a write in a space. `place` is its place in the pair.
@@ -295,8 +328,8 @@ impl Session {
         place: Option<usize>,
         is_drawn: bool,
     ) -> Option<Answer> {
-        let request =
-            self.request(space, trial, step, if place.is_some() { Role::Twin } else { Role::Setup });
+        let role = if place.is_some() { Role::Twin } else { Role::Setup };
+        let request = self.request(space, trial, step, role);
         self.send(self.node(place.unwrap_or(0)), Request { is_drawn, ..request }).await
     }
 
@@ -366,10 +399,11 @@ impl Session {
     /// later. With `is_thorough`, the subject is also read after its background work.
     pub async fn race(&mut self, trial: &Arc<Trial>, first: usize, gap: Duration, is_thorough: bool) {
         let Some(space) = self.prepare(trial).await else { return };
-        let call = |(place, step)| {
-            (self.node(place), self.request(&space, trial.number, step, Role::Subject).call())
-        };
-        let mut calls: Vec<_> = trial.pair.iter().enumerate().map(call).collect();
+        let mut calls = Vec::new();
+        for (place, step) in trial.pair.iter().enumerate() {
+            let request = self.request(&space, trial.number, step, Role::Subject);
+            calls.push((self.node(place), request.call()));
+        }
         calls.rotate_left(first % trial.pair.len());
         self.clients.call(calls, gap).await;
         self.follow_events();
@@ -382,7 +416,11 @@ impl Session {
         for failure in
             (1..=MAX_WRITES).flat_map(|nth| [Interruption::Lose(nth), Interruption::LoseReply(nth)])
         {
-            let Some(space) = self.prepare(trial).await.filter(|_| self.progress() < until) else { return };
+            let Some(space) = self.prepare(trial).await else { return };
+            if self.progress() >= until {
+                return;
+            }
+
             // The failure is not meant for the background work of the setup.
             self.pause().await;
             self.clients.call(vec![(self.node(0), failure.call())], Duration::ZERO).await;
@@ -404,35 +442,39 @@ impl Session {
         }
     }
 
-    /// Has a subject assessed, beginning with a look that waits so long.
+    /// Schedules the assessment of a subject. It begins with a look after this wait.
     fn add_subject(&mut self, trial: &Arc<Trial>, space: String, wait: Wait) {
         self.touched.insert(space.clone(), self.clock.time);
         let needs = vec![Need::Look { space: space.clone(), node: self.node(0), wait }];
         self.tasks.push_back(Task { trial: Arc::clone(trial), space, needs, epoch: self.evidence.epoch });
     }
 
-    /// Has a space compared at rest.
+    /// Schedules the comparison of a space at rest.
     pub fn keep(&mut self, space: String, trial: Arc<Trial>) {
         if !trial.reads.is_empty() {
-            self.kept.push((space.clone(), Arc::clone(&trial)));
+            self.kept.push(KeptSpace { space: space.clone(), trial: Arc::clone(&trial) });
             let mut task = Task { trial, space, needs: Vec::new(), epoch: 0 };
             self.assess(&mut task);
             self.tasks.push_back(task);
         }
     }
 
+    /// Determines which further requests a task needs, and records its anomaly if it has one.
     fn assess(&mut self, task: &mut Task) {
-        (task.epoch, task.needs) = (self.evidence.epoch, Vec::new());
+        task.epoch = self.evidence.epoch;
+        task.needs = Vec::new();
         let Some(space) = self.evidence.spaces.get(&task.space) else { return };
         if task.trial.pair.is_empty() {
             task.needs = rest::needs(&self.evidence, space, &self.clients.state().nodes);
             return;
         }
         match pairs::assess(&self.evidence, space) {
-            Assessment::Open(needs, name) if name.as_ref().is_none_or(|it| !self.found.contains(it)) => {
-                task.needs = needs
+            // An anomaly that was already found is not worth further requests.
+            Assessment::Open(_, Some(suspected)) if self.found.contains(&suspected) => {}
+            Assessment::Open(needs, _) => task.needs = needs,
+            Assessment::Differs(anomaly) => {
+                self.found.insert(anomaly.name);
             }
-            Assessment::Differs(anomaly) => drop(self.found.insert(anomaly.name)),
             _ => {}
         }
     }
@@ -445,7 +487,8 @@ impl Session {
             Wait::Again => self.conditions.settle / 2,
             Wait::Long => self.conditions.settle * 4,
         };
-        self.clock.time >= self.touched.get(space).copied().unwrap_or_default().max(self.repaired) + pause
+        let touched = self.touched.get(space).copied().unwrap_or_default();
+        self.clock.time >= touched.max(self.repaired) + pause
     }
 
     async fn satisfy(&mut self, task: &Task, need: &Need) -> Option<Vec<bool>> {
@@ -458,7 +501,7 @@ impl Session {
                 let space = self.prepare(&task.trial).await?;
                 for place in places {
                     let step = self.evidence.spaces[&task.space].pair[*place].step.clone();
-                    let place = task.trial.pair.iter().position(|it| it.id == step.id);
+                    let place = task.trial.pair.iter().position(|original| original.id == step.id);
                     self.write(&space, task.trial.number, &step, place, false).await?;
                 }
                 self.read(&space, &task.trial).await
@@ -471,7 +514,8 @@ impl Session {
         while (!self.evidence.is_calm() || self.epoch != self.evidence.epoch) && !self.is_over() {
             self.pause().await;
             if self.send_probe().await && self.evidence.is_calm() {
-                (self.epoch, self.repaired) = (self.evidence.epoch, self.clock.time);
+                self.epoch = self.evidence.epoch;
+                self.repaired = self.clock.time;
                 for step in self.login.clone() {
                     // A registration fails the second time.
                     let _refused = self.ask(&step, Role::Login).await;
@@ -498,22 +542,37 @@ impl Session {
                 self.assess(&mut task);
             }
             let mut goes_on = true;
-            while goes_on && task.needs.iter().any(|it| self.is_due(it)) {
-                for need in task.needs.iter().filter(|it| self.is_due(it)).collect::<Vec<_>>() {
-                    goes_on = goes_on
-                        && self.epoch == self.evidence.epoch
-                        && !self.is_over()
-                        && self.satisfy(&task, need).await.is_some();
-                }
+            while goes_on && task.needs.iter().any(|need| self.is_due(need)) {
+                goes_on = self.satisfy_due_needs(&task).await;
                 self.assess(&mut task);
             }
 
-            let space = self.evidence.spaces.get(&task.space).filter(|_| task.trial.pair.is_empty());
-            if !task.needs.is_empty() || space.is_some_and(|it| rest::awaits_fault(&self.evidence, it)) {
+            if !task.needs.is_empty() || self.awaits_fault(&task) {
                 self.tasks.push_back(task);
             }
         }
-        self.tasks.iter().any(|it| !it.needs.is_empty() || it.epoch != self.evidence.epoch)
+        self.tasks.iter().any(|task| !task.needs.is_empty() || task.epoch != self.evidence.epoch)
+    }
+
+    /// Makes the requests of a task that are due now. Returns `false` if a fault, the end of the run or a
+    /// missing answer has stopped them.
+    async fn satisfy_due_needs(&mut self, task: &Task) -> bool {
+        let due: Vec<_> = task.needs.iter().filter(|need| self.is_due(need)).collect();
+        for need in due {
+            if self.epoch != self.evidence.epoch || self.is_over() {
+                return false;
+            }
+            if self.satisfy(task, need).await.is_none() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Returns whether the space of a task is at rest, and must be compared again after the next fault.
+    fn awaits_fault(&self, task: &Task) -> bool {
+        let Some(space) = self.evidence.spaces.get(&task.space) else { return false };
+        task.trial.pair.is_empty() && rest::awaits_fault(&self.evidence, space)
     }
 
     /// Waits until all assessments so far are over, or for the next fault.
@@ -532,10 +591,12 @@ impl Session {
 
         // A last look shows the fields that the writes of other spaces change. Keys of Redis share nothing.
         let node = self.node(0);
-        let may_share = !self.conditions.speaks_redis;
-        for task in self.tasks.iter_mut().filter(|it| may_share && it.needs.is_empty()) {
-            task.needs.push(Need::Look { space: task.space.clone(), node, wait: Wait::Again });
+        if !self.conditions.speaks_redis {
+            for task in self.tasks.iter_mut().filter(|task| task.needs.is_empty()) {
+                task.needs.push(Need::Look { space: task.space.clone(), node, wait: Wait::Again });
+            }
         }
+
         let mut has_repeated = false;
         loop {
             let is_final = self.clients.state().finale.is_some();
@@ -547,7 +608,8 @@ impl Session {
                     self.show_recovery().await;
                 }
             }
-            if !self.catch_up().await && is_final || self.is_over() {
+            let has_pending = self.catch_up().await;
+            if (is_final && !has_pending) || self.is_over() {
                 break;
             }
             self.pause().await;
@@ -560,7 +622,7 @@ impl Session {
     async fn show_recovery(&mut self) {
         let mut covered = BTreeSet::new();
         let mut trials = Vec::new();
-        for (space, trial) in &self.kept {
+        for KeptSpace { space, trial } in &self.kept {
             let Some(space) = self.evidence.spaces.get(space) else { continue };
             let successes = space.setup.iter().filter(|write| write.answer.is_success());
             let operations: BTreeSet<&String> = successes.map(|write| &write.step.operation).collect();
@@ -587,7 +649,10 @@ impl Session {
             let mut is_answered = true;
             for step in &trial.setup {
                 let request = self.request(&space, trial.number, step, Role::Setup);
-                is_answered = is_answered && self.send(node, request).await.is_some();
+                if self.send(node, request).await.is_none() {
+                    is_answered = false;
+                    break;
+                }
             }
             if is_answered {
                 repeated.push((space, trial));

@@ -19,32 +19,42 @@ pub struct Templates {
 
 impl Templates {
     pub fn of(options: &ApiWorkload, speaks_redis: bool) -> Result<Templates, String> {
-        let list = |key: &str, lines: &[String]| {
-            let mut all: Vec<Operation> = Vec::new();
-            for line in lines {
-                let mut operation = request(line.trim(), speaks_redis)
-                    .map_err(|why| format!("has {line:?} in `{key}`, but {why}"))?;
-                let equal =
-                    all.iter().filter(|it| it.name.split('#').next() == Some(&operation.name)).count();
-                if equal > 0 && key != "setup" {
-                    operation.name = format!("{}#{}", operation.name, equal + 1);
-                }
-                all.push(operation);
-            }
-            Ok::<_, String>(all)
-        };
-        let header = |(name, value): (&String, &String)| {
-            let parts = parts(value).map_err(|why| format!("has the header {name:?}, but {why}"))?;
-            Ok::<_, String>(Operation { name: name.clone(), parts, ..Operation::default() })
-        };
         Ok(Templates {
-            login: list("login", &options.login)?,
-            setup: list("setup", &options.setup)?,
-            writes: list("writes", &options.writes)?,
-            reads: list("reads", &options.reads)?,
-            headers: options.headers.iter().map(header).collect::<Result<_, _>>()?,
+            login: requests("login", &options.login, speaks_redis)?,
+            setup: requests("setup", &options.setup, speaks_redis)?,
+            writes: requests("writes", &options.writes, speaks_redis)?,
+            reads: requests("reads", &options.reads, speaks_redis)?,
+            headers: options
+                .headers
+                .iter()
+                .map(|(name, value)| header(name, value))
+                .collect::<Result<_, _>>()?,
         })
     }
+}
+
+/// Reads the templates under one key of the definition. Except in `setup`, a repeated name gets a suffix such
+/// as `#2`.
+fn requests(key: &str, lines: &[String], speaks_redis: bool) -> Result<Vec<Operation>, String> {
+    let mut operations: Vec<Operation> = Vec::new();
+    for line in lines {
+        let mut operation = request(line.trim(), speaks_redis)
+            .map_err(|why| format!("has {line:?} in `{key}`, but {why}"))?;
+        let namesakes = operations
+            .iter()
+            .filter(|earlier| earlier.name.split('#').next() == Some(&operation.name))
+            .count();
+        if namesakes > 0 && key != "setup" {
+            operation.name = format!("{}#{}", operation.name, namesakes + 1);
+        }
+        operations.push(operation);
+    }
+    Ok(operations)
+}
+
+fn header(name: &str, value: &str) -> Result<Operation, String> {
+    let parts = parts(value).map_err(|why| format!("has the header {name:?}, but {why}"))?;
+    Ok(Operation { name: name.to_owned(), parts, ..Operation::default() })
 }
 
 fn request(line: &str, speaks_redis: bool) -> Result<Operation, String> {
@@ -55,31 +65,34 @@ fn request(line: &str, speaks_redis: bool) -> Result<Operation, String> {
         Part::Value(field, _) => format!("{{{}}}", field.name),
     });
 
-    let sent = Sent::of(&String::from_iter(shown));
+    let sent = Sent::of(&shown.collect::<String>());
     if !speaks_redis && sent.target().is_none() {
         return Err("a request is written as `POST /path BODY`, without a host".to_owned());
     }
     Ok(Operation { name: sent.line, parts, ..Operation::default() })
 }
 
+fn is_name(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "_-".contains(c))
+}
+
 fn parts(text: &str) -> Result<Vec<Part>, String> {
     let mut parts = Vec::new();
     let mut rest = text;
     while let Some((before, hole)) = rest.split_once("{{") {
-        let is_name =
-            |name: &str| !name.is_empty() && name.chars().all(|it| it.is_alphanumeric() || "_-".contains(it));
-        let hole =
-            hole.split_once("}}").map(|(name, after)| (name.trim(), after)).filter(|(name, _)| is_name(name));
-        let (name, after) = hole.ok_or("only a name can stand between {{ and }}")?;
+        let (name, after) = match hole.split_once("}}") {
+            Some((name, after)) if is_name(name.trim()) => (name.trim(), after),
+            _ => return Err("only a name can stand between {{ and }}".to_owned()),
+        };
 
-        let field = Field::required(name, Shape::Scalar(operation::texts("", "")));
         parts.push(Part::Text(before.to_owned()));
-        parts.push(match SYMBOLS.contains(&name) {
-            true => Part::Text(format!("${{{name}}}")),
-            false => {
-                Part::Value(Field { collection: operation::collection(before), ..field }, Encoding::Hole)
-            }
-        });
+        if SYMBOLS.contains(&name) {
+            parts.push(Part::Text(format!("${{{name}}}")));
+        } else {
+            let mut field = Field::required(name, Shape::Scalar(operation::texts("", "")));
+            field.collection = operation::collection(before);
+            parts.push(Part::Value(field, Encoding::Hole));
+        }
         rest = after;
     }
     parts.push(Part::Text(rest.to_owned()));
@@ -88,12 +101,18 @@ fn parts(text: &str) -> Result<Vec<Part>, String> {
 
 /// Turns the holes in a value of `values` into symbols.
 pub fn with_symbols(value: &Json) -> Result<Json, String> {
-    let text = |part| match part {
-        Part::Text(text) => Ok(text),
-        Part::Value(field, _) => {
-            Err(format!("a value cannot have {{{{ {} }}}}, only {}", field.name, SYMBOLS.join(", ")))
+    let mut json = String::new();
+    for part in parts(&value.to_string())? {
+        match part {
+            Part::Text(text) => json += &text,
+            Part::Value(field, _) => {
+                return Err(format!(
+                    "a value cannot have {{{{ {} }}}}, only {}",
+                    field.name,
+                    SYMBOLS.join(", ")
+                ));
+            }
         }
-    };
-    let json: String = parts(&value.to_string())?.into_iter().map(text).collect::<Result<_, _>>()?;
+    }
     serde_json::from_str(&json).map_err(|why| why.to_string())
 }

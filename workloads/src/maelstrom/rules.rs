@@ -2,6 +2,7 @@
 
 use super::kafka::is_empty_poll;
 use checkers::{Anomaly, Budget, Checker, Report, SetFull, Verdict};
+use history::internal::CallView;
 use history::{Call, Event, FaultKind, History, Key, Mop, MopResult, Op, Outcome, Phase, Reply, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -42,28 +43,28 @@ impl Checker for Echo {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let is_stop = |event: &Event| matches!(event, Event::Inject(fault) if [FaultKind::Kill, FaultKind::Pause].contains(&fault.kind()));
-        let must_answer = !history.entries().iter().any(|entry| is_stop(&entry.event));
-        let wrong = |op: Op<'_>| {
-            let text = op.call.as_own()?.arguments["echo"].take();
-            let (name, result) = match op.outcome {
-                Outcome::Ok(reply) if reply.as_own().as_ref() != Some(&text) => {
-                    ("wrong echo", reply.to_string())
-                }
-                other if !other.is_ok() && must_answer && op.completed.is_some() => {
-                    ("missing echo", other.to_string())
-                }
-                _ => return None,
-            };
-            Some(anomaly(name, None, format!("The request {text} ended with {result}."), &[&op]))
-        };
+        let must_answer = !history.entries().iter().any(|entry| stops_node(&entry.event));
+        let anomalies = history.ops().filter_map(|op| echo_anomaly(&op, must_answer)).collect();
         let answered = history.ops().filter(|op| op.outcome.is_ok()).count();
-        report(
-            self.name(),
-            history.ops().filter_map(wrong).collect(),
-            format!("{answered} texts were sent back"),
-        )
+        report(self.name(), anomalies, format!("{answered} texts were sent back"))
     }
+}
+
+fn stops_node(event: &Event) -> bool {
+    let Event::Inject(fault) = event else { return false };
+    [FaultKind::Kill, FaultKind::Pause].contains(&fault.kind())
+}
+
+fn echo_anomaly(op: &Op<'_>, must_answer: bool) -> Option<Anomaly> {
+    let text = op.call.as_own()?.arguments["echo"].take();
+    let (name, result) = match op.outcome {
+        Outcome::Ok(reply) if reply.as_own().as_ref() != Some(&text) => ("wrong echo", reply.to_string()),
+        other if !other.is_ok() && must_answer && op.completed.is_some() => {
+            ("missing echo", other.to_string())
+        }
+        _ => return None,
+    };
+    Some(anomaly(name, None, format!("The request {text} ended with {result}."), &[op]))
 }
 
 /// Checks that no id, which may be any JSON, is returned twice.
@@ -104,16 +105,14 @@ impl Checker for SettledSet {
     fn check(&self, history: &History, budget: &Budget) -> Report {
         let mut report = SetFull { linearizable: false }.check(history, budget);
         let is_settled = is_settled(history);
-        report
-            .anomalies
-            .retain(|it| it.name != "lost element" || it.events.last().is_some_and(|last| is_settled(*last)));
-        match report.verdict == Verdict::Invalid && report.anomalies.is_empty() {
-            true => Report::unknown(
-                self.name(),
-                "elements are missing, but no read succeeded after the nodes had time to agree",
-            ),
-            false => report,
+        report.anomalies.retain(|anomaly| {
+            anomaly.name != "lost element" || anomaly.events.last().is_some_and(|last| is_settled(*last))
+        });
+        if report.verdict == Verdict::Invalid && report.anomalies.is_empty() {
+            let why = "elements are missing, but no read succeeded after the nodes had time to agree";
+            return Report::unknown(self.name(), why);
         }
+        report
     }
 }
 
@@ -132,31 +131,30 @@ impl Checker for Unseen {
         let mut ends = BTreeMap::new();
         let mut polled = BTreeSet::new();
         for op in history.ops().filter(|op| op.outcome.is_ok()) {
-            match (op.call, op.outcome) {
-                (Call::Assign { keys, shared }, _) => {
-                    assigned.insert(op.process, if *shared { &[] } else { &keys[..] });
+            if let CallView::Assign { keys, shared } = op.call.view() {
+                assigned.insert(op.process, if shared { &[] } else { keys });
+            } else if is_empty_poll(op.outcome) && is_settled(op.invoked) {
+                for key in assigned.get(&op.process).copied().unwrap_or_default() {
+                    ends.insert(*key, op);
                 }
-                (_, outcome) if is_empty_poll(outcome) && is_settled(op.invoked) => {
-                    ends.extend(
-                        assigned.get(&op.process).copied().unwrap_or_default().iter().map(|key| (*key, op)),
-                    );
+            } else if let Outcome::Ok(Reply::Txn(results)) = op.outcome {
+                for result in results {
+                    if let MopResult::Messages(messages) = result {
+                        polled.extend(messages.iter().map(|(key, _, value)| (*key, *value)));
+                    }
                 }
-                (_, Outcome::Ok(Reply::Txn(results))) => {
-                    let lists = results
-                        .iter()
-                        .filter_map(|it| if let MopResult::Messages(list) = it { Some(list) } else { None });
-                    polled.extend(lists.flatten().map(|(key, _, value)| (*key, *value)));
-                }
-                _ => {}
             }
         }
+
         let mut anomalies = Vec::new();
         let mut unread = 0;
         for op in history.ops().filter(|op| op.outcome.is_ok()) {
             let Call::Txn { mops } = op.call else { continue };
             let [Mop::Send { key, value }] = mops[..] else { continue };
+            if polled.contains(&(key, value)) {
+                continue;
+            }
             match ends.get(&key).filter(|end| op.completed < Some(end.invoked)) {
-                _ if polled.contains(&(key, value)) => {}
                 Some(end) => {
                     let story = format!(
                         "{value} was acknowledged, but no poll returned it, although one reached the end of {key}."
@@ -166,12 +164,12 @@ impl Checker for Unseen {
                 None => unread += 1,
             }
         }
-        match unread > 0 && anomalies.is_empty() {
-            true => Report::unknown(
-                self.name(),
-                format!("{unread} messages were not polled, and no final poll reached the end of their logs"),
-            ),
-            false => report(self.name(), anomalies, "every acknowledged message was polled".to_owned()),
+
+        if unread > 0 && anomalies.is_empty() {
+            let why =
+                format!("{unread} messages were not polled, and no final poll reached the end of their logs");
+            return Report::unknown(self.name(), why);
         }
+        report(self.name(), anomalies, "every acknowledged message was polled".to_owned())
     }
 }

@@ -68,11 +68,11 @@ impl<S: Script> Generator for EachWorker<S> {
         for process in context.free.iter().copied() {
             let number = (process.0 % context.workers) as usize;
             let worker = &mut self.workers[number];
-            let Some(call) =
-                self.script.next(worker.done, worker.last.as_ref()).filter(|_| worker.failures < ATTEMPTS)
-            else {
+            let Some(call) = self.script.next(worker.done, worker.last.as_ref()) else { continue };
+            if worker.failures >= ATTEMPTS {
                 continue;
-            };
+            }
+
             let due = *worker.due.get_or_insert(context.now + RETRY_PAUSE);
             if due <= context.now {
                 self.open.insert(process, (number, call.clone()));
@@ -89,9 +89,13 @@ impl<S: Script> Generator for EachWorker<S> {
             Event::Complete { process, outcome } => {
                 let Some((number, call)) = self.open.remove(process) else { return };
                 let worker = &mut self.workers[number];
-                worker.failures += u32::from(!outcome.is_ok());
-                worker.done += usize::from(self.script.completes(outcome));
-                worker.due = worker.due.filter(|_| outcome.is_ok());
+                if !outcome.is_ok() {
+                    worker.failures += 1;
+                    worker.due = None;
+                }
+                if self.script.completes(outcome) {
+                    worker.done += 1;
+                }
                 worker.last = Some((call, outcome.clone()));
             }
             _ => {}

@@ -29,8 +29,18 @@ pub enum Argument {
 
 /// Reads a whole number, which may also be written as `3.0` or `"3"`.
 pub fn whole(json: &Json) -> Option<i64> {
-    let of_text = || i64::try_from(history::typed::whole_number(json.as_str()?)?).ok();
-    json.as_i64().or_else(|| history::typed::whole_float(json.as_f64()?)).or_else(of_text)
+    match json {
+        Json::String(text) => i64::try_from(history::typed::whole_number(text)?).ok(),
+        _ => json.as_i64().or_else(|| history::typed::whole_float(json.as_f64()?)),
+    }
+}
+
+fn number(table: &Json, key: &str) -> Result<i64, String> {
+    whole(&table[key]).ok_or_else(|| format!("`{key}` must be a whole number"))
+}
+
+fn text(table: &Json, key: &str) -> Result<String, String> {
+    table[key].as_str().map(str::to_owned).ok_or_else(|| format!("`{key}` must be a name"))
 }
 
 impl Argument {
@@ -51,23 +61,23 @@ impl Argument {
             }
             constant => return Ok(Argument::Constant(constant.clone())),
         };
-        let number =
-            |key: &str| whole(&written[key]).ok_or_else(|| format!("`{key}` must be a whole number"));
-        let text = |key: &str| {
-            written[key].as_str().map(str::to_owned).ok_or_else(|| format!("`{key}` must be a name"))
-        };
         let mut keys: Vec<&str> = fields.keys().map(String::as_str).collect();
         keys.sort_unstable();
         match keys[..] {
             ["value"] => Ok(Argument::Constant(written["value"].clone())),
-            ["max", "min"] if number("min")? > number("max")? => Err("`min` is above `max`".to_owned()),
-            ["max", "min"] => Ok(Argument::Range(number("min")?, number("max")?)),
-            ["bytes"] => match number("bytes")? {
+            ["max", "min"] => {
+                let min = number(written, "min")?;
+                let max = number(written, "max")?;
+                if min > max { Err("`min` is above `max`".to_owned()) } else { Ok(Argument::Range(min, max)) }
+            }
+            ["bytes"] => match number(written, "bytes")? {
                 bytes @ 0..=MAX_BYTES => Ok(Argument::Bytes(bytes as usize)),
                 _ => Err(format!("use at most {MAX_BYTES} bytes")),
             },
-            ["from"] => Ok(Argument::From { operation: text("from")?, field: name.to_owned() }),
-            ["field", "from"] => Ok(Argument::From { operation: text("from")?, field: text("field")? }),
+            ["from"] => Ok(Argument::From { operation: text(written, "from")?, field: name.to_owned() }),
+            ["field", "from"] => {
+                Ok(Argument::From { operation: text(written, "from")?, field: text(written, "field")? })
+            }
             _ => Err(KINDS.to_owned()),
         }
     }

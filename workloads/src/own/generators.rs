@@ -26,26 +26,31 @@ pub fn of(workload: &OwnWorkload, settings: &Settings, rng: &Rng) -> Generators 
         calls: workload.ops_per_key.unwrap_or(KeyUse::DEFAULT.calls),
         ..KeyUse::DEFAULT
     };
-    let keys = || Keys::new(settings.key_use(usual));
-    let main = main_phase(OwnCalls::new(workload.operations.clone(), 0), keys(), settings, rng);
+    let key_use = settings.key_use(usual);
+    let main = main_phase(OwnCalls::new(workload.operations.clone(), 0), Keys::new(key_use), settings, rng);
 
     let slow = Settings { rate: Some(10.0), time_limit: Duration::from_secs(30), ops: None, ..*settings };
     let final_operations: Box<dyn Generator> = if workload.finale.is_empty() {
         let calls = OwnCalls::new(workload.operations.clone(), FINAL_OFFSET);
-        let calls = main_phase(calls, keys(), &slow, &rng.split("final"));
+        let calls = main_phase(calls, Keys::new(key_use), &slow, &rng.split("final"));
         Box::new(UntilOneSucceeds { calls, has_begun: false, has_succeeded: false })
     } else {
         Box::new(FinalOperations { workload: workload.clone(), keys: BTreeSet::new(), running: None })
     };
-    let recovery = Recovery::new(workload, final_operations, slow, keys(), rng.split("recovery"));
+    let recovery = Recovery::new(workload, final_operations, slow, Keys::new(key_use), rng.split("recovery"));
     (main, Box::new(recovery))
+}
+
+/// A call that has succeeded, from which later calls take arguments.
+struct Success {
+    arguments: Json,
+    result: Json,
 }
 
 pub(super) struct OwnCalls {
     operations: BTreeMap<String, Operation>,
-    /// For each operation from which others take arguments: the arguments and the result of its last
-    /// successes.
-    recent: BTreeMap<String, VecDeque<[Json; 2]>>,
+    /// The last successes of each operation from which others take arguments.
+    recent: BTreeMap<String, VecDeque<Success>>,
     offset: i64,
     /// The keys that calls use, in turn, before they use new ones.
     pub first_keys: VecDeque<Json>,
@@ -53,38 +58,36 @@ pub(super) struct OwnCalls {
 
 impl MainCalls for OwnCalls {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
-        let is_possible =
-            |(_, it): &(&String, &Operation)| it.sources().all(|name| !self.recent[name].is_empty());
-        let mut possible = self.operations.iter().filter(is_possible);
-        let total: u64 = possible.clone().map(|(_, operation)| u64::from(operation.weight)).sum();
-        let mut left = inputs.rng.below(total.max(1));
-        let (name, operation) = possible.find(|(_, operation)| {
-            let is_chosen = left < u64::from(operation.weight);
-            left = left.saturating_sub(u64::from(operation.weight));
-            is_chosen
-        })?;
+        let (name, operation) = self.choose_operation(inputs.rng)?;
         // Arguments from one operation are those of the same call.
         let earlier = inputs.rng.bits() as usize;
-        let draw =
-            |(name, argument): (&String, &Argument)| (name.clone(), self.draw(argument, earlier, inputs));
-        let mut arguments: Map<String, Json> = operation.arguments.iter().map(draw).collect();
+        let mut arguments = Map::new();
         for (name, argument) in &operation.arguments {
+            arguments.insert(name.clone(), self.draw(argument, earlier, inputs));
+        }
+
+        let name = name.clone();
+        for (name, argument) in &self.operations[&name].arguments {
             if *argument == Argument::Key
                 && let Some(key) = self.first_keys.pop_front()
             {
                 arguments.insert(name.clone(), key);
             }
         }
-        Some((inputs.free_process(), Call::own(name, &arguments.into())))
+        Some((inputs.free_process(), Call::own(&name, &arguments.into())))
     }
 
     fn completed(&mut self, _: ProcessId, call: &Call, outcome: &Outcome) {
-        if let (false, Outcome::Ok(reply)) = (self.recent.is_empty(), outcome)
+        if !self.recent.is_empty()
+            && let Outcome::Ok(reply) = outcome
             && let Some(call) = call.as_own()
             && let Some(recent) = self.recent.get_mut(&call.name)
         {
             recent.truncate(RECENT - 1);
-            recent.push_front([call.arguments, reply.as_own().unwrap_or_default()]);
+            recent.push_front(Success {
+                arguments: call.arguments,
+                result: reply.as_own().unwrap_or_default(),
+            });
         }
     }
 }
@@ -95,6 +98,24 @@ impl OwnCalls {
         let sources = operations.values().flat_map(Operation::sources);
         let recent = sources.map(|name| (name.clone(), VecDeque::new())).collect();
         OwnCalls { operations, recent, offset, first_keys: VecDeque::new() }
+    }
+
+    /// Chooses by weight among the operations whose sources of arguments have succeeded.
+    fn choose_operation(&self, rng: &mut Rng) -> Option<(&String, &Operation)> {
+        let possible = self
+            .operations
+            .iter()
+            .filter(|(_, operation)| operation.sources().all(|name| !self.recent[name].is_empty()));
+        let total: u64 = possible.clone().map(|(_, operation)| u64::from(operation.weight)).sum();
+
+        let mut left = rng.below(total.max(1));
+        for (name, operation) in possible {
+            if left < u64::from(operation.weight) {
+                return Some((name, operation));
+            }
+            left -= u64::from(operation.weight);
+        }
+        None
     }
 
     fn draw(&self, argument: &Argument, earlier: usize, inputs: &mut CallInputs<'_>) -> Json {
@@ -111,7 +132,7 @@ impl OwnCalls {
             }
             Argument::From { operation, field } => {
                 let recent = &self.recent[operation];
-                let [arguments, result] = &recent[earlier % recent.len()];
+                let Success { arguments, result } = &recent[earlier % recent.len()];
                 // A result without such a field is passed whole.
                 arguments.get(field).or_else(|| result.get(field)).unwrap_or(result).clone()
             }
@@ -130,15 +151,15 @@ struct UntilOneSucceeds {
 
 impl Generator for UntilOneSucceeds {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
-        match (self.has_succeeded, context.free.len() as u32 == context.workers) {
-            (true, _) => GeneratorStep::Done,
-            // One call at a time, so that a success is one of this phase.
-            (false, false) => GeneratorStep::Wait(history::Time::NEVER),
-            (false, true) => {
-                self.has_begun = true;
-                self.calls.next(context)
-            }
+        if self.has_succeeded {
+            return GeneratorStep::Done;
         }
+        // One call at a time, so that a success is one of this phase.
+        if context.free.len() as u32 != context.workers {
+            return GeneratorStep::Wait(history::Time::NEVER);
+        }
+        self.has_begun = true;
+        self.calls.next(context)
     }
 
     fn observe(&mut self, event: &Event) {
@@ -162,12 +183,17 @@ impl FinalOperations {
         for name in &self.workload.finale {
             let arguments = &self.workload.operations[name].arguments;
             let has_key = arguments.values().any(|argument| *argument == Argument::Key);
-            for key in if has_key { self.keys.clone() } else { BTreeSet::from([0]) } {
-                let value = |(name, argument): (&String, &Argument)| match argument {
-                    Argument::Constant(value) => (name.clone(), value.clone()),
-                    _ => (name.clone(), Json::from(key)),
-                };
-                calls.push(Call::own(name, &Json::Object(arguments.iter().map(value).collect())));
+            let keys = if has_key { self.keys.clone() } else { BTreeSet::from([0]) };
+            for key in keys {
+                let mut values = Map::new();
+                for (name, argument) in arguments {
+                    let value = match argument {
+                        Argument::Constant(value) => value.clone(),
+                        _ => Json::from(key),
+                    };
+                    values.insert(name.clone(), value);
+                }
+                calls.push(Call::own(name, &Json::Object(values)));
             }
         }
         calls

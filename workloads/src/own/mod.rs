@@ -46,11 +46,14 @@ impl TryFrom<BTreeMap<String, Json>> for Operation {
         let weight = fields.remove("weight").unwrap_or(Json::from(1));
         let whole = argument::whole(&weight).and_then(|weight| u32::try_from(weight).ok());
         let weight = whole.ok_or_else(|| format!("weight = {weight}: use a whole number from 0"))?;
-        let argument = |(name, written): (String, Json)| match Argument::new(&name, &written) {
-            Ok(argument) => Ok((name, argument)),
-            Err(why) => Err(format!("{name} = {written}: {why}")),
-        };
-        Ok(Operation { weight, arguments: fields.into_iter().map(argument).collect::<Result<_, _>>()? })
+
+        let mut arguments = BTreeMap::new();
+        for (name, written) in fields {
+            let argument =
+                Argument::new(&name, &written).map_err(|why| format!("{name} = {written}: {why}"))?;
+            arguments.insert(name, argument);
+        }
+        Ok(Operation { weight, arguments })
     }
 }
 
@@ -84,12 +87,8 @@ impl OwnWorkload {
         if let Some(name) = sources.chain(&self.finale).find(|name| !self.operations.contains_key(*name)) {
             return Err(format!("there is no operation {name:?}; operations: {known}"));
         }
-        let mut possible: Vec<&String> = Vec::new();
-        for _ in &self.operations {
-            let can_begin =
-                |it: &Operation| it.weight > 0 && it.sources().all(|name| possible.contains(&name));
-            possible = self.operations.iter().filter(|(_, it)| can_begin(it)).map(|(name, _)| name).collect();
-        }
+
+        let possible = self.possible_operations();
         for (name, operation) in &self.operations {
             let is_final = self.finale.contains(name);
             if name.is_empty() || name == "setup" || name.contains(char::is_whitespace) {
@@ -105,6 +104,23 @@ impl OwnWorkload {
             }
         }
         if possible.is_empty() { Err("no operation has a weight above 0".to_owned()) } else { Ok(()) }
+    }
+
+    /// Returns the operations that the main phase can call: they have a weight, and so have all from which
+    /// they take arguments.
+    fn possible_operations(&self) -> Vec<&String> {
+        let mut possible: Vec<&String> = Vec::new();
+        // Each round reaches one step further along the chains of sources.
+        for _ in 0..self.operations.len() {
+            let mut reached = Vec::new();
+            for (name, operation) in &self.operations {
+                if operation.weight > 0 && operation.sources().all(|source| possible.contains(&source)) {
+                    reached.push(name);
+                }
+            }
+            possible = reached;
+        }
+        possible
     }
 
     /// Returns the names of the operations.
@@ -127,14 +143,17 @@ impl OwnWorkload {
 
 /// Returns a workload that makes no calls, and has the checkers of one with this name and these operations.
 pub fn for_checking(name: &str, operations: Vec<String>) -> Workload {
-    let checker = if !operations.is_empty() { Some(Box::new(EachSucceeds(operations)) as _) } else { None };
+    let mut checkers: Vec<Box<dyn checkers::Checker>> = Vec::new();
+    if !operations.is_empty() {
+        checkers.push(Box::new(EachSucceeds(operations)));
+    }
     Workload {
         // A few bytes for each run of real processes.
         name: String::leak(name.to_owned()),
         calls: Vec::new(),
         main: Box::new(Schedule::new(Vec::new())),
         finale: Box::new(Schedule::new(Vec::new())),
-        checkers: checker.into_iter().collect(),
+        checkers,
     }
 }
 

@@ -35,7 +35,8 @@ impl Summary {
         let include = Some(String::new().try_into()?);
         let Described { writes, reads, skipped, .. } =
             operations(&root, &ApiWorkload { include, ..ApiWorkload::default() })?;
-        let [writes, reads] = [writes, reads].map(|all| all.into_iter().map(|it| it.name).collect());
+        let writes = writes.into_iter().map(|write| write.name).collect();
+        let reads = reads.into_iter().map(|read| read.name).collect();
         let has_security =
             root["securityDefinitions"].is_object() || root["components"]["securitySchemes"].is_object();
         Ok(Summary {
@@ -63,36 +64,46 @@ fn operations(root: &Json, options: &ApiWorkload) -> Result<Described, String> {
     let mut described = Described { base: base(root), ..Described::default() };
     let mut first = None;
     for (path, item) in entries(&root["paths"]).filter(|(path, _)| path.starts_with('/')) {
-        let name = |method: &str| format!("{} {path}", method.to_uppercase());
         let item = match Schemas::new(root).resolve(item) {
             Ok(item) => item,
             Err(why) => {
-                if METHODS.iter().any(|it| options.includes(&name(it))) {
+                if METHODS.iter().any(|method| options.includes(&operation_name(method, path))) {
                     described.skipped.insert(path.clone(), why);
                 }
                 continue;
             }
         };
-        for method in METHODS.into_iter().filter(|it| item[it].is_object()) {
-            first.get_or_insert_with(|| name(method));
-            if options.includes(&name(method)) {
-                let list = if method == "get" { &mut described.reads } else { &mut described.writes };
-                match parts(&mut Schemas::new(root), &name(method), (item, &item[method]), options) {
-                    Ok(parts) => list.push(Operation { name: name(method), parts, ..Operation::default() }),
-                    Err(why) => drop(described.skipped.insert(name(method), why)),
+        for method in METHODS.into_iter().filter(|method| item[method].is_object()) {
+            let name = operation_name(method, path);
+            first.get_or_insert_with(|| name.clone());
+            if !options.includes(&name) {
+                continue;
+            }
+
+            let list = if method == "get" { &mut described.reads } else { &mut described.writes };
+            match parts(&mut Schemas::new(root), &name, item, &item[method], options) {
+                Ok(parts) => list.push(Operation { name, parts, ..Operation::default() }),
+                Err(why) => {
+                    described.skipped.insert(name, why);
                 }
             }
         }
     }
 
+    if !described.writes.is_empty() || !described.reads.is_empty() {
+        return Ok(described);
+    }
     match (described.skipped.first_key_value(), first) {
-        _ if described.writes.len() + described.reads.len() > 0 => Ok(described),
         (Some((name, why)), _) => Err(format!("{name}: {why}")),
         (None, Some(first)) => Err(format!(
             "`include` and `exclude` leave none of its operations, which have names such as {first:?}"
         )),
         (None, None) => Err("it has no operation in `paths`".to_owned()),
     }
+}
+
+fn operation_name(method: &str, path: &str) -> String {
+    format!("{} {path}", method.to_uppercase())
 }
 
 /// Returns the path of the first server. Its host is never used.
@@ -102,77 +113,87 @@ fn base(root: &Json) -> String {
     for (name, variable) in entries(&server["variables"]) {
         url = url.replace(&format!("{{{name}}}"), &super::ids::plain(&variable["default"]));
     }
-    let after_scheme = url.split_once("//").map_or(&*url, |it| it.1);
+    let after_scheme = url.split_once("//").map_or(&*url, |(_, rest)| rest);
     after_scheme.find('/').map_or("", |at| &after_scheme[at..]).to_owned()
 }
 
+/// The parameters of an operation, by their locations (such as `query`) and their names.
+type Parameters<'d> = BTreeMap<(&'d str, &'d str), Field>;
+
+fn parameters_in(parameters: &Parameters<'_>, wanted: &str) -> Vec<Field> {
+    parameters.iter().filter(|((place, _), _)| *place == wanted).map(|(_, field)| field.clone()).collect()
+}
+
+/// Returns whether a header gets its value from the definition, and so is not drawn.
+fn is_given_header(name: &str, options: &ApiWorkload) -> bool {
+    name.eq_ignore_ascii_case("authorization")
+        || options.headers.keys().any(|given| given.eq_ignore_ascii_case(name))
+}
+
+/// Returns the pieces of the requests of an operation. `item` describes its path, and `method` the operation
+/// itself.
 fn parts<'d>(
     schemas: &mut Schemas<'d>,
     name: &str,
-    (item, own): (&'d Json, &'d Json),
+    item: &'d Json,
+    method: &'d Json,
     options: &ApiWorkload,
 ) -> Result<Vec<Part>, String> {
-    // By their places and names. Those of the operation replace those of its path.
-    let mut parameters = BTreeMap::new();
-    let own = schemas.resolve(own)?;
-    for parameter in elements(&item["parameters"]).chain(elements(&own["parameters"])) {
+    // The parameters of the operation replace those of its path.
+    let mut parameters = Parameters::new();
+    let method = schemas.resolve(method)?;
+    for parameter in elements(&item["parameters"]).chain(elements(&method["parameters"])) {
         let parameter = schemas.resolve(parameter)?;
-        let [place, key] = ["in", "name"].map(|it| parameter[it].as_str().unwrap_or_default());
+        let place = parameter["in"].as_str().unwrap_or_default();
+        let key = parameter["name"].as_str().unwrap_or_default();
         let is_required = parameter["required"] == true || place == "path";
         // The optional parameters of a read mostly filter.
-        let is_wanted =
-            is_required || options.values.contains_key(key) || !name.starts_with("GET ") && place != "header";
+        let is_wanted = is_required
+            || options.values.contains_key(key)
+            || (!name.starts_with("GET ") && place != "header");
         if is_wanted && place != "cookie" {
             let shape = schemas.shape(parameter.get("schema").unwrap_or(parameter), key, 0)?;
             parameters.insert((place, key), Field { is_required, ..Field::required(key, shape) });
         }
     }
-    let at = |wanted: &str| {
-        parameters
-            .iter()
-            .filter(|((place, _), _)| *place == wanted)
-            .map(|it| it.1.clone())
-            .collect::<Vec<_>>()
-    };
 
     let mut parts = Vec::new();
     let mut rest = name.split('#').next().unwrap_or(name);
     while let Some((before, hole)) = rest.split_once('{')
         && let Some((key, after)) = hole.split_once('}')
     {
-        let usual = || Field::required(key, Shape::Scalar(operation::texts("", "")));
-        let field = Field {
-            collection: operation::collection(before),
-            ..parameters.get(&("path", key)).cloned().unwrap_or_else(usual)
+        let mut field = match parameters.get(&("path", key)) {
+            Some(declared) => declared.clone(),
+            None => Field::required(key, Shape::Scalar(operation::texts("", ""))),
         };
+        field.collection = operation::collection(before);
         parts.extend([Part::Text(before.to_owned()), Part::Value(field, Encoding::Segment)]);
         rest = after;
     }
     let query = Encoding::Form(if name.contains('?') { "&" } else { "?" });
     parts.extend([
         Part::Text(rest.to_owned()),
-        Part::Value(Field::required("", Shape::Object(at("query"))), query),
+        Part::Value(Field::required("", Shape::Object(parameters_in(&parameters, "query"))), query),
     ]);
 
-    let is_given = |field: &Field| {
-        options
-            .headers
-            .keys()
-            .map(String::as_str)
-            .chain(["authorization"])
-            .any(|it| it.eq_ignore_ascii_case(&field.name))
-    };
-    for field in at("header").into_iter().filter(|it| !is_given(it)) {
+    for field in parameters_in(&parameters, "header") {
+        if is_given_header(&field.name, options) {
+            continue;
+        }
         parts.extend([
             Part::Text(format!(" {}:", field.name.to_uppercase())),
             Part::Value(field, Encoding::Segment),
         ]);
     }
 
-    let body = match (at("body").pop(), at("formData")) {
-        (Some(field), _) => Some(("application/json", field.shape)),
-        (None, fields) if !fields.is_empty() => Some((FORM, Shape::Object(fields))),
-        _ => body(schemas, &own["requestBody"])?,
+    // Version 2 describes the body as parameters.
+    let form = parameters_in(&parameters, "formData");
+    let body = if let Some(field) = parameters_in(&parameters, "body").pop() {
+        Some(("application/json", field.shape))
+    } else if !form.is_empty() {
+        Some((FORM, Shape::Object(form)))
+    } else {
+        body(schemas, &method["requestBody"])?
     };
     if let Some((kind, shape)) = body {
         let encoding = match kind {
@@ -200,8 +221,11 @@ fn body<'d>(schemas: &mut Schemas<'d>, body: &'d Json) -> Result<Option<(&'d str
             };
             Ok(Some((kind, schemas.shape(&media["schema"], "", 0)?)))
         }
-        None => entries(content).next().map_or(Ok(None), |(kind, _)| {
-            Err(format!("a body of the type {kind} is not generated; add the request to `writes`"))
-        }),
+        None => match entries(content).next() {
+            Some((kind, _)) => {
+                Err(format!("a body of the type {kind} is not generated; add the request to `writes`"))
+            }
+            None => Ok(None),
+        },
     }
 }
