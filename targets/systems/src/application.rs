@@ -120,8 +120,8 @@ impl Application {
         if files.is_some_and(<[_]>::is_empty) {
             return Err("`compose` names no file".to_owned());
         }
-        let in_home = |file: &PathBuf| home.clone().unwrap_or_default().join(file);
-        let mut files = files.into_iter().flatten().map(in_home);
+        let home = home.clone().unwrap_or_default();
+        let mut files = files.into_iter().flatten().map(|file| home.join(file));
         if client.service.is_some() && manifests.is_none() {
             return Err(
                 "`service` in [client] names a Service of Kubernetes, so it needs `manifests`".to_owned()
@@ -134,17 +134,19 @@ impl Application {
             balance: client.balance,
             init: cluster.init.clone(),
             operations: operations(definition),
-            has_api: definition.workloads.values().any(|it| it.is_api()),
+            has_api: definition.workloads.values().any(|workload| workload.is_api()),
             own: OwnFaults::of(definition),
             swarm: definition.swarm.clone(),
             compose: files.next(),
             compose_overrides: files.collect(),
             services: definition.services.clone(),
-            manifests: manifests.as_ref().map(|files| files.as_slice().iter().map(in_home).collect()),
+            manifests: manifests
+                .as_ref()
+                .map(|files| files.as_slice().iter().map(|file| home.join(file)).collect()),
             client_service: client.service.clone(),
             disk_model: cluster.disk_model,
             timeouts: cluster.timeouts.clone(),
-            simulated_image: definition.image.clone().filter(|_| cluster.simulate_image),
+            simulated_image: if cluster.simulate_image { definition.image.clone() } else { None },
             client_roles: Vec::new(),
             leader_roles: Vec::new(),
             placements: processes.iter().map(Placement::of).collect(),
@@ -152,27 +154,42 @@ impl Application {
         };
 
         // Their defaults depend on the roles and their processes.
-        application.client_roles =
-            client.role.clone().map_or_else(|| application.roles_with_port(definition), |role| vec![role]);
-        application.leader_roles =
-            cluster.leader_role.clone().map_or_else(|| application.client_roles.clone(), |role| vec![role]);
+        application.client_roles = match &client.role {
+            Some(role) => vec![role.clone()],
+            None => application.default_client_roles(definition),
+        };
+        application.leader_roles = match &cluster.leader_role {
+            Some(role) => vec![role.clone()],
+            None => application.client_roles.clone(),
+        };
 
         ranges::check(&application.swarm, definition)?;
-        application.check(definition).map(|()| application)
+        application.check(definition)?;
+        Ok(application)
     }
 
     /// Returns the roles with the port of clients. Processes of shipped definitions count only if no other
     /// has it.
-    fn roles_with_port(&self, definition: &Description) -> Vec<String> {
-        let with_port = |is_shipped: bool| -> Vec<String> {
-            let processes = definition.processes.iter().zip(&self.placements);
-            let serving = processes.filter(|(process, _)| {
-                process.ports.contains_key(&definition.client.port) && process.shipped.is_some() == is_shipped
-            });
-            let serves = |role: &&str| serving.clone().any(|(_, placement)| placement.runs_in(Some(role)));
-            self.roles.iter().map(|(role, _)| role).filter(serves).map(str::to_owned).collect()
-        };
-        Some(with_port(false)).filter(|roles| !roles.is_empty()).unwrap_or_else(|| with_port(true))
+    fn default_client_roles(&self, definition: &Description) -> Vec<String> {
+        let roles = self.roles_with_port(definition, false);
+        if roles.is_empty() { self.roles_with_port(definition, true) } else { roles }
+    }
+
+    /// Returns the roles in which either a shipped process, or one of the user, has the port of clients.
+    fn roles_with_port(&self, definition: &Description, is_shipped: bool) -> Vec<String> {
+        let mut serving = Vec::new();
+        for (process, placement) in definition.processes.iter().zip(&self.placements) {
+            if process.ports.contains_key(&definition.client.port) && process.shipped.is_some() == is_shipped
+            {
+                serving.push(placement);
+            }
+        }
+
+        let roles = self.roles.iter().map(|(role, _)| role);
+        roles
+            .filter(|role| serving.iter().any(|placement| placement.runs_in(Some(role))))
+            .map(str::to_owned)
+            .collect()
     }
 
     fn check(&self, definition: &Description) -> Result<(), String> {
@@ -224,14 +241,18 @@ impl Application {
     /// Returns those of the definition's processes that a node runs.
     pub(crate) fn select(&self, processes: &[Process], node: NodeId) -> Vec<Process> {
         let role = self.roles.of(node);
-        let runs =
-            |(at, _): &(usize, _)| self.placements.get(*at).is_none_or(|placement| placement.runs_in(role));
-        processes.iter().enumerate().filter(runs).map(|(_, process)| process.clone()).collect()
+        let mut selected = Vec::new();
+        for (index, process) in processes.iter().enumerate() {
+            if self.placements.get(index).is_none_or(|placement| placement.runs_in(role)) {
+                selected.push(process.clone());
+            }
+        }
+        selected
     }
 
     /// Returns whether clients connect to a node.
     pub fn serves_clients(&self, node: NodeId) -> bool {
-        self.has_role(node, &self.client_roles) || self.client_roles.is_empty() && !self.has_client
+        self.has_role(node, &self.client_roles) || (self.client_roles.is_empty() && !self.has_client)
     }
 
     /// Returns whether the probe `leader` applies to a node.
@@ -254,19 +275,25 @@ impl Application {
     pub fn start_stage(&self, node: NodeId) -> usize {
         let mut roles: BTreeSet<&str> = self.roles.of(node).into_iter().collect();
         let mut first = 0;
-        let waits = |_: &_| {
-            let placed = self
-                .placements
-                .iter()
-                .filter(|placement| roles.iter().any(|role| placement.runs_in(Some(role))));
-            roles = placed.flat_map(|placement| &placement.after).map(String::as_str).collect();
+        let mut chain = 0;
+        while chain < self.roles.iter().count() {
+            roles = self.awaited_by(&roles);
             if self.is_init("init") && roles.remove("init") {
                 first = AFTER_INIT;
             }
-            !roles.is_empty()
-        };
-        let chain = self.roles.iter().take_while(waits).count();
+            if roles.is_empty() {
+                break;
+            }
+            chain += 1;
+        }
         first + chain
+    }
+
+    /// Returns the names in `after` of all processes that run in one of these roles.
+    fn awaited_by(&self, roles: &BTreeSet<&str>) -> BTreeSet<&str> {
+        let placed =
+            self.placements.iter().filter(|placement| roles.iter().any(|role| placement.runs_in(Some(role))));
+        placed.flat_map(|placement| &placement.after).map(String::as_str).collect()
     }
 
     /// Returns whether a check reads the assertions of the processes.
@@ -307,8 +334,11 @@ fn roles(definition: &Description) -> Result<Roles, String> {
             ));
         }
 
-        let changed = definition.settings.get(&format!("{NODES_OF}{role}"));
-        match changed.map_or(Some(count.get_ref().0.into()), serde_json::Value::as_u64) {
+        let count = match definition.settings.get(&format!("{NODES_OF}{role}")) {
+            Some(setting) => setting.as_u64(),
+            None => Some(count.get_ref().0.into()),
+        };
+        match count {
             Some(count @ 1..=99) => counts.push((role.clone(), count as u16)),
             _ => return Err(format!("the role {role} must have 1 to 99 nodes")),
         }

@@ -15,7 +15,8 @@ pub const OF_CLIENTS: &str = "client-";
 /// If the folder is missing or full.
 pub fn new_file(folder: &Path, prefix: &str) -> io::Result<PathBuf> {
     let file = folder.join(format!("{prefix}{}.jsonl", fs::read_dir(folder)?.count() + 1));
-    fs::File::options().create(true).append(true).open(&file).map(|_| file)
+    fs::File::options().create(true).append(true).open(&file)?;
+    Ok(file)
 }
 
 /// Returns the variable for a client, if the assertions of the node with this directory are collected.
@@ -24,5 +25,8 @@ pub fn new_file(folder: &Path, prefix: &str) -> io::Result<PathBuf> {
 /// Those of [`new_file`].
 pub fn of_client(node: &Path) -> io::Result<Option<(&'static str, PathBuf)>> {
     let folder = std::path::absolute(node.join(ASSERTIONS_FOLDER))?;
-    folder.is_dir().then(|| Ok((VARIABLE, new_file(&folder, OF_CLIENTS)?))).transpose()
+    if !folder.is_dir() {
+        return Ok(None);
+    }
+    Ok(Some((VARIABLE, new_file(&folder, OF_CLIENTS)?)))
 }

@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The size of the longest output, in bytes. It is kept in memory.
 const MAX_OUTPUT: u64 = 64 << 20;
+/// The number of lines of the longest stack trace that may follow an error.
+const MAX_TRACE: usize = 50;
 
 /// A command that has exited.
 #[derive(Debug)]
@@ -64,17 +66,17 @@ pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> 
         let is_crlf = error.kind() == io::ErrorKind::NotFound && has_crlf(&script);
         format!("{program}: {error}{}", if is_crlf { CRLF } else { "" })
     };
+
     // Unlike a pipe, a file does not have to be read meanwhile, and processes that the command leaves behind
     // do not matter.
-    let file = || -> io::Result<File> { Ok(memfd_create("output", MFdFlags::MFD_CLOEXEC)?.into()) };
-    let output = file().map_err(failed)?;
-    let errors = file().map_err(failed)?;
+    let output = file_in_memory().map_err(failed)?;
+    let errors = file_in_memory().map_err(failed)?;
     command.stdout(output.try_clone().map_err(failed)?).stderr(errors.try_clone().map_err(failed)?);
     let spawned =
         if stop.is_some() { Tether::spawn(&mut command) } else { command.spawn().map(|child| (child, None)) };
     let (mut child, _tether) = spawned.map_err(failed)?;
+
     let begin = Instant::now();
-    let is_too_long = |file: &File| file.metadata().is_ok_and(|file| file.len() > MAX_OUTPUT);
     loop {
         let status = child.try_wait().map_err(failed)?;
         let why = if is_too_long(&output) || is_too_long(&errors) {
@@ -102,6 +104,14 @@ pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> 
     }
 }
 
+fn file_in_memory() -> io::Result<File> {
+    Ok(memfd_create("output", MFdFlags::MFD_CLOEXEC)?.into())
+}
+
+fn is_too_long(file: &File) -> bool {
+    file.metadata().is_ok_and(|metadata| metadata.len() > MAX_OUTPUT)
+}
+
 impl Finished {
     /// Describes a command that has run elsewhere, with both streams in one.
     #[doc(hidden)]
@@ -127,10 +137,16 @@ impl Finished {
 pub fn cause(text: &str) -> String {
     let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(2));
-    let is_error = |line: &&&str| ["Error:", "Exception:", "panic:"].iter().any(|word| line.contains(word));
-    let error =
-        earlier.iter().rev().take(50).find(is_error).filter(|_| !last.iter().any(|line| is_error(&line)));
-    crate::drivers::excerpt(&error.map_or_else(|| last.join(" "), |line| (*line).to_owned()))
+    if !last.iter().any(|line| is_error(line))
+        && let Some(error) = earlier.iter().rev().take(MAX_TRACE).find(|line| is_error(line))
+    {
+        return crate::drivers::excerpt(error);
+    }
+    crate::drivers::excerpt(&last.join(" "))
+}
+
+fn is_error(line: &str) -> bool {
+    ["Error:", "Exception:", "panic:"].iter().any(|word| line.contains(word))
 }
 
 /// Returns the whole content of a file.

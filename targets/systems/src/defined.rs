@@ -80,12 +80,12 @@ impl DefinedSystem {
         program: PathBuf,
         run: &RunFacts,
     ) -> Result<DefinedSystem, HarnessError> {
-        let refused = |why| HarnessError::new(format!("test {}", definition.name), why);
-        let driver = definition.driver(&program, run).map_err(refused)?;
+        let doing = format!("test {}", definition.name);
+        let driver = definition.driver(&program, run).map_err(|why| HarnessError::new(doing.clone(), why))?;
 
-        let own = &definition.application.own;
-        let triggers = own.patterns(&definition).map_err(refused)?;
-        let faults = own.faults().into_keys().map(|name| (name, Arc::default())).collect();
+        let custom = &definition.application.own;
+        let triggers = custom.patterns(&definition).map_err(|why| HarnessError::new(doing, why))?;
+        let faults = custom.faults().into_keys().map(|name| (name, Arc::default())).collect();
 
         Ok(DefinedSystem {
             is_observed: definition.has_containers(),
@@ -128,23 +128,23 @@ impl DefinedSystem {
     fn probe_status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>> {
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let port = &self.definition.client.port;
-        let mut variables = nodes.values().map(|node| &node.variables);
-        // The engine shows whether a service is ready, and not all of them have the port.
+        // The engine shows whether a service is ready, and not all services have the port.
         let is_service = self.is_observed;
-        let is_it = |node: &&Arc<Variables>| {
-            node.address(port) == Some(address) || is_service && node.node.ip == address.ip()
-        };
-        let node = variables.find(is_it).cloned();
-        let may_lead =
-            node.as_ref().is_some_and(|it| self.definition.application.may_lead(NodeId(it.node.id)));
-        let ready = Probe::port(port);
+        let node = nodes
+            .values()
+            .map(|node| &node.variables)
+            .find(|variables| {
+                variables.address(port) == Some(address) || (is_service && variables.node.ip == address.ip())
+            })
+            .cloned();
+
+        let application = &self.definition.application;
+        let may_lead = node.as_ref().is_some_and(|variables| application.may_lead(NodeId(variables.node.id)));
         let leader = if may_lead { self.definition.cluster.leader.clone() } else { None };
-        let check = move || {
-            let variables = node.filter(|variables| is_service || ready.check(variables).is_ok())?;
-            let primary = leader.is_some_and(|leader| leader.check(&variables).is_ok());
-            Some(NodeStatus { primary, term: 0, clock: None, members: None })
-        };
-        Box::pin(async move { spawn_blocking(check).await.ok().flatten() })
+        let ready = if is_service { None } else { Some(Probe::port(port)) };
+        Box::pin(
+            async move { spawn_blocking(move || probed_status(&*node?, ready, leader)).await.ok().flatten() },
+        )
     }
 
     /// Makes a node start as a fault says from now on.
@@ -160,7 +160,7 @@ impl DefinedSystem {
             let before = settings.get(RESTORES).and_then(serde_json::Value::as_u64).unwrap_or(0);
             settings.insert(RESTORES.to_owned(), (before + 1).into());
             restore.clone_from(&fault.restore);
-            "its data is replaced by `restore`".clone_into(&mut shown);
+            shown = "its data is replaced by `restore`".to_owned();
         }
         shown
     }
@@ -172,6 +172,15 @@ impl DefinedSystem {
         let directory = directory.clone();
         Some(ClientEndpoint { process: None, node, address, variables, directory })
     }
+}
+
+/// Runs the probes of a node that the user has started. Returns `None` if it is not ready.
+fn probed_status(node: &Variables, ready: Option<Probe>, leader: Option<Probe>) -> Option<NodeStatus> {
+    if let Some(ready) = ready {
+        ready.check(node).ok()?;
+    }
+    let primary = leader.is_some_and(|leader| leader.check(node).is_ok());
+    Some(NodeStatus { primary, term: 0, clock: None, members: None })
 }
 
 /// Repeats the command `init` until it succeeds, for at most `limit`.
@@ -226,8 +235,10 @@ impl System for DefinedSystem {
     fn node_command(&self, config: &NodeConfig) -> NodeCommand {
         let Description { cluster, client, members, .. } = &*self.definition;
         let mut processes = self.definition.processes_of(config.node);
-        for process in processes.iter_mut().filter(|_| self.definition.application.has_assertions()) {
-            process.env.insert(ASSERTIONS_VARIABLE.to_owned(), String::new());
+        if self.definition.application.has_assertions() {
+            for process in &mut processes {
+                process.env.insert(ASSERTIONS_VARIABLE.to_owned(), String::new());
+            }
         }
 
         if !self.external && !is_inside() {
@@ -241,7 +252,9 @@ impl System for DefinedSystem {
         let changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner).get(&config.node).cloned();
         let Changes { settings, restore } = changes.unwrap_or_default();
         variables.settings.extend(settings);
-        if let Some(first) = processes.first_mut().filter(|_| !restore.is_empty()) {
+        if !restore.is_empty()
+            && let Some(first) = processes.first_mut()
+        {
             first.setup = restore;
         }
 
@@ -250,10 +263,11 @@ impl System for DefinedSystem {
             StartedNode { variables: Arc::new(variables.clone()), directory: variables.dir.clone() };
         nodes.insert(config.node, started);
 
+        let may_lead = self.definition.application.may_lead(config.node);
         let spec = NodeSpec {
             variables,
             processes,
-            leader: cluster.leader.clone().filter(|_| self.definition.application.may_lead(config.node)),
+            leader: if may_lead { cluster.leader.clone() } else { None },
             members: members
                 .clone()
                 .map(|definition| MembersSpec { definition, nodes: self.definition.reachable_nodes(config) }),
@@ -282,8 +296,8 @@ impl System for DefinedSystem {
             // If the node runs on another machine, it was started with that one's paths.
             directory.clone_into(&mut node.directory);
         }
-        let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
-        let NodeAddresses { peers, clients, control } = text.parse().map_err(invalid)?;
+        let NodeAddresses { peers, clients, control } =
+            text.parse().map_err(|why: String| io::Error::new(io::ErrorKind::InvalidData, why))?;
         Ok(Some(Addresses { peers, clients, control }))
     }
 
@@ -304,14 +318,18 @@ impl System for DefinedSystem {
 
     fn initialize(&self) -> BoxFuture<Result<(), String>> {
         let init = self.definition.application.init.clone();
-        let limit = self.start_timeout();
+        if init.is_empty() {
+            return Box::pin(ready(Ok(())));
+        }
+
+        // The command runs for the first node that serves clients, or else for the first node: the nodes that
+        // serve clients may wait for the command.
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        // The nodes that serve clients may wait for the command.
-        let first =
-            nodes.iter().min_by_key(|(node, _)| !self.serves_clients(**node)).filter(|_| !init.is_empty());
-        let Some(variables) = first.map(|(_, node)| Arc::clone(&node.variables)) else {
+        let Some((_, first)) = nodes.iter().min_by_key(|(node, _)| !self.serves_clients(**node)) else {
             return Box::pin(ready(Ok(())));
         };
+        let variables = Arc::clone(&first.variables);
+        let limit = self.start_timeout();
         Box::pin(async move {
             spawn_blocking(move || run_init(&init, &variables, limit))
                 .await
@@ -325,8 +343,10 @@ impl System for DefinedSystem {
     }
 
     fn start_clients(&self, nodes: Vec<(NodeId, SocketAddr, usize)>) -> BoxFuture<()> {
-        let endpoint = |(node, address, clients)| Some((self.endpoint(node, address)?, clients));
-        self.driver.start_clients(nodes.into_iter().filter_map(endpoint).collect())
+        let endpoints = nodes
+            .into_iter()
+            .filter_map(|(node, address, clients)| Some((self.endpoint(node, address)?, clients)));
+        self.driver.start_clients(endpoints.collect())
     }
 
     fn has_leader(&self) -> bool {
@@ -374,9 +394,9 @@ impl System for DefinedSystem {
         if fault.restore.is_empty() {
             return fault.restart_with.as_ref().map(|_| OwnRestart::Rolling);
         }
-        let started = || self.nodes.lock().unwrap_or_else(PoisonError::into_inner).keys().copied().collect();
         let roles = if roles.is_empty() {
-            vec![started()]
+            let started = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+            vec![started.keys().copied().collect()]
         } else {
             roles.iter().map(|(_, nodes)| nodes.to_vec()).collect()
         };
@@ -386,8 +406,9 @@ impl System for DefinedSystem {
     fn own_step(&self, name: &str, step: OwnStep, node: NodeId) -> BoxFuture<Result<String, String>> {
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let variables = nodes.get(&node).map(|node| Arc::clone(&node.variables));
-        let fault = self.definition.application.own.find(name).cloned().zip(self.faults.get(name).cloned());
-        let (Some((fault, state)), Some(variables)) = (fault, variables) else {
+        let fault = self.definition.application.own.find(name).cloned();
+        let state = self.faults.get(name).cloned();
+        let (Some(fault), Some(state), Some(variables)) = (fault, state, variables) else {
             return Box::pin(ready(Err(format!("there is no fault {name}, or the node was never started"))));
         };
 

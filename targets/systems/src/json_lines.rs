@@ -78,7 +78,8 @@ pub fn operation_as_json(call: &Call, outcome: &Outcome) -> Json {
         Outcome::Fail(why) => ("fail", "error", json!(why.to_string())),
         Outcome::Unknown(why) => ("info", "error", json!(why.to_string())),
     };
-    (line["type"], line[field]) = (json!(kind), value);
+    line["type"] = json!(kind);
+    line[field] = value;
     line
 }
 
@@ -95,20 +96,27 @@ fn result(call: &Call, reply: &Reply) -> Json {
             balances.iter().map(|(key, balance)| (key.0.to_string(), *balance)).collect()
         }
         (Reply::Txn(results), Call::Txn { mops }) => {
-            let filled = |(call, result): (&Mop, &MopResult)| match (mop(call), result) {
-                (Some(mop), MopResult::Value(value)) => json!([mop[0], mop[1], value]),
-                (Some(mop), MopResult::List(values)) => json!([mop[0], mop[1], values]),
-                (mop, _) => mop.unwrap_or_default(),
-            };
-            mops.iter().zip(results).map(filled).collect()
+            mops.iter().zip(results).map(|(call, result)| mop_with_result(call, result)).collect()
         }
         (other, _) => other.as_own().unwrap_or_else(|| json!(other)),
     }
 }
 
+/// Returns a micro-operation. A read has the value that it found in the third place.
+fn mop_with_result(call: &Mop, result: &MopResult) -> Json {
+    let Some(mop) = mop(call) else { return Json::Null };
+    match result {
+        MopResult::Value(value) => json!([mop[0], mop[1], value]),
+        MopResult::List(values) => json!([mop[0], mop[1], values]),
+        _ => mop,
+    }
+}
+
 fn call_as_json(call: &Call) -> Option<Json> {
-    if let Some(own) = call.as_own() {
-        return Some(Json::from_iter([("f", own.name.into()), ("value", own.arguments)]));
+    if let Some(custom) = call.as_own() {
+        let mut line = json!({"f": custom.name});
+        line["value"] = custom.arguments;
+        return Some(line);
     }
     let (f, value) = match call {
         Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances => {
@@ -132,7 +140,7 @@ fn call_as_json(call: &Call) -> Option<Json> {
         Call::Transfer { from, to, amount } => {
             ("transfer", json!({"from": from, "to": to, "amount": amount}))
         }
-        Call::Leader | Call::Watch { .. } | Call::Ledger { .. } | Call::Assign { .. } => return None,
+        _ => return None,
     };
     let mut line = json!({"f": f, "value": value});
     if let Some(key) = call.key() {
@@ -150,10 +158,13 @@ fn mop(mop: &Mop) -> Option<Json> {
     })
 }
 
+fn unknown(why: String) -> Outcome {
+    Outcome::Unknown(UnknownReason::Other(why))
+}
+
 /// Returns the outcome of the call with this id, which a client program has reported in `line`. If the line
 /// is invalid, the outcome is unknown.
 pub fn outcome(id: u64, call: &Call, line: &str) -> Outcome {
-    let unknown = |why: String| Outcome::Unknown(UnknownReason::Other(why));
     let expected = format!("expected JSON such as {{\"id\":{id},\"type\":\"ok\"}}");
     let response: Response = match serde_json::from_str(line) {
         Ok(response) => response,
@@ -221,7 +232,7 @@ fn success_outcome(call: &Call, value: &Json) -> Outcome {
         Some(reply) => Outcome::Ok(reply),
         None => {
             let value = excerpt(&value.to_string());
-            Outcome::Unknown(UnknownReason::Other(format!("{value} is not a result of {call}{hint}")))
+            unknown(format!("{value} is not a result of {call}{hint}"))
         }
     }
 }
@@ -239,9 +250,12 @@ pub fn acknowledged(id: u64, line: &str) -> Result<(), String> {
 
 /// Reads the result of a call; `None` if this kind of call cannot have such a result.
 pub fn reply(call: &Call, value: &Json) -> Option<Reply> {
+    if call.is_own() {
+        let has_result = !value.is_null() && *value != no_value();
+        return Some(if has_result { Reply::own(value) } else { Reply::Done });
+    }
+
     Some(match call {
-        _ if call.is_own() && (value.is_null() || *value == no_value()) => Reply::Done,
-        _ if call.is_own() => Reply::own(value),
         Call::Read { .. } | Call::Dequeue { .. } => Reply::Read(register(value)?),
         Call::NextId { .. } => Reply::Read(Some(Value(value.as_i64()?))),
         Call::Elements { .. } | Call::Drain { .. } => Reply::List(list(value)?),

@@ -74,6 +74,20 @@ pub(crate) struct Trigger {
 }
 
 impl Trigger {
+    /// Checks its name and its fields, and returns the name with the pattern if it waits for a line of a log.
+    fn named_pattern(&self, name: &str) -> Result<Option<(MessageKind, Regex)>, String> {
+        let name = check_name(name, &AwaitedEvent::ALL.map(AwaitedEvent::name))?;
+        Ok(self.pattern()?.map(|regex| (name, regex)))
+    }
+
+    /// Returns the line of the definition that has its `log` or its `call`.
+    fn line(&self, definition: &Description) -> Option<usize> {
+        match &self.log {
+            Some(log) => Some(definition.line_of(log)),
+            None => Some(definition.line_of(self.call.as_ref()?)),
+        }
+    }
+
     /// Checks its fields, and returns its pattern if it waits for a line of a log.
     fn pattern(&self) -> Result<Option<Regex>, String> {
         match self {
@@ -105,11 +119,7 @@ impl OwnFaults {
 
     /// Returns the name of each fault, with the words that choose its nodes by default.
     pub fn faults(&self) -> BTreeMap<String, String> {
-        let of = |fault: &OwnFault| {
-            let usual = if fault.restart_with.is_some() { "all" } else { "one" };
-            (fault.name.get_ref().clone(), fault.of.as_deref().map_or(usual.to_owned(), history::typed::name))
-        };
-        self.faults.iter().map(of).collect()
+        self.faults.iter().map(|fault| (fault.name.get_ref().clone(), fault.default_nodes())).collect()
     }
 
     /// Returns the names of the triggers.
@@ -119,9 +129,7 @@ impl OwnFaults {
 
     /// Returns whether this fault changes how nodes are started.
     pub fn reconfigures(&self, name: &str) -> bool {
-        let changes = |settings: &BTreeMap<_, _>| !settings.is_empty();
-        self.find(name)
-            .is_some_and(|it| it.restart_with.as_ref().is_some_and(changes) || !it.restore.is_empty())
+        self.find(name).is_some_and(|fault| fault.changes_settings() || !fault.restore.is_empty())
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<&OwnFault> {
@@ -134,27 +142,34 @@ impl OwnFaults {
 
     /// Returns each trigger that waits for a line of a log, with its pattern.
     pub(crate) fn patterns(&self, definition: &Description) -> Result<Vec<(MessageKind, Regex)>, String> {
-        let pattern = |(name, trigger): (&String, &Trigger)| {
-            let taken = AwaitedEvent::ALL.map(AwaitedEvent::name);
-            let both =
-                check_name(name, &taken).and_then(|name| Ok(trigger.pattern()?.map(|regex| (name, regex))));
-
-            let line = trigger.log.as_ref().map(|log| definition.line_of(log));
-            let line = line.or_else(|| Some(definition.line_of(trigger.call.as_ref()?)));
-            let place = line.map(|line| format!(" in line {line}")).unwrap_or_default();
-            both.map_err(|why| format!("the trigger {name:?}{place}: {why}")).transpose()
-        };
-        self.triggers.iter().filter_map(pattern).collect()
+        let mut patterns = Vec::new();
+        for (name, trigger) in &self.triggers {
+            match trigger.named_pattern(name) {
+                Ok(Some(pattern)) => patterns.push(pattern),
+                Ok(None) => {}
+                Err(why) => {
+                    let place =
+                        trigger.line(definition).map(|line| format!(" in line {line}")).unwrap_or_default();
+                    return Err(format!("the trigger {name:?}{place}: {why}"));
+                }
+            }
+        }
+        Ok(patterns)
     }
 
     /// Returns the calls for which the trigger with this name waits; `None` if it waits for something else.
     #[doc(hidden)]
     pub fn crash_point(&self, name: &str) -> Option<CrashPoint> {
-        let (access, file, nth) = match self.triggers.get(name) {
-            Some(own) => (*own.call.as_ref()?.get_ref(), own.file.clone(), own.nth.map(NonZeroU16::get)),
-            None => CallTrigger::named(name).map(|CallTrigger { access, nth }| (access, None, nth))?,
+        let Some(trigger) = self.triggers.get(name) else {
+            let CallTrigger { access, nth } = CallTrigger::named(name)?;
+            return Some(CrashPoint { name: name.to_owned(), access, file: None, nth });
         };
-        Some(CrashPoint { name: name.to_owned(), access, file, nth })
+        Some(CrashPoint {
+            name: name.to_owned(),
+            access: *trigger.call.as_ref()?.get_ref(),
+            file: trigger.file.clone(),
+            nth: trigger.nth.map(NonZeroU16::get),
+        })
     }
 
     pub(crate) fn check(&self, definition: &Description) -> Result<(), String> {
@@ -167,13 +182,15 @@ impl OwnFaults {
             checked.map_err(|why| format!("the fault {name:?} in line {line}: {why}"))?;
             taken.push(name);
         }
-        self.patterns(definition).map(drop)
+        self.patterns(definition)?;
+        Ok(())
     }
 }
 
 fn check_name(name: &str, taken: &[&str]) -> Result<MessageKind, String> {
-    let advice = || format!("use up to {} lower-case letters, digits and hyphens", MessageKind::LONGEST);
-    let parsed: MessageKind = name.parse().map_err(|_| advice())?;
+    let Ok(parsed) = name.parse::<MessageKind>() else {
+        return Err(format!("use up to {} lower-case letters, digits and hyphens", MessageKind::LONGEST));
+    };
     let is_free = parsed.to_string() == name && !taken.contains(&name);
     if is_free { Ok(parsed) } else { Err("this name is taken; choose another".to_owned()) }
 }
@@ -181,6 +198,19 @@ fn check_name(name: &str, taken: &[&str]) -> Result<MessageKind, String> {
 impl OwnFault {
     fn commands(&self) -> [&Vec<String>; 4] {
         [&self.inject, &self.evidence, &self.repair, &self.restore]
+    }
+
+    /// Returns the words that choose its nodes if `--nemesis` has none.
+    fn default_nodes(&self) -> String {
+        match &self.of {
+            Some(words) => history::typed::name(words),
+            None if self.restart_with.is_some() => "all".to_owned(),
+            None => "one".to_owned(),
+        }
+    }
+
+    fn changes_settings(&self) -> bool {
+        self.restart_with.as_ref().is_some_and(|settings| !settings.is_empty())
     }
 
     fn check(&self, definition: &Description) -> Result<(), String> {
@@ -194,10 +224,23 @@ impl OwnFault {
         if let Some(name) = settings.find(|name| !definition.settings.contains_key(*name)) {
             return Err(format!("there is no setting {name:?}: give it a first value in [settings]"));
         }
-        // It may apply to one role only.
-        let render =
-            |node: &Variables| self.commands().into_iter().try_for_each(|it| node.render_all(it).map(drop));
-        definition.imaginary_variables().iter().map(render).reduce(Result::or).unwrap_or(Ok(()))
+
+        // The fault may apply to one role only, so its commands need to be valid for only one node.
+        let mut checked = Ok(());
+        for node in definition.imaginary_variables() {
+            checked = self.check_commands(&node);
+            if checked.is_ok() {
+                break;
+            }
+        }
+        checked
+    }
+
+    fn check_commands(&self, node: &Variables) -> Result<(), String> {
+        for command in self.commands() {
+            node.render_all(command)?;
+        }
+        Ok(())
     }
 
     /// Takes a step with the variables of a node, and returns what it shows; nothing if it has no command.
@@ -222,13 +265,12 @@ impl OwnFault {
         if words.is_empty() {
             return Ok(String::new());
         }
-        let execute = || execute(step, words, node, limit);
         if step == OwnStep::Baseline {
-            progress.baseline.get_or_insert_with(execute);
+            progress.baseline.get_or_insert_with(|| execute(step, words, node, limit));
             return Ok(String::new());
         }
 
-        let output = execute().map_err(|why| format!("`{key}` failed: {why}"))?;
+        let output = execute(step, words, node, limit).map_err(|why| format!("`{key}` failed: {why}"))?;
         let is_unchanged = matches!(&progress.baseline, Some(Ok(before)) if *before == output);
         let shown = if output.is_empty() { output } else { format!(": {}", excerpt(&output)) };
         match step {
@@ -246,7 +288,7 @@ impl OwnFault {
 
     /// Returns whether the fault is a rolling restart that is meant to change nothing.
     fn only_restarts(&self) -> bool {
-        self.inject.is_empty() && self.restore.is_empty() && self.restart_with.iter().all(BTreeMap::is_empty)
+        self.inject.is_empty() && self.restore.is_empty() && !self.changes_settings()
     }
 
     fn record_repair(&self, node: &Variables, limit: Duration) -> Result<Entry, String> {
@@ -266,7 +308,9 @@ impl OwnFault {
 /// Runs the command of a step, and returns its output as one line.
 fn execute(step: OwnStep, words: &[String], node: &Variables, limit: Duration) -> Result<String, String> {
     let mut command = command::prepare(&node.render_all(words)?, &node.home)?;
-    if let Some(injections) = Lineage::own(Role::Injection).filter(|_| step == OwnStep::Inject) {
+    if let Some(injections) = Lineage::own(Role::Injection)
+        && step == OwnStep::Inject
+    {
         injections.add(&mut command);
     }
 

@@ -64,8 +64,9 @@ impl TryFrom<ProbeSection> for Probe {
         let ProbeSection { tcp, send, mut http, status, command, contains } = section;
         if !status.is_empty() {
             let statuses: Vec<String> = status.iter().map(u16::to_string).collect();
-            *http.as_mut().ok_or("`status` needs `http`, the URL to request")? +=
-                &[STATUSES, &statuses.join(",")].concat();
+            let url = http.as_mut().ok_or("`status` needs `http`, the URL to request")?;
+            url.push_str(STATUSES);
+            url.push_str(&statuses.join(","));
         }
         Ok(Probe { tcp, send, http, command, contains })
     }
@@ -94,9 +95,10 @@ impl Probe {
     /// If it can never succeed, or has an unknown variable.
     pub fn validate(&self, variables: &Variables) -> Result<(), String> {
         let Probe { tcp, send, http, command, contains } = self;
-        for port in tcp.iter() {
-            port_address(port, variables).map(drop)?;
+        if let Some(port) = tcp {
+            port_address(port, variables)?;
         }
+
         let problem = match (tcp, http, command) {
             (Some(_), None, None) if contains.is_some() && send.is_none() => {
                 Some("`contains` also needs `send`, the text to which the port responds".to_owned())
@@ -118,9 +120,9 @@ impl Probe {
         if let Some(problem) = problem {
             return Err(problem);
         }
-        let mut texts = [send, contains].into_iter().flatten().chain(command.iter().flatten());
-        for text in texts {
-            variables.render(text).map(drop)?;
+
+        for text in [send, contains].into_iter().flatten().chain(command.iter().flatten()) {
+            variables.render(text)?;
         }
         Ok(())
     }
@@ -158,16 +160,17 @@ impl Probe {
         let address = port_address(port, variables)?;
         let stream = connect(&address)?;
         let Some(request) = &self.send else { return Ok(String::new()) };
-        let is_complete = |answer: &str| expected.is_none_or(|expected| answer.contains(expected));
-        let answer = exchange(stream, &variables.render(request)?, is_complete)?;
+        let request = variables.render(request)?;
+        let answer =
+            exchange(stream, &request, |answer| expected.is_none_or(|expected| answer.contains(expected)))?;
         if answer.is_empty() { Err(format!("{address} did not respond")) } else { Ok(answer) }
     }
 }
 
 fn connect(address: &SocketAddr) -> Result<TcpStream, String> {
-    let failed = |error: std::io::Error| format!("{address}: {error}");
-    let stream = TcpStream::connect_timeout(address, TIMEOUT).map_err(failed)?;
-    stream.set_write_timeout(Some(TIMEOUT)).map_err(failed)?;
+    let stream =
+        TcpStream::connect_timeout(address, TIMEOUT).map_err(|error| format!("{address}: {error}"))?;
+    stream.set_write_timeout(Some(TIMEOUT)).map_err(|error| format!("{address}: {error}"))?;
     Ok(stream)
 }
 
@@ -232,7 +235,7 @@ fn accepted_body(response: &str, statuses: &str) -> Result<String, String> {
     match (head.code, parsed) {
         (None, _) if response.is_empty() => Err("it did not respond".to_owned()),
         (None, _) => Err(format!("{line:?} is not HTTP/1; use `tcp` or `command` for other protocols")),
-        (Some(code), _) if !statuses.split(',').any(|it| it.parse() == Ok(code)) => {
+        (Some(code), _) if !statuses.split(',').any(|status| status.parse() == Ok(code)) => {
             Err(format!("{line:?}, but the probe's `status` is [{statuses}]"))
         }
         (_, Ok(httparse::Status::Complete(length))) => Ok(response[length..].to_owned()),

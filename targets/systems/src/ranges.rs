@@ -21,20 +21,27 @@ impl TryFrom<Value> for SettingRange {
     type Error = &'static str;
 
     fn try_from(value: Value) -> Result<SettingRange, &'static str> {
-        let end = |key| u64::try_from(value.get(key)?.as_integer()?).ok();
-        match (&value, end("from").zip(end("to"))) {
-            (Value::Array(choices), _) if !choices.is_empty() => Ok(SettingRange::Choices(choices.clone())),
-            (Value::String(_) | Value::Integer(_) | Value::Float(_) | Value::Boolean(_), _) => {
+        if let Some((low, high)) = bounds(&value) {
+            return Ok(SettingRange::Numbers(low, high));
+        }
+        match value {
+            Value::Array(choices) if !choices.is_empty() => Ok(SettingRange::Choices(choices)),
+            Value::String(_) | Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => {
                 Ok(SettingRange::Choices(vec![value]))
-            }
-            (Value::Table(keys), Some((low, high))) if keys.len() == 2 && low <= high => {
-                Ok(SettingRange::Numbers(low, high))
             }
             _ => Err(
                 "write choices, such as [\"always\", \"never\"], or ascending whole numbers from 0 on, such as { from = 10, to = 5000 }",
             ),
         }
     }
+}
+
+/// Reads a table such as `{ from = 10, to = 5000 }`.
+fn bounds(value: &Value) -> Option<(u64, u64)> {
+    let keys = value.as_table()?;
+    let low = u64::try_from(keys.get("from")?.as_integer()?).ok()?;
+    let high = u64::try_from(keys.get("to")?.as_integer()?).ok()?;
+    if keys.len() == 2 && low <= high { Some((low, high)) } else { None }
 }
 
 impl SettingRange {
@@ -46,7 +53,7 @@ impl SettingRange {
                 choices.iter().map(Value::to_string).any(|choice| choice == text)
             }
             SettingRange::Numbers(low, high) => {
-                text.parse().is_ok_and(|it: u64| (*low..=*high).contains(&it))
+                text.parse().is_ok_and(|number: u64| (*low..=*high).contains(&number))
             }
         }
     }

@@ -83,32 +83,37 @@ impl System for ReferenceSystem {
     }
 
     fn node_command(&self, config: &NodeConfig) -> NodeCommand {
-        let mut args = vec!["node".to_owned()];
-        let mut give = |name: &str, value: String| args.extend([format!("--{name}"), value]);
-        give("id", config.node.to_string());
-        give("protocol", self.protocol.clone());
-        give("data", config.data.display().to_string());
-        give("ready", config.ready.display().to_string());
-        give("seed", config.seed.to_string());
-        give("parent", config.parent.to_string());
-        give("listen", config.listen.to_string());
+        let mut options = vec![
+            ("id", config.node.to_string()),
+            ("protocol", self.protocol.clone()),
+            ("data", config.data.display().to_string()),
+            ("ready", config.ready.display().to_string()),
+            ("seed", config.seed.to_string()),
+            ("parent", config.parent.to_string()),
+            ("listen", config.listen.to_string()),
+        ];
         if self.timing != Timing::default() {
-            give("heartbeat-ms", self.timing.heartbeat.as_millis().to_string());
-            give("election-ms", self.timing.election.as_millis().to_string());
+            options.push(("heartbeat-ms", self.timing.heartbeat.as_millis().to_string()));
+            options.push(("election-ms", self.timing.election.as_millis().to_string()));
         }
         let Ports { peers, clients, control } = config.ports;
-        give("ports", format!("{peers},{clients},{control}"));
-        for (node, address) in config.peers.iter() {
-            give("peer", format!("{node}={address}"));
+        options.push(("ports", format!("{peers},{clients},{control}")));
+        for (node, address) in &config.peers {
+            options.push(("peer", format!("{node}={address}")));
         }
-        for path in config.messages.iter() {
-            give("messages", path.display().to_string());
+        if let Some(path) = &config.messages {
+            options.push(("messages", path.display().to_string()));
         }
-        for node in config.spares.iter() {
-            give("spare", node.to_string());
+        for node in &config.spares {
+            options.push(("spare", node.to_string()));
         }
         if let Some(bug) = &self.bug {
-            give("bug", bug.clone());
+            options.push(("bug", bug.clone()));
+        }
+
+        let mut args = vec!["node".to_owned()];
+        for (name, value) in options {
+            args.extend([format!("--{name}"), value]);
         }
         NodeCommand { program: self.program.clone(), args, env: self.elections.environment() }
     }
@@ -119,8 +124,8 @@ impl System for ReferenceSystem {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
-        let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
-        let NodeAddresses { peers, clients, control } = text.parse().map_err(invalid)?;
+        let NodeAddresses { peers, clients, control } =
+            text.parse().map_err(|why: String| io::Error::new(io::ErrorKind::InvalidData, why))?;
         Ok(Some(Addresses { peers, clients, control }))
     }
 
@@ -186,12 +191,11 @@ impl Connection {
     async fn exchange(&mut self, request: &[u8]) -> io::Result<Outcome> {
         self.stream.write_all(request).await?;
         let Response { id, outcome } = frames::read(&mut self.stream).await?;
-        let expected = self.requests;
-        let ours = id == expected;
-        ours.then_some(outcome).ok_or_else(|| {
-            let why = format!("the node sent response {id} to request {expected}");
-            io::Error::new(io::ErrorKind::InvalidData, why)
-        })
+        if id != self.requests {
+            let why = format!("the node sent response {id} to request {}", self.requests);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        }
+        Ok(outcome)
     }
 }
 

@@ -62,28 +62,41 @@ impl Repair {
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let name = format!("{PREFIX}{}-{pid}-{birth}-{number}", pid_namespace());
 
-        let write = |directory: &str| -> io::Result<Entry> {
-            let path = Path::new(directory).join(&name);
-            let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
-            let entry = Entry(path);
-            file.write_all(&serde_json::to_vec(self)?).map(|()| entry)
-        };
-        write(DIRECTORIES[0]).or_else(|_| write(DIRECTORIES[1]))
+        let [best, fallback] = DIRECTORIES.map(|directory| Path::new(directory).join(&name));
+        self.write_to(best).or_else(|_| self.write_to(fallback))
+    }
+
+    fn write_to(&self, path: PathBuf) -> io::Result<Entry> {
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
+        // The entry removes the file if the write fails.
+        let entry = Entry(path);
+        file.write_all(&serde_json::to_vec(self)?)?;
+        Ok(entry)
+    }
+
+    fn run_here(&self) -> Result<(), String> {
+        let command = command::prepare(&self.words, &self.directory)?;
+        command::run(command, self.limit, Some(&AtomicBool::new(false)))?.success()?;
+        Ok(())
     }
 
     fn run(&self) -> Result<(), String> {
-        let run = || {
-            let command = command::prepare(&self.words, &self.directory)?;
-            command::run(command, self.limit, Some(&AtomicBool::new(false)))?.success().map(drop)
-        };
         if self.network == network() {
-            return run();
+            return self.run_here();
         }
 
         // The network of the nodes is gone. Outside of it, their addresses may be those of other machines.
-        let isolated = Namespace::create().and_then(|empty| empty.inside(run));
+        let isolated = Namespace::create().and_then(|empty| empty.inside(|| self.run_here()));
         isolated.map_err(|why| format!("cannot create a network namespace for it: {why}"))?
     }
+}
+
+/// A file with a repair. These are ordered by their owners, and then as they were written.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Recorded {
+    owner: Process,
+    number: u64,
+    path: PathBuf,
 }
 
 /// Runs the recorded repairs of the processes that `of` selects, the last one first, and each only once.
@@ -91,23 +104,24 @@ impl Repair {
 pub fn repair_faults(of: impl Fn(Process) -> bool) -> Vec<Result<String, String>> {
     let files =
         DIRECTORIES.iter().flat_map(|directory| fs::read_dir(directory).into_iter().flatten().flatten());
-    let mut files: Vec<(Process, u64, PathBuf)> = files
+    let mut files: Vec<Recorded> = files
         .filter_map(|file| {
             let (owner, number) = parse_name(file.file_name().to_str()?)?;
-            if of(owner) { Some((owner, number, file.path())) } else { None }
+            if of(owner) { Some(Recorded { owner, number, path: file.path() }) } else { None }
         })
         .collect();
     files.sort();
 
     let mut results = Vec::new();
     let mut awaited = None;
-    for (owner, _, path) in files.into_iter().rev() {
+    for Recorded { owner, path, .. } in files.into_iter().rev() {
         let Some(file) = claim(&path) else { continue };
         let _entry = Entry(path);
         // If the file is incomplete, the run was killed before the injection.
         let Ok(repair) = serde_json::from_reader::<_, Repair>(io::BufReader::new(&file)) else { continue };
 
-        if awaited.replace(owner) != Some(owner) {
+        if awaited != Some(owner) {
+            awaited = Some(owner);
             Lineage { owner, role: Role::Injection }.wait(INJECTION_EXIT_TIME);
         }
         results.push(match repair.run() {
@@ -127,7 +141,10 @@ fn parse_name(name: &str) -> Option<(Process, u64)> {
     let numbers: Option<Vec<u64>> =
         name.strip_prefix(PREFIX)?.split('-').map(|part| part.parse().ok()).collect();
     let [namespace, pid, birth, number] = numbers?[..] else { return None };
-    (namespace == pid_namespace()).then_some((Process { pid: pid.try_into().ok()?, birth }, number))
+    if namespace != pid_namespace() {
+        return None;
+    }
+    Some((Process { pid: pid.try_into().ok()?, birth }, number))
 }
 
 /// Opens and locks an entry. `None` if another user could have written it, or another process has run it
@@ -135,16 +152,19 @@ fn parse_name(name: &str) -> Option<(Process, u64)> {
 fn claim(path: &Path) -> Option<File> {
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     let file = File::options().read(true).custom_flags(flags.bits()).open(path).ok()?;
-    let is_own = |found: fs::Metadata| {
-        found.is_file()
-            && found.uid() == geteuid().as_raw()
-            && found.mode() & 0o777 == 0o600
-            && found.nlink() == 1
-    };
 
     // A warden and `tribunal clean` may both be here. The second finds the file removed.
-    let is_claimed = is_own(file.metadata().ok()?) && file.lock().is_ok() && is_own(file.metadata().ok()?);
+    let is_claimed = is_private(&file) && file.lock().is_ok() && is_private(&file);
     if is_claimed { Some(file) } else { None }
+}
+
+/// Returns whether a file is a regular one with a single name, which only this user can read and write.
+fn is_private(file: &File) -> bool {
+    let Ok(found) = file.metadata() else { return false };
+    found.is_file()
+        && found.uid() == geteuid().as_raw()
+        && found.mode() & 0o777 == 0o600
+        && found.nlink() == 1
 }
 
 #[cfg(test)]

@@ -46,11 +46,14 @@ pub fn statuses<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<u16>, D::Erro
         toml::Value::Array(list) => list,
         one => vec![one],
     };
-    let status = |written: toml::Value| match number(written.clone()) {
-        Ok(status @ 100..=599) => Ok(status),
-        _ => Err(D::Error::custom(format!("{written} is not a status of HTTP, such as 404"))),
-    };
-    list.into_iter().map(status).collect()
+    let mut statuses = Vec::new();
+    for written in list {
+        let Ok(status @ 100..=599) = number(written.clone()) else {
+            return Err(D::Error::custom(format!("{written} is not a status of HTTP, such as 404")));
+        };
+        statuses.push(status);
+    }
+    Ok(statuses)
 }
 
 /// Reads a text that may also be written as a number, and may be left out.
@@ -90,12 +93,18 @@ pub fn signal<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::
 
 /// Reads the consistency level of each workload. `true` stands for `"yes"`.
 pub fn levels<'de, D: Deserializer<'de>>(input: D) -> Result<BTreeMap<String, String>, D::Error> {
-    let level = |(workload, level): (String, toml::Value)| match level {
-        toml::Value::String(level) => Ok((workload, level)),
-        toml::Value::Boolean(true) => Ok((workload, "yes".to_owned())),
-        other => Err(D::Error::custom(format!(
-            "{workload} = {other}: [guarantees] has `faults`, and a consistency level in quotes for each workload"
-        ))),
-    };
-    BTreeMap::deserialize(input)?.into_iter().map(level).collect()
+    let mut levels = BTreeMap::new();
+    for (workload, written) in BTreeMap::<String, toml::Value>::deserialize(input)? {
+        let level = match written {
+            toml::Value::String(level) => level,
+            toml::Value::Boolean(true) => "yes".to_owned(),
+            other => {
+                return Err(D::Error::custom(format!(
+                    "{workload} = {other}: [guarantees] has `faults`, and a consistency level in quotes for each workload"
+                )));
+            }
+        };
+        levels.insert(workload, level);
+    }
+    Ok(levels)
 }

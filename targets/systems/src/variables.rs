@@ -108,13 +108,14 @@ impl Description {
     /// Returns the variables of all nodes that the node with this configuration can reach, and its own, in
     /// the order of their numbers. Not all of them have to be members.
     pub(crate) fn reachable_nodes(&self, config: &NodeConfig) -> Vec<NodeVariables> {
-        // Containers behind a helper have loopback addresses of their own, and no parent on this machine.
-        let is_shared = |ip: IpAddr| ip == Ipv4Addr::LOCALHOST || ip.is_loopback() && config.parent != 0;
-        let address = |id: u16, ip: IpAddr| if is_shared(ip) { loopback(config.parent, id) } else { ip };
-        let node = |id: u16, ip: IpAddr| self.variables_of_node(NodeId(id), address(id, ip));
-
-        let peers = config.peers.iter().map(|(peer, address)| node(peer.0, address.ip()));
-        let mut nodes: Vec<NodeVariables> = peers.chain([node(config.node.0, config.listen)]).collect();
+        let peers = config.peers.iter().map(|(peer, address)| (*peer, address.ip()));
+        let mut nodes = Vec::new();
+        for (node, ip) in peers.chain([(config.node, config.listen)]) {
+            // Containers behind a helper have loopback addresses of their own, and no parent on this machine.
+            let is_shared = ip == Ipv4Addr::LOCALHOST || (ip.is_loopback() && config.parent != 0);
+            let ip = if is_shared { loopback(config.parent, node.0) } else { ip };
+            nodes.push(self.variables_of_node(node, ip));
+        }
         nodes.sort_by_key(|node| node.id);
         nodes
     }
@@ -144,23 +145,26 @@ impl Description {
         let nodes: Vec<NodeVariables> =
             addresses.iter().map(|(node, ip)| self.variables_of_node(*node, *ip)).collect();
 
-        let of_node = |node: &NodeVariables| Variables {
-            node: node.clone(),
-            data: dir.to_owned(),
-            dir: dir.to_owned(),
-            home: self.home.clone().unwrap_or_else(|| dir.to_owned()),
-            nodes: nodes.clone(),
-            joins: 0,
-            settings: self.settings.clone(),
-        };
-        nodes.iter().map(of_node).collect()
+        nodes
+            .iter()
+            .map(|node| Variables {
+                node: node.clone(),
+                data: dir.to_owned(),
+                dir: dir.to_owned(),
+                home: self.home.clone().unwrap_or_else(|| dir.to_owned()),
+                nodes: nodes.clone(),
+                joins: 0,
+                settings: self.settings.clone(),
+            })
+            .collect()
     }
 
     /// Returns the values for each node of an imaginary cluster, with which texts are checked before anything
     /// is started.
     pub fn imaginary_variables(&self) -> Vec<Variables> {
-        let address = |node: NodeId| (node, IpAddr::V4(Ipv4Addr::new(10, 0, 0, node.0 as u8)));
-        let addresses: Vec<_> = NodeId::all(self.nodes.max(1)).into_iter().map(address).collect();
+        let nodes = NodeId::all(self.nodes.max(1));
+        let addresses: Vec<_> =
+            nodes.into_iter().map(|node| (node, IpAddr::from([10, 0, 0, node.0 as u8]))).collect();
         self.cluster_variables(&addresses, Path::new("/dir"))
     }
 }
@@ -186,7 +190,7 @@ impl Variables {
     /// Returns the nodes by role. Without roles, all have the role `n`.
     pub fn roles(&self) -> BTreeMap<&str, Vec<&NodeVariables>> {
         let mut roles: BTreeMap<&str, Vec<&NodeVariables>> = BTreeMap::new();
-        for node in self.nodes.iter() {
+        for node in &self.nodes {
             roles.entry(Roles::in_name(&node.name)).or_default().push(node);
         }
         roles
@@ -260,7 +264,14 @@ impl Variables {
             words.iter().fold(SEPARATOR.to_string(), |list, word| format!("{list}{word}{SEPARATOR}"))
         });
 
-        let with_data = |node| NodeOfRole { node, data: is_check.then(|| self.data_of(node)) };
+        let mut nodes_of_roles = BTreeMap::<&str, Vec<NodeOfRole<'_>>>::new();
+        for (role, members) in &roles {
+            for &node in members {
+                let data = if is_check { Some(self.data_of(node)) } else { None };
+                nodes_of_roles.entry(*role).or_default().push(NodeOfRole { node, data });
+            }
+        }
+
         let context = Context {
             node: &self.node,
             data: &self.data,
@@ -269,10 +280,7 @@ impl Variables {
             n: nodes.len(),
             nodes,
             role,
-            roles: roles
-                .iter()
-                .map(|(role, all)| (*role, all.iter().copied().map(with_data).collect()))
-                .collect(),
+            roles: nodes_of_roles,
             history,
             faults: history.map(|file| file.with_file_name(Variables::FAULTS_FILE)),
             peers: nodes.iter().copied().filter(|node| node.id != self.node.id).collect(),
@@ -281,23 +289,28 @@ impl Variables {
             subject,
             settings: &self.settings,
         };
-        environment.render_str(&crate::line_breaks::kept(text), context).map_err(|error| {
-            let line = error.line().filter(|_| text.contains('\n')).map(|line| format!("line {line}: "));
-            let why = error
-                .detail()
-                .map_or_else(|| error.kind().to_string(), |detail| format!("{}: {detail}", error.kind()));
-            let settings = self.settings.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-            let settings = if text.contains("settings.") {
-                format!("; settings are: {settings}")
-            } else {
-                String::new()
-            };
-            format!(
-                "{:?}: {}{why}; variables are {NAMES}{settings}",
-                shortened(text),
-                line.unwrap_or_default()
-            )
-        })
+        environment
+            .render_str(&crate::line_breaks::kept(text), context)
+            .map_err(|error| self.explain(text, &error))
+    }
+
+    /// Returns the message for an error in a template, with the variables that exist.
+    fn explain(&self, text: &str, error: &minijinja::Error) -> String {
+        let line = match error.line() {
+            Some(line) if text.contains('\n') => format!("line {line}: "),
+            _ => String::new(),
+        };
+        let why = match error.detail() {
+            Some(detail) => format!("{}: {detail}", error.kind()),
+            None => error.kind().to_string(),
+        };
+
+        let mut message = format!("{:?}: {line}{why}; variables are {NAMES}", shortened(text));
+        if text.contains("settings.") {
+            let settings: Vec<_> = self.settings.keys().map(String::as_str).collect();
+            message += &format!("; settings are: {}", settings.join(", "));
+        }
+        message
     }
 
     /// Returns the texts, such as a program and its arguments, with their variables replaced by their values.
@@ -317,19 +330,19 @@ impl Variables {
 /// Returns what all templates of a definition have in common: unknown variables are errors, and there are the
 /// filters `tojson` and `urlencode`. Those of minijinja need further features, and escape JSON for HTML.
 pub(crate) fn environment() -> Environment<'static> {
-    let defined = |value: Value| match value.is_undefined() {
-        true => Err(minijinja::Error::from(ErrorKind::UndefinedError)),
-        false => Ok(value),
-    };
-
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
-    environment.add_filter("tojson", move |value: Value| {
+    environment.add_filter("tojson", |value: Value| {
         serde_json::to_string(&defined(value)?)
             .map_err(|why| minijinja::Error::new(ErrorKind::InvalidOperation, why.to_string()))
     });
-    environment.add_filter("urlencode", move |value: Value| defined(value).map(|value| url_encoded(&value)));
+    environment.add_filter("urlencode", |value: Value| defined(value).map(|value| url_encoded(&value)));
     environment
+}
+
+/// Refuses an unknown variable as the input of a filter.
+fn defined(value: Value) -> Result<Value, minijinja::Error> {
+    if value.is_undefined() { Err(ErrorKind::UndefinedError.into()) } else { Ok(value) }
 }
 
 /// Returns a value as a segment of a path or a value of a query, and a map as a whole query. Only letters,
@@ -344,11 +357,15 @@ fn url_encoded(value: &Value) -> String {
 
     // Servers expect `true` and `null`, not the words of templates.
     let text = value.as_str().map_or_else(|| serde_json::to_string(value).unwrap_or_default(), str::to_owned);
-    let encoded = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encoded).collect()
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            encoded += &format!("%{byte:02X}");
+        }
+    }
+    encoded
 }
 
 /// Returns an address for a node that shares this machine's loopback interface with others: unique to the
@@ -379,14 +396,16 @@ impl Variables {
             _ => {}
         }
         let commands = [setup, start, restart].into_iter().flatten().chain(unit);
-        let mut texts = commands.chain(env.values()).chain(files.values()).chain(user);
-        for text in texts {
-            self.render_all(std::slice::from_ref(text)).map(drop)?;
+        for text in commands.chain(env.values()).chain(files.values()).chain(user) {
+            self.render_all(std::slice::from_ref(text))?;
         }
         if let Some(directory) = directory {
             self.render(directory)?;
         }
-        ready.as_ref().map_or(Ok(()), |probe| probe.validate(self).map_err(|why| format!("ready: {why}")))
+        if let Some(probe) = ready {
+            probe.validate(self).map_err(|why| format!("ready: {why}"))?;
+        }
+        Ok(())
     }
 }
 

@@ -24,16 +24,20 @@ fn expressions(template: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the settings that are operands of `if`, `not`, `and` or `or` in an expression.
 fn tested_by(expression: &str) -> Vec<String> {
-    let is_separator = |sign: char| sign.is_whitespace() || "()-".contains(sign);
-    let words: Vec<&str> = expression.split(is_separator).filter(|word| !word.is_empty()).collect();
+    let words: Vec<&str> = expression
+        .split(|c: char| c.is_whitespace() || "()-".contains(c))
+        .filter(|word| !word.is_empty())
+        .collect();
 
-    let operand = |pair: &[&str]| match *pair {
-        ["if" | "elif" | "not" | "and" | "or", operand] | [operand, "and" | "or"] => {
-            operand.strip_prefix("settings.").map(str::to_owned)
+    let mut settings = Vec::new();
+    for pair in words.windows(2) {
+        if let ["if" | "elif" | "not" | "and" | "or", operand] | [operand, "and" | "or"] = *pair
+            && let Some(setting) = operand.strip_prefix("settings.")
+        {
+            settings.push(setting.to_owned());
         }
-        _ => None,
-    };
-    words.windows(2).filter_map(operand).collect()
+    }
+    settings
 }
 
 impl Description {
@@ -45,9 +49,10 @@ impl Description {
         value: serde_json::Value,
     ) -> Result<serde_json::Value, String> {
         let is_boolean = self.settings.get(key).is_some_and(serde_json::Value::is_boolean);
-        let Some(word) = value.as_str().filter(|_| is_boolean && self.tested_settings.contains(key)) else {
+        if !is_boolean || !self.tested_settings.contains(key) {
             return Ok(value);
-        };
+        }
+        let Some(word) = value.as_str() else { return Ok(value) };
         word.to_ascii_lowercase().parse::<bool>().map(Into::into).map_err(|_| "use true or false".to_owned())
     }
 }

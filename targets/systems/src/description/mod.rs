@@ -153,21 +153,27 @@ impl Description {
     /// # Errors
     /// If one does not fit that type: where, and why.
     pub fn workloads<W: DeserializeOwned>(&self, are_of_api: bool) -> Result<BTreeMap<String, W>, String> {
-        // Values have no positions, so only the text can show the line of a mistake.
-        let with_line = |name: &str| {
-            let table = toml::de::DeTable::parse(&self.source).ok()?;
-            let section = table.get_ref().get("workloads")?.get_ref().get(name)?;
-            let mut error = W::deserialize(toml::de::ValueDeserializer::from(section.clone())).err()?;
-            error.set_input(Some(&self.source));
-            Some(error.to_string())
-        };
-        let typed = |(name, section): (&String, _)| match serde_json::to_value(section)
-            .and_then(serde_json::from_value)
-        {
-            Ok(workload) => Ok((name.clone(), workload)),
-            Err(error) => Err(with_line(name).unwrap_or_else(|| error.to_string())),
-        };
-        self.workloads.iter().filter(|(_, it)| it.is_api() == are_of_api).map(typed).collect()
+        let mut workloads = BTreeMap::new();
+        for (name, section) in &self.workloads {
+            if section.is_api() != are_of_api {
+                continue;
+            }
+            let workload = serde_json::to_value(section).and_then(serde_json::from_value);
+            let workload = workload
+                .map_err(|error| self.workload_error::<W>(name).unwrap_or_else(|| error.to_string()))?;
+            workloads.insert(name.clone(), workload);
+        }
+        Ok(workloads)
+    }
+
+    /// Reads a workload from the text again, and returns its error with the line. Parsed values have no
+    /// positions.
+    fn workload_error<W: DeserializeOwned>(&self, name: &str) -> Option<String> {
+        let table = toml::de::DeTable::parse(&self.source).ok()?;
+        let section = table.get_ref().get("workloads")?.get_ref().get(name)?;
+        let mut error = W::deserialize(toml::de::ValueDeserializer::from(section.clone())).err()?;
+        error.set_input(Some(&self.source));
+        Some(error.to_string())
     }
 
     /// Returns the ports of all processes, by name.

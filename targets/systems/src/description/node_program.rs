@@ -34,13 +34,29 @@ fn is_program(path: &Path) -> bool {
     let is_read =
         path.is_file() && File::open(path).and_then(|file| file.take(256).read_to_end(&mut head)).is_ok();
     let is_executable = path.metadata().is_ok_and(|file| file.permissions().mode() & 0o111 != 0);
-    let is_script = head.starts_with(b"#!") || is_executable && !head.is_empty() && !head.contains(&0);
-    let is_toml = || {
-        std::fs::read_to_string(path)
-            .is_ok_and(|text| text.parse::<toml::Table>().is_ok_and(|it| !it.is_empty()))
-    };
+    let is_script = head.starts_with(b"#!") || (is_executable && !head.is_empty() && !head.contains(&0));
     let has_ending = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("toml"));
-    is_read && !has_ending && (head.starts_with(b"\x7fELF") || is_script && !is_toml())
+    if !is_read || has_ending {
+        return false;
+    }
+    head.starts_with(b"\x7fELF") || (is_script && !is_toml(path))
+}
+
+/// Returns whether a file is TOML with at least one key.
+fn is_toml(path: &Path) -> bool {
+    let Ok(text) = std::fs::read_to_string(path) else { return false };
+    text.parse::<toml::Table>().is_ok_and(|table| !table.is_empty())
+}
+
+/// Returns whether a process has only the keys that a Maelstrom node can have.
+fn is_plain(process: &Process) -> bool {
+    let has_commands = !process.setup.is_empty() || !process.restart.is_empty() || process.unit.is_some();
+    let has_options = process.stop.is_some() || process.user.is_some() || process.ready.is_some();
+    !has_commands
+        && !has_options
+        && process.directory.is_none()
+        && process.ports.is_empty()
+        && process.files.is_empty()
 }
 
 impl ClientDefinition {
@@ -57,7 +73,11 @@ impl Description {
 
     /// Returns the definition that stands for a program; `None` if the file is none.
     pub(super) fn of_program(path: &Path) -> Option<Result<Description, String>> {
-        let file = path.file_name().filter(|_| is_program(path))?.to_string_lossy();
+        let file = path.file_name()?.to_string_lossy();
+        if !is_program(path) {
+            return None;
+        }
+
         // A link keeps its name, by which a program may choose what to do.
         let home = path.with_file_name(".").canonicalize().ok()?;
         let name = file.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "-");
@@ -79,17 +99,6 @@ impl Description {
 
     /// Refuses what such a definition cannot have.
     pub(super) fn check_for_maelstrom(&self) -> Result<(), String> {
-        let is_plain = |process: &Process| {
-            let has_commands =
-                !process.setup.is_empty() || !process.restart.is_empty() || process.unit.is_some();
-            let has_options = process.stop.is_some() || process.user.is_some() || process.ready.is_some();
-            !has_commands
-                && !has_options
-                && process.directory.is_none()
-                && process.ports.is_empty()
-                && process.files.is_empty()
-        };
-
         let known = ["name", "about", "nodes", "settings", "process", "client", "guarantees"];
         let sections = self.written.iter().filter(|key| !known.contains(&key.as_str()));
         let options = self.client.options.keys().filter(|key| *key != "directory");

@@ -24,24 +24,20 @@ impl Description {
     /// If the file cannot be read, or is not a valid definition. The error says where the mistake is and what
     /// is expected.
     pub fn read(path: &Path) -> Result<Description, HarnessError> {
-        let failed = |why: String| {
-            let advice = "docs/reference/definitions.md describes definitions.";
-            HarnessError::new(format!("read the definition {}", path.display()), why).advise(advice)
-        };
         if let Some(description) = Description::of_program(path) {
-            return description.map_err(failed);
+            return description.map_err(|why| unreadable(path, why));
         }
         if path.is_dir() {
             let advice =
                 "Name the TOML file that defines the system. To look at a run, use `tribunal check DIR`.";
-            return Err(failed("it is a directory".to_owned()).advise(advice));
+            return Err(unreadable(path, "it is a directory".to_owned()).advise(advice));
         }
 
-        let text = history::formats::read_text(path).map_err(failed)?;
-        let file = path.canonicalize().map_err(|error| failed(error.to_string()))?;
+        let text = history::formats::read_text(path).map_err(|why| unreadable(path, why))?;
+        let file = path.canonicalize().map_err(|error| unreadable(path, error.to_string()))?;
         let home = file.parent().map(Path::to_owned);
 
-        Description::parse(&text, home).map_err(|why| failed(with_line(why, &text)))
+        Description::parse(&text, home).map_err(|why| unreadable(path, with_line(why, &text)))
     }
 
     /// Parses and checks the text of a definition. `home` is the directory of its file; `None` if it is part
@@ -103,24 +99,28 @@ impl Description {
 
         // Services have no named ports, so `port` is a number here.
         let number = std::mem::replace(&mut self.client.port, SERVICE_PORT.to_owned()).parse::<u16>();
-        let endpoint = self.client.role.as_ref().zip(number.ok());
-        if self.written.contains("client") && endpoint.is_none() {
+        let is_complete = self.client.role.is_some() && number.is_ok();
+        if self.written.contains("client") && !is_complete {
             return Err(format!(
                 "with `{key}`, [client] needs `role`, {role}, and `port`, the number of its port in the container"
             ));
         }
 
-        let service = |role: &String| {
-            let port = endpoint.filter(|(served, _)| *served == role);
-            Process {
+        for role in self.roles.keys() {
+            let mut ports = BTreeMap::new();
+            if self.client.role.as_ref() == Some(role)
+                && let Ok(number) = number
+            {
+                ports.insert(SERVICE_PORT.to_owned(), number);
+            }
+            self.processes.push(Process {
                 name: role.clone(),
                 role: Some(role.as_str().into()),
                 start: vec![key.to_owned()],
-                ports: BTreeMap::from_iter(port.map(|(_, number)| (SERVICE_PORT.to_owned(), number))),
+                ports,
                 ..Process::default()
-            }
-        };
-        self.processes = self.roles.keys().map(service).collect();
+            });
+        }
         Ok(())
     }
 
@@ -142,6 +142,11 @@ impl Description {
         }
         Ok(())
     }
+}
+
+fn unreadable(path: &Path, why: String) -> HarnessError {
+    let advice = "docs/reference/definitions.md describes definitions.";
+    HarnessError::new(format!("read the definition {}", path.display()), why).advise(advice)
 }
 
 /// Returns what a text says literally.
@@ -171,8 +176,7 @@ fn deserialize(text: &str) -> Result<Description, String> {
 fn name_after_use(process: &mut DeTable<'_>) -> Result<(), String> {
     let Some(used) = process.get("use").cloned() else { return Ok(()) };
 
-    let is_allowed = |key: &str| ["use", "role", "after"].contains(&key);
-    if let Some(key) = process.keys().find(|key| !is_allowed(key.get_ref())) {
+    if let Some(key) = process.keys().find(|key| !matches!(&**key.get_ref(), "use" | "role" | "after")) {
         return Err(format!(
             "a [[process]] with `use` cannot have `{key}`; to change it, copy it from `tribunal show`"
         ));
@@ -201,12 +205,21 @@ fn shipped_part(name: &str) -> Result<Description, String> {
 /// Adds the line to an error that lacks it, if only one line of the file has the first text that the error
 /// quotes.
 fn with_line(why: String, text: &str) -> String {
-    let quoted =
-        why.split('"').nth(1).and_then(|it| it.split(['…', '\\']).next()).filter(|it| !it.is_empty());
-    let has_it =
-        |line: &str| quoted.is_some_and(|it| line.contains(it)) && !line.trim_start().starts_with('#');
-    match text.lines().zip(1..).filter(|(line, _)| has_it(line)).collect::<Vec<_>>()[..] {
-        [(_, number)] if !why.contains("line ") => format!("line {number}: {why}"),
+    let Some(quoted) = why.split('"').nth(1) else { return why };
+    // The error may have shortened or escaped the rest of the text.
+    let quoted = quoted.split(['…', '\\']).next().unwrap_or_default();
+    if quoted.is_empty() || why.contains("line ") {
+        return why;
+    }
+
+    let mut numbers = Vec::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        if line.contains(quoted) && !line.trim_start().starts_with('#') {
+            numbers.push(number);
+        }
+    }
+    match numbers[..] {
+        [number] => format!("line {number}: {why}"),
         _ => why,
     }
 }

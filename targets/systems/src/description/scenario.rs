@@ -79,8 +79,13 @@ impl Description {
             }
         }
 
-        let selected = self.settings.get(SETTING).filter(|_| !names.is_empty());
-        let selected = selected.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        // Without scenarios, a setting of this name is an ordinary one.
+        let selected = match self.settings.get(SETTING) {
+            Some(value) if !names.is_empty() => {
+                Some(value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+            }
+            _ => None,
+        };
         let of_checks = self.checks.iter().flat_map(|check| &check.scenarios);
         let mut named =
             of_checks.chain(self.faults.iter().flat_map(|fault| &fault.scenarios)).chain(&selected);
@@ -90,7 +95,7 @@ impl Description {
             }
             Some(unknown) => Err(format!(
                 "there is no scenario {unknown:?}; scenarios: {}",
-                Vec::from_iter(names).join(", ")
+                names.into_iter().collect::<Vec<_>>().join(", ")
             )),
             None => Ok(()),
         }

@@ -159,18 +159,17 @@ impl MembersDefinition {
                 return Err("needs the commands `list` and `remove`, or `driver` and `peer_url`".to_owned());
             }
         }
-        let commands = [("list", list), ("add", add), ("remove", remove)];
-        let is_empty =
-            |command: &&(&str, &Vec<String>)| command.1.first().is_some_and(|text| text.trim().is_empty());
-        if let Some((name, _)) = commands.iter().find(is_empty) {
-            return Err(format!("the program in `{name}` is empty"));
+
+        for (name, command) in [("list", list), ("add", add), ("remove", remove)] {
+            if command.first().is_some_and(|program| program.trim().is_empty()) {
+                return Err(format!("the program in `{name}` is empty"));
+            }
         }
-        for text in list.iter() {
-            variables.render(text).map(drop)?;
+        for text in list {
+            variables.render(text)?;
         }
-        let mut texts = add.iter().chain(remove).chain(peer_url);
-        for text in texts {
-            variables.render_for(text, Some(&variables.node)).map(drop)?;
+        for text in add.iter().chain(remove).chain(peer_url) {
+            variables.render_for(text, Some(&variables.node))?;
         }
         Ok(())
     }

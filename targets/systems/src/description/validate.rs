@@ -18,12 +18,13 @@ impl Description {
             self.nodes = u16::try_from(roles.names().len()).unwrap_or(u16::MAX);
         }
 
-        self.check().map(|()| self)
+        self.check()?;
+        Ok(self)
     }
 
     fn check(&self) -> Result<(), String> {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        if self.name.is_empty() || !self.name.chars().all(is_plain) {
+        let is_plain = self.name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+        if self.name.is_empty() || !is_plain {
             return Err(format!("name = {:?}: use only letters, digits, hyphens, dots and _", self.name));
         }
         if self.processes.is_empty() {
@@ -51,7 +52,9 @@ impl Description {
             ));
         }
 
-        self.processes.iter().try_for_each(check_process)?;
+        for process in &self.processes {
+            check_process(process)?;
+        }
         self.application.own.check(self)?;
         self.check_texts()
     }
@@ -64,7 +67,8 @@ impl Description {
             let processes = self.processes_of(*node);
             let serves_clients = application.has_client && application.serves_clients(*node);
             check_names(&processes)?;
-            check_ports(&processes, Some(&self.client.port).filter(|_| serves_clients))?;
+            let client_port = if serves_clients { Some(&self.client.port) } else { None };
+            check_ports(&processes, client_port)?;
         }
 
         if !nodes.iter().any(|node| application.serves_clients(*node)) {
@@ -88,7 +92,9 @@ impl Description {
                 variables.render_all(&application.init).map_err(|why| format!("[cluster] init: {why}"))?;
             }
 
-            if let Some(leader) = self.cluster.leader.as_ref().filter(|_| application.may_lead(node)) {
+            if application.may_lead(node)
+                && let Some(leader) = &self.cluster.leader
+            {
                 leader.validate(&variables).map_err(|why| format!("[cluster] leader: {why}"))?;
             }
 
@@ -117,12 +123,12 @@ fn check_process(process: &Process) -> Result<(), String> {
         ));
     }
 
-    match stop.as_ref().filter(|stop| format!("SIG{stop}").parse::<Signal>().is_err()) {
-        Some(stop) => {
-            Err(format!("process {name}: stop = {stop:?} is no signal; use a name such as \"INT\""))
-        }
-        None => Ok(()),
+    if let Some(stop) = stop
+        && format!("SIG{stop}").parse::<Signal>().is_err()
+    {
+        return Err(format!("process {name}: stop = {stop:?} is no signal; use a name such as \"INT\""));
     }
+    Ok(())
 }
 
 /// Checks that no process of a node has the name of another one, or replaces its files.
@@ -171,7 +177,7 @@ fn check_ports(processes: &[Process], clients: Option<&String>) -> Result<(), St
     let known = if ports.is_empty() {
         String::new()
     } else {
-        format!("; ports: {}", Vec::from_iter(ports).join(", "))
+        format!("; ports: {}", ports.into_iter().collect::<Vec<_>>().join(", "))
     };
     Err(format!("clients connect to port {port:?}, but no process has it{known}"))
 }

@@ -30,7 +30,7 @@ impl Generated {
         let Arguments { mut request } = arguments.ok_or_else(|| Outcome::Ok(Reply::own(&json!(null))))?;
 
         let texts = [&mut request.line, &mut request.body].into_iter().chain(request.headers.values_mut());
-        for text in texts.filter(|it| it.contains("${")) {
+        for text in texts.filter(|text| text.contains("${")) {
             let quoted = json!(password.unwrap_or_default()).to_string();
             let password = password.unwrap_or_default();
             *text = text

@@ -112,17 +112,7 @@ impl HttpConnection {
         // Some servers close the connection after each response. Then `is_open` must not return true any
         // more.
         let _closed = self.requests.ready().await;
-        let headers = head.headers.iter();
-        let headers =
-            headers.map(|(name, value)| (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into()));
-        let cookies = head
-            .headers
-            .get_all(hyper::header::SET_COOKIE)
-            .iter()
-            .filter_map(|it| it.to_str().ok()?.split(';').next());
-        let cookies =
-            Some(("cookie".to_owned(), Vec::from_iter(cookies).join("; "))).filter(|it| !it.1.is_empty());
-        Ok(Response::new(head.status.as_u16(), headers.chain(cookies).collect(), &body, has_length))
+        Ok(Response::new(head.status.as_u16(), headers_by_name(&head.headers), &body, has_length))
     }
 
     /// Returns whether the server has kept the connection open for another request.
@@ -142,18 +132,38 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
+/// Returns the value of [`Response::headers`].
+fn headers_by_name(received: &HeaderMap) -> BTreeMap<String, String> {
+    let mut headers = BTreeMap::new();
+    for (name, value) in received {
+        headers.insert(name.to_string(), String::from_utf8_lossy(value.as_bytes()).into_owned());
+    }
+
+    // The attributes of a cookie follow its first semicolon.
+    let cookies = received
+        .get_all(hyper::header::SET_COOKIE)
+        .iter()
+        .filter_map(|value| value.to_str().ok()?.split(';').next());
+    let cookies = cookies.collect::<Vec<_>>().join("; ");
+    if !cookies.is_empty() {
+        headers.insert("cookie".to_owned(), cookies);
+    }
+    headers
+}
+
+fn is_end_of_connection(error: &(dyn Error + 'static)) -> bool {
+    let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
+    cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof)
+}
+
 /// Reads a body. One without a length ends with the connection, even if the server does not end TLS first.
 async fn read_body(body: Incoming, has_length: bool) -> io::Result<Vec<u8>> {
-    let is_end = |error: &(dyn Error + 'static)| {
-        let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
-        cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof)
-    };
     let mut body = Limited::new(body, MAX_RESPONSE);
     let mut bytes = Vec::new();
     while let Some(frame) = body.frame().await {
         match frame {
             Ok(frame) => bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
-            Err(error) if !has_length && is_end(&*error) => break,
+            Err(error) if !has_length && is_end_of_connection(&*error) => break,
             Err(error) => return Err(io::Error::other(error)),
         }
     }

@@ -170,10 +170,9 @@ fn create(
     application: &Application,
     run: &RunFacts,
 ) -> Result<Arc<dyn Driver>, String> {
-    let is_tls =
-        |key: &&String| ["tls", "ssl", "https"].iter().any(|word| key.to_ascii_lowercase().starts_with(word));
     let has_tls = matches!(client.driver.as_deref(), Some("etcd" | "http"));
-    if let Some(key) = client.options.keys().filter(|key| !has_tls || *key != "tls").find(is_tls) {
+    let mut keys = client.options.keys();
+    if let Some(key) = keys.find(|key| is_about_tls(key) && !(has_tls && *key == "tls")) {
         return Err(format!(
             "[client] {key}: only the drivers http and etcd support TLS, by the option `tls`; for others, let the nodes also serve \
              clients without it, or use a client program (docs/reference/client-protocol.md)"
@@ -197,6 +196,10 @@ fn create(
         (Some(name), None) => Err(format!("[client] driver = {name:?}: use one of {}", DRIVERS.join(", "))),
         _ => Err("[client] needs either `driver` or `command`".to_owned()),
     }
+}
+
+fn is_about_tls(option: &str) -> bool {
+    ["tls", "ssl", "https"].iter().any(|word| option.to_ascii_lowercase().starts_with(word))
 }
 
 fn no_options(client: &ClientDefinition) -> Result<(), String> {

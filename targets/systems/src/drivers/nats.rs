@@ -237,9 +237,10 @@ impl Connection {
         }});
         let subject = format!("$JS.API.CONSUMER.CREATE.{STREAM}");
         let created = self.request(&subject, consumer.to_string().as_bytes()).await?.json()?;
-        let missing = |field: &str| io::Error::other(format!("the response has no {field}: {created}"));
-        let name = created["name"].as_str().ok_or_else(|| missing("name"))?;
-        let pending = created["num_pending"].as_u64().ok_or_else(|| missing("num_pending"))?;
+        let name = created["name"].as_str().ok_or_else(|| missing_field("name", &created))?;
+        let pending =
+            created["num_pending"].as_u64().ok_or_else(|| missing_field("num_pending", &created))?;
+
         let count = count.max(pending);
         let mut elements = Vec::new();
         if count == 0 {
@@ -337,6 +338,10 @@ fn publication(subject: &str, inbox: &str, id: Option<&str>, payload: &[u8]) -> 
         None => format!("PUB {subject} {inbox} {length}\r\n"),
     };
     [head.as_bytes(), payload, b"\r\n"].concat()
+}
+
+fn missing_field(field: &str, response: &Json) -> io::Error {
+    io::Error::other(format!("the response has no {field}: {response}"))
 }
 
 fn unexpected(line: &str) -> io::Error {

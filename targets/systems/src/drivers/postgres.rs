@@ -60,13 +60,12 @@ pub enum Isolation {
 
 impl Default for Postgres {
     fn default() -> Postgres {
-        let name = || "postgres".to_owned();
         Postgres {
             isolation: Isolation::Serializable,
             standby_reads: false,
-            user: name(),
+            user: "postgres".to_owned(),
             password: None,
-            database: name(),
+            database: "postgres".to_owned(),
             read: "SELECT value FROM objects WHERE key = :key".to_owned(),
             upsert: "INSERT INTO objects VALUES (:key, :first) ON CONFLICT (key) DO UPDATE SET value = :next"
                 .to_owned(),
@@ -95,15 +94,25 @@ impl Driver for Postgres {
         Box::pin(async move {
             for endpoint in nodes {
                 let node = endpoint.node;
-                let failed = |error: Error| format!("{node}: {}", describe(&error));
-                let mut connection = Connection::open(options.clone(), endpoint).await.map_err(failed)?;
-                if connection.standby.is_none() {
-                    return connection.query(SCHEMA).await.map(drop).map_err(failed);
+                match create_tables(options.clone(), endpoint).await {
+                    Ok(true) => return Ok(()),
+                    Ok(false) => {}
+                    Err(error) => return Err(format!("{node}: {}", describe(&error))),
                 }
             }
             Err("no node is the primary: all are standbys, which refuse changes".to_owned())
         })
     }
+}
+
+/// Creates the tables if the node is the primary, and returns whether it is.
+async fn create_tables(options: Postgres, endpoint: ClientEndpoint) -> Result<bool, Error> {
+    let mut connection = Connection::open(options, endpoint).await?;
+    if connection.standby.is_some() {
+        return Ok(false);
+    }
+    connection.query(SCHEMA).await?;
+    Ok(true)
 }
 
 struct Connection {
@@ -139,10 +148,12 @@ impl Client for Connection {
     }
 
     fn is_usable(&self) -> bool {
+        if self.client.is_closed() {
+            return false;
+        }
+        let Some(standby) = &self.standby else { return true };
         // A standby that has just started may soon be connected to the primary.
-        let is_known =
-            |standby: &Standby| standby.primary.is_some() && standby.connected.elapsed() < STANDBY_CHECK;
-        !self.client.is_closed() && self.standby.as_ref().is_none_or(is_known)
+        standby.primary.is_some() && standby.connected.elapsed() < STANDBY_CHECK
     }
 }
 
@@ -199,8 +210,8 @@ impl Connection {
         Ok(match call {
             Call::Read { key } => register_outcome(&self.query(&self.options.read(*key)).await?, Reply::Read),
             Call::Count { key } => {
-                let count = |value: Option<Value>| Reply::Count(value.map_or(0, |value| value.0));
-                register_outcome(&self.query(&self.options.read(*key)).await?, count)
+                let rows = self.query(&self.options.read(*key)).await?;
+                register_outcome(&rows, |value| Reply::Count(value.map_or(0, |value| value.0)))
             }
             Call::Cas { key, expected: Some(expected), new } => {
                 let key = key.0;
@@ -297,17 +308,17 @@ impl Postgres {
     /// Returns the driver, unless a statement lacks one of its placeholders. That would look like a bug of
     /// the database.
     pub fn checked(self) -> Result<Postgres, String> {
-        let of_upsert = [":key", ":first", ":next"].map(|it| ("upsert", &self.upsert, it));
-        let lacking = of_upsert
-            .into_iter()
-            .chain([("read", &self.read, ":key")])
-            .find(|(_, sql, it)| !sql.contains(it));
-        match lacking {
-            Some((option, _, placeholder)) => {
-                Err(format!("[client] {option} must use {placeholder} (docs/reference/drivers.md)"))
+        for (option, sql, placeholder) in [
+            ("upsert", &self.upsert, ":key"),
+            ("upsert", &self.upsert, ":first"),
+            ("upsert", &self.upsert, ":next"),
+            ("read", &self.read, ":key"),
+        ] {
+            if !sql.contains(placeholder) {
+                return Err(format!("[client] {option} must use {placeholder} (docs/reference/drivers.md)"));
             }
-            None => Ok(self),
         }
+        Ok(self)
     }
 
     fn read(&self, Key(key): Key) -> String {

@@ -66,8 +66,8 @@ impl Driver for Redis {
     fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
         let options = self.clone();
         Box::pin(async move {
-            let own = Connection::open(endpoint, options).await?;
-            Ok(Box::new(Connections { own, others: BTreeMap::new() }) as Box<dyn Client>)
+            let first = Connection::open(endpoint, options).await?;
+            Ok(Box::new(Connections { first, others: BTreeMap::new() }) as Box<dyn Client>)
         })
     }
 
@@ -78,8 +78,9 @@ impl Driver for Redis {
 
 /// The connections of one client.
 struct Connections {
-    own: Connection,
-    /// Those to the nodes to which a cluster has redirected the client.
+    /// The connection to the node of the client, to which each call goes first.
+    first: Connection,
+    /// The connections to the nodes to which a cluster has redirected the client.
     others: BTreeMap<SocketAddr, Connection>,
 }
 
@@ -113,13 +114,13 @@ impl Resp {
             Resp::Integer(number) => (*number).into(),
             Resp::Nil => serde_json::Value::Null,
             Resp::List(all) => all.iter().map(Resp::json).collect(),
-            Resp::Map(all) => {
-                let key = |key: &Resp| {
-                    if let Resp::Text(text) = key { text.clone() } else { key.json().to_string() }
-                };
-                all.chunks_exact(2).map(|pair| (key(&pair[0]), pair[1].json())).collect()
-            }
+            Resp::Map(all) => all.chunks_exact(2).map(|pair| (pair[0].json_key(), pair[1].json())).collect(),
         }
+    }
+
+    /// Returns this value as the name of a field in JSON.
+    fn json_key(&self) -> String {
+        if let Resp::Text(text) = self { text.clone() } else { self.json().to_string() }
     }
 }
 
@@ -132,7 +133,7 @@ impl Client for Connections {
             if call.is_own() {
                 return self.execute_generated(&call).await.unwrap_or_else(|outcome| outcome);
             }
-            let Some(commands) = commands(&call, self.own.options.value_bytes) else {
+            let Some(commands) = commands(&call, self.first.options.value_bytes) else {
                 return Outcome::Fail(FailReason::Unserved);
             };
             let mut result = self.follow(&commands).await;
@@ -152,66 +153,62 @@ impl Client for Connections {
     }
 
     fn is_usable(&self) -> bool {
-        self.own.is_usable()
+        self.first.is_usable()
     }
 }
 
 impl Connections {
     /// Sends the command that a call contains. Replicas answer reads too, since they are to be compared.
     async fn execute_generated(&mut self, call: &Call) -> Result<Outcome, Outcome> {
-        let words = Generated::of(call, &self.own.endpoint, None)?
-            .line
-            .split_whitespace()
-            .map(str::to_owned)
-            .collect();
-        let replica_reads = std::mem::replace(&mut self.own.options.replica_reads, true);
+        let generated = Generated::of(call, &self.first.endpoint, None)?;
+        let words = generated.line.split_whitespace().map(str::to_owned).collect();
+
+        let replica_reads = std::mem::replace(&mut self.first.options.replica_reads, true);
         // Only RESP3 has the names of fields. The last command shows if the server has answered twice.
         let result = self.follow(&[command(["HELLO", "3"]), words, command(["HELLO", "2"])]).await;
-        self.own.options.replica_reads = replica_reads;
+        self.first.options.replica_reads = replica_reads;
 
-        let answered = |status, body: &str| Ok(generated::answered(&self.own.endpoint, status, body, None));
-        match result.map_err(|error| Outcome::Unknown(UnknownReason::Other(error.to_string())))?.as_deref() {
+        let result = result.map_err(|error| Outcome::Unknown(UnknownReason::Other(error.to_string())))?;
+        let (status, body) = match result.as_deref() {
             Ok([_, result, Resp::List(hello)]) if hello.first() == Some(&Resp::Text("server".to_owned())) => {
                 match result {
-                    Resp::Error(why) => answered(400, why),
-                    _ => answered(200, &result.json().to_string()),
+                    Resp::Error(why) => (400, why.clone()),
+                    _ => (200, result.json().to_string()),
                 }
             }
             Ok(_) => {
-                self.own.is_broken = true;
+                self.first.is_broken = true;
                 self.others.clear();
-                Err(Outcome::Unknown(UnknownReason::Other(
-                    "the server has sent more than one reply".to_owned(),
-                )))
+                let why = "the server has sent more than one reply".to_owned();
+                return Err(Outcome::Unknown(UnknownReason::Other(why)));
             }
-            Err(FailReason::Other(why)) if why.starts_with("ERR") => answered(400, why),
-            Err(reason) => Err(Outcome::Fail(reason.clone())),
-        }
+            Err(FailReason::Other(why)) if why.starts_with("ERR") => (400, why.clone()),
+            Err(reason) => return Err(Outcome::Fail(reason.clone())),
+        };
+        Ok(generated::answered(&self.first.endpoint, status, &body, None))
     }
 
     /// Executes a transaction on the node that has its keys.
     async fn follow(&mut self, commands: &[Command]) -> Executed {
-        let mut result = self.own.execute(commands).await;
+        let mut result = self.first.execute(commands).await;
         for _ in 0..MAX_REDIRECTIONS {
-            // A server does not get to make clients connect to machines that are no part of the test.
-            let address =
-                refusal(&result, "MOVED ").and_then(|why| why.rsplit(' ').next()?.parse::<SocketAddr>().ok());
-            let Some(address) = address.filter(|it| self.own.endpoint.node_at(it.ip()).is_some()) else {
+            let Some(address) = moved_to(&result) else { break };
+            // A server must not make clients connect to machines that are no part of the test.
+            if self.first.endpoint.node_at(address.ip()).is_none() {
                 break;
-            };
+            }
 
-            // It is not in the map during the call, so that it is not used again if the call is abandoned.
+            // The connection leaves the map during the call, so that it is not used again if the call is
+            // abandoned.
             let mut connection = match self.others.remove(&address).filter(Connection::is_usable) {
                 Some(open) => open,
-                None => match Connection::open(
-                    ClientEndpoint { address, ..self.own.endpoint.clone() },
-                    self.own.options.clone(),
-                )
-                .await
-                {
-                    Ok(new) => new,
-                    Err(error) => return Ok(Err(connection_failure(&error))),
-                },
+                None => {
+                    let endpoint = ClientEndpoint { address, ..self.first.endpoint.clone() };
+                    match Connection::open(endpoint, self.first.options.clone()).await {
+                        Ok(new) => new,
+                        Err(error) => return Ok(Err(connection_failure(&error))),
+                    }
+                }
             };
             result = connection.execute(commands).await;
             self.others.insert(address, connection);
@@ -221,7 +218,7 @@ impl Connections {
 
     /// Executes a call whose keys a cluster does not accept in one transaction.
     async fn across_slots(&mut self, call: &Call, commands: &[Command]) -> Executed {
-        // It reads a list and a set, of which a workload uses only one.
+        // `Elements` reads a list and a set, of which a workload uses only one. So it needs no transaction.
         if !matches!(call, Call::Elements { .. }) {
             return Ok(Err(FailReason::Other(
                 "in cluster mode, the driver supports no transactions: their keys are in several slots"
@@ -246,6 +243,11 @@ fn refusal<'a>(result: &'a Executed, word: &str) -> Option<&'a str> {
         Ok(Err(FailReason::Other(why))) if why.starts_with(word) => Some(why),
         _ => None,
     }
+}
+
+/// Returns the address in a refusal such as `MOVED 3999 10.0.0.2:6379`.
+fn moved_to(result: &Executed) -> Option<SocketAddr> {
+    refusal(result, "MOVED ")?.rsplit(' ').next()?.parse().ok()
 }
 
 impl Connection {
@@ -342,8 +344,11 @@ impl Connection {
     }
 
     fn master(&self, role: &Resp) -> Option<NodeId> {
+        if !is_replica(role) {
+            return None;
+        }
         let Resp::List(parts) = role else { return None };
-        let Some(Resp::Text(ip)) = parts.get(1).filter(|_| is_replica(role)) else { return None };
+        let Some(Resp::Text(ip)) = parts.get(1) else { return None };
         self.endpoint.node_at(ip.parse().ok()?)
     }
 }
@@ -361,6 +366,10 @@ fn encode(command: &Command) -> String {
     format!("*{}\r\n", command.len()) + &words.collect::<String>()
 }
 
+fn unexpected_line(line: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("unexpected response {:?}", excerpt(line)))
+}
+
 /// Reads one value, in which lists may be nested as often as `depth` says.
 fn read<'a, S: AsyncBufRead + Unpin + Send>(
     stream: &'a mut S,
@@ -369,72 +378,94 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
     Box::pin(async move {
         let mut line = String::new();
         stream.read_line(&mut line).await?;
-        let invalid = || {
-            let why = format!("unexpected response {:?}", excerpt(&line));
-            io::Error::new(io::ErrorKind::InvalidData, why)
-        };
+        if line.is_empty() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
         let Some(rest) = line.strip_suffix("\r\n").and_then(|line| line.get(1..)) else {
-            return Err(if line.is_empty() { io::ErrorKind::UnexpectedEof.into() } else { invalid() });
+            return Err(unexpected_line(&line));
         };
-        let length = || rest.parse::<i64>().map_err(|_| invalid());
-        Ok(match line.as_bytes()[0] {
-            b'+' | b',' | b'#' | b'(' => Resp::Text(rest.to_owned()),
-            b'_' => Resp::Nil,
-            b'-' => Resp::Error(rest.to_owned()),
-            b':' => Resp::Integer(length()?),
-            b'$' | b'*' if length()? < 0 => Resp::Nil,
-            b'$' if length()? > MAX_RESPONSE as i64 => return Err(invalid()),
-            b'*' | b'~' | b'%' if depth == 0 => return Err(invalid()),
-            b'$' => {
-                let mut text = vec![0; length()? as usize + 2];
+
+        let kind = line.as_bytes()[0];
+        match kind {
+            b'+' | b',' | b'#' | b'(' => return Ok(Resp::Text(rest.to_owned())),
+            b'_' => return Ok(Resp::Nil),
+            b'-' => return Ok(Resp::Error(rest.to_owned())),
+            _ => {}
+        }
+
+        // The other kinds have a number: their value, or their length.
+        let number: i64 = rest.parse().map_err(|_| unexpected_line(&line))?;
+        match kind {
+            b':' => Ok(Resp::Integer(number)),
+            b'$' | b'*' if number < 0 => Ok(Resp::Nil),
+            b'$' if number <= MAX_RESPONSE as i64 => {
+                let mut text = vec![0; number as usize + 2];
                 stream.read_exact(&mut text).await?;
                 text.truncate(text.len() - 2);
-                Resp::Text(String::from_utf8_lossy(&text).into_owned())
+                Ok(Resp::Text(String::from_utf8_lossy(&text).into_owned()))
             }
-            kind @ (b'*' | b'~' | b'%') => {
+            b'*' | b'~' | b'%' if depth > 0 => {
+                let is_map = kind == b'%';
+                let length = if is_map { number.saturating_mul(2) } else { number };
                 let mut list = Vec::new();
-                for _ in 0..length()?.saturating_mul(if kind == b'%' { 2 } else { 1 }) {
+                for _ in 0..length {
                     list.push(read(stream, depth - 1).await?);
                 }
-                if kind == b'%' { Resp::Map(list) } else { Resp::List(list) }
+                Ok(if is_map { Resp::Map(list) } else { Resp::List(list) })
             }
-            _ => return Err(invalid()),
-        })
+            _ => Err(unexpected_line(&line)),
+        }
     })
+}
+
+fn register(key: &Key) -> String {
+    format!("register:{}", key.0)
+}
+
+fn list(key: &Key) -> String {
+    format!("list:{}", key.0)
+}
+
+fn set(key: &Key) -> String {
+    format!("set:{}", key.0)
+}
+
+fn read_list(key: &Key) -> Command {
+    command(["LRANGE", &list(key), "0", "-1"])
 }
 
 /// Returns the commands for a call; `None` if it is not supported.
 fn commands(call: &Call, size: ValueSize) -> Option<Vec<Command>> {
-    let register = |key: &Key| format!("register:{}", key.0);
-    let list = |key: &Key| format!("list:{}", key.0);
-    let set = |key: &Key| format!("set:{}", key.0);
-    let text = |value: &Value| size.text(value.0);
-    let read_list = |key: &Key| command(["LRANGE", &list(key), "0", "-1"]);
     Some(match call {
         Call::Read { key } | Call::Count { key } => vec![command(["GET", &register(key)])],
-        Call::Write { key, value } => vec![command(["SET", &register(key), &text(value)])],
+        Call::Write { key, value } => vec![command(["SET", &register(key), &size.text(value.0)])],
         Call::Cas { key, expected, new } => {
-            let expected = expected.as_ref().map(text).unwrap_or_default();
-            vec![command(["EVAL", COMPARE_AND_SET, "1", &register(key), &expected, &text(new)])]
+            let expected = expected.map(|value| size.text(value.0)).unwrap_or_default();
+            vec![command(["EVAL", COMPARE_AND_SET, "1", &register(key), &expected, &size.text(new.0)])]
         }
         Call::Txn { mops } => {
-            let commands = mops.iter().map(|mop| {
-                Some(match mop {
-                    // Which of both the key is depends on the workload.
-                    Mop::Read { key } => vec![command(["GET", &register(key)]), read_list(key)],
-                    Mop::Write { key, value } => vec![command(["SET", &register(key), &text(value)])],
-                    Mop::Append { key, value } => vec![command(["RPUSH", &list(key), &text(value)])],
+            let mut commands = Vec::new();
+            for mop in mops {
+                match mop {
+                    // Whether the key is a register or a list depends on the workload.
+                    Mop::Read { key } => commands.extend([command(["GET", &register(key)]), read_list(key)]),
+                    Mop::Write { key, value } => {
+                        commands.push(command(["SET", &register(key), &size.text(value.0)]))
+                    }
+                    Mop::Append { key, value } => {
+                        commands.push(command(["RPUSH", &list(key), &size.text(value.0)]))
+                    }
                     Mop::Send { .. } | Mop::Poll => return None,
-                })
-            });
-            commands.collect::<Option<Vec<_>>>()?.concat()
+                }
+            }
+            commands
         }
-        Call::Add { key, value } => vec![command(["SADD", &set(key), &text(value)])],
-        Call::Remove { key, value } => vec![command(["SREM", &set(key), &text(value)])],
-        Call::Contains { key, value } => vec![command(["SISMEMBER", &set(key), &text(value)])],
+        Call::Add { key, value } => vec![command(["SADD", &set(key), &size.text(value.0)])],
+        Call::Remove { key, value } => vec![command(["SREM", &set(key), &size.text(value.0)])],
+        Call::Contains { key, value } => vec![command(["SISMEMBER", &set(key), &size.text(value.0)])],
         Call::Elements { key } => vec![read_list(key), command(["SMEMBERS", &set(key)])],
         Call::Append { key, value } | Call::Enqueue { key, value } => {
-            vec![command(["RPUSH", &list(key), &text(value)])]
+            vec![command(["RPUSH", &list(key), &size.text(value.0)])]
         }
         Call::Increment { key, by } => vec![command(["INCRBY", &register(key), &by.to_string()])],
         Call::Dequeue { key } => vec![command(["LPOP", &list(key)])],
@@ -472,19 +503,22 @@ fn reply(call: &Call, results: &[Resp]) -> Option<Reply> {
         Call::Elements { .. } => Reply::List([values(first)?, values(results.get(1)?)?].concat()),
         Call::Txn { mops } => {
             let mut results = results.iter();
-            let result = |mop: &Mop| {
-                let first = results.next()?;
-                let Mop::Read { .. } = mop else {
-                    return if is_done(first) { Some(MopResult::Done) } else { None };
-                };
-                let list = values(results.next()?)?;
-                Some(if list.is_empty() { MopResult::Value(value(first)?) } else { MopResult::List(list) })
-            };
-            Reply::Txn(mops.iter().map(result).collect::<Option<_>>()?)
+            Reply::Txn(mops.iter().map(|mop| mop_result(mop, &mut results)).collect::<Option<_>>()?)
         }
         Call::Contains { .. } => return None,
-        _ => is_done(first).then_some(Reply::Done)?,
+        _ if is_done(first) => Reply::Done,
+        _ => return None,
     })
+}
+
+/// Takes the results of one micro-operation. A read has two: the key as a register, and as a list.
+fn mop_result(mop: &Mop, results: &mut std::slice::Iter<'_, Resp>) -> Option<MopResult> {
+    let first = results.next()?;
+    let Mop::Read { .. } = mop else {
+        return if is_done(first) { Some(MopResult::Done) } else { None };
+    };
+    let list = values(results.next()?)?;
+    Some(if list.is_empty() { MopResult::Value(value(first)?) } else { MopResult::List(list) })
 }
 
 /// Returns whether a result is that of a command that was executed: `OK`, or a number such as the new length

@@ -4,6 +4,7 @@ use crate::variables::Variables;
 use serde::{Deserialize, Deserializer, de::Error};
 use std::fmt::Display;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -32,7 +33,8 @@ impl Tls {
     /// Reads the option: `true`, `false` or a table.
     pub fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Tls>, D::Error> {
         let tls: Tls = match toml::Value::deserialize(deserializer)? {
-            toml::Value::Boolean(is_used) => return Ok(is_used.then(Tls::default)),
+            toml::Value::Boolean(false) => return Ok(None),
+            toml::Value::Boolean(true) => Tls::default(),
             table @ toml::Value::Table(_) => {
                 table.try_into().map_err(|error| Error::custom(format!("tls: {}", error.message())))?
             }
@@ -69,16 +71,6 @@ impl Tls {
 
     /// Reads the files each time, because the nodes may create them.
     fn config(&self, variables: &Variables) -> Result<ClientConfig, String> {
-        let path = |file: &str| variables.render(file).map(|file| variables.home.join(file));
-        let certificates = |file: &str| {
-            let path = path(file)?;
-            match CertificateDer::pem_file_iter(&path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
-                Ok(found) if found.is_empty() => {
-                    Err(format!("{} has no certificate in the format PEM", path.display()))
-                }
-                found => found.map_err(|error| format!("cannot read {}: {error}", path.display())),
-            }
-        };
         let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
             .with_safe_default_protocol_versions();
         let builder = builder.map_err(|error| error.to_string())?;
@@ -86,20 +78,35 @@ impl Tls {
             None => builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyCertificate)),
             Some(file) => {
                 let mut roots = RootCertStore::empty();
-                let added =
-                    certificates(file)?.into_iter().try_for_each(|certificate| roots.add(certificate));
-                added.map_err(|error| format!("{file}: {error}"))?;
+                for certificate in read_certificates(file, variables)? {
+                    roots.add(certificate).map_err(|error| format!("{file}: {error}"))?;
+                }
                 builder.with_root_certificates(roots)
             }
         };
+
         let Some(certificate) = &self.certificate else { return Ok(builder.with_no_client_auth()) };
-        let file = path(self.key.as_ref().unwrap_or(certificate))?;
+        let file = path_of(self.key.as_ref().unwrap_or(certificate), variables)?;
         let key = PrivateKeyDer::from_pem_file(&file)
             .map_err(|error| format!("cannot read a key from {}: {error}", file.display()))?;
         builder
-            .with_client_auth_cert(certificates(certificate)?, key)
+            .with_client_auth_cert(read_certificates(certificate, variables)?, key)
             .map_err(|error| format!("{certificate}: {error}"))
     }
+}
+
+fn path_of(template: &str, variables: &Variables) -> Result<PathBuf, String> {
+    Ok(variables.home.join(variables.render(template)?))
+}
+
+fn read_certificates(file: &str, variables: &Variables) -> Result<Vec<CertificateDer<'static>>, String> {
+    let path = path_of(file, variables)?;
+    let found = CertificateDer::pem_file_iter(&path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let found = found.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    if found.is_empty() {
+        return Err(format!("{} has no certificate in the format PEM", path.display()));
+    }
+    Ok(found)
 }
 
 fn refused(why: impl Display) -> io::Error {

@@ -16,9 +16,14 @@ pub struct ValueSize(usize);
 impl<'de> Deserialize<'de> for ValueSize {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<ValueSize, D::Error> {
         let size: u32 = typed::number(input)?;
-        let wrong =
-            || D::Error::custom(format!("value_bytes must be 0, or {} to {}", SIZES.start(), SIZES.end()));
-        (size == 0 || SIZES.contains(&size)).then_some(ValueSize(size as usize)).ok_or_else(wrong)
+        if size != 0 && !SIZES.contains(&size) {
+            return Err(D::Error::custom(format!(
+                "value_bytes must be 0, or {} to {}",
+                SIZES.start(),
+                SIZES.end()
+            )));
+        }
+        Ok(ValueSize(size as usize))
     }
 }
 

@@ -174,13 +174,17 @@ impl Connection {
         let stream = TcpStream::connect(endpoint.address).await?;
         stream.set_nodelay(true)?;
         let process = endpoint.process;
-        let session = SESSION;
-        let last = Instant::now();
-        let number = 0;
-        let is_changing = false;
-        let in_step = true;
-        let mut connection =
-            Connection { stream, options, process, session, number, is_changing, last, in_step };
+        let mut connection = Connection {
+            stream,
+            options,
+            process,
+            session: SESSION,
+            number: 0,
+            is_changing: false,
+            last: Instant::now(),
+            in_step: true,
+        };
+
         let seen = process.and_then(|process| connection.seen().get(&process).copied()).unwrap_or(0);
         let timeout = SESSION.as_millis() as i32;
         let hello = Message::default().int(0).long(seen).int(timeout).long(0).bytes(&[0; 16]);
@@ -240,7 +244,8 @@ impl Connection {
                 }
             }
             Call::Add { key, value } => {
-                let (set, path) = (set(*key), format!("{}/{value}", set(*key)));
+                let set = set(*key);
+                let path = format!("{set}/{value}");
                 for _ in 0..ATTEMPTS {
                     match self.create(&path, "").await {
                         Err(Failure::Refused(error::NODE_EXISTS)) => return Ok(Reply::Done),

@@ -41,18 +41,26 @@ impl<W: Write + Send + 'static> JournalCopy<W> {
         // Journald may still have to write the last lines. Without this, they are only missing in the copy.
         let mut sync = Command::new(&self.select[0]);
         let _synced = sync.arg("--sync").stdin(Stdio::null()).stdout(Stdio::null()).status();
-        // It may not have read them yet, so the rest is read without it.
+        // The follower may not have read them yet, so a new `journalctl` reads the rest.
         let _ended = self.follower.kill();
         let _status = self.follower.wait();
-        let failed = |why: io::Error| format!("cannot copy the last lines of the journal: {why}");
-        let panicked = |_| "cannot copy the journal: a thread has failed; please report this bug".to_owned();
-        let (mut output, copied) = self.copier.join().map_err(panicked)?;
+        let Ok((mut output, copied)) = self.copier.join() else {
+            return Err("cannot copy the journal: a thread has failed; please report this bug".to_owned());
+        };
+
         let (mut reader, mut lines) = run(&self.select, &[])?;
-        let skipped = copied.and_then(|copied| io::copy(&mut (&mut lines).take(copied), &mut io::sink()));
-        let rest = skipped.and_then(|_| io::copy(&mut lines, &mut output)).and_then(|_| output.flush());
+        let rest = copied.and_then(|copied| copy_after(copied, &mut lines, &mut output));
         let _status = reader.wait();
-        rest.map(|()| output).map_err(failed)
+        rest.map_err(|why| format!("cannot copy the last lines of the journal: {why}"))?;
+        Ok(output)
     }
+}
+
+/// Copies what follows the first `skipped` bytes.
+fn copy_after(skipped: u64, lines: &mut ChildStdout, output: &mut impl Write) -> io::Result<()> {
+    io::copy(&mut lines.by_ref().take(skipped), &mut io::sink())?;
+    io::copy(lines, output)?;
+    output.flush()
 }
 
 /// Runs `journalctl`, and returns its process and its output.

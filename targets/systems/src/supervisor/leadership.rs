@@ -8,14 +8,15 @@ use std::sync::mpsc::{self, Sender, SyncSender};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-/// For how long a result on demand is used again, and how long a request of the status waits for a new one.
+/// For how long a result on demand is used again.
 const FRESH: Duration = Duration::from_millis(400);
+/// How long a request of the status waits for a new result.
 const PATIENCE: Duration = Duration::from_millis(50);
 
 /// The latest result of the probe, which runs in its own thread: a node that hangs must still have a status.
 pub struct Leadership {
     leads: Arc<AtomicBool>,
-    /// Starts a probe, unless one is running. It then drops what it has received.
+    /// Starts a probe, unless one is running. The thread drops the received sender when the probe has ended.
     demand: Option<SyncSender<Sender<()>>>,
     demanded: Instant,
 }
@@ -40,11 +41,14 @@ impl Leadership {
                 check();
             },
         });
-        Leadership { leads, demand: interval.is_none().then_some(demand), demanded: Instant::now() }
+        let demand = if interval.is_none() { Some(demand) } else { None };
+        Leadership { leads, demand, demanded: Instant::now() }
     }
 
     pub fn leads(&mut self) -> bool {
-        if let Some(demand) = self.demand.as_ref().filter(|_| self.demanded.elapsed() >= FRESH) {
+        if let Some(demand) = &self.demand
+            && self.demanded.elapsed() >= FRESH
+        {
             let (done, end) = mpsc::channel();
             if demand.try_send(done).is_ok() {
                 self.demanded = Instant::now();

@@ -88,8 +88,10 @@ impl Administrator {
             Some(_) => (DRIVER_TIMEOUT, "the system's interface for members"),
             None => (COMMAND_TIMEOUT, "the command in [members]"),
         };
-        let too_late = |_| Err(format!("{what} took longer than {limit:?}, which is a fixed limit"));
-        timeout(limit, work).await.unwrap_or_else(too_late)
+        match timeout(limit, work).await {
+            Ok(result) => result,
+            Err(_) => Err(format!("{what} took longer than {limit:?}, which is a fixed limit")),
+        }
     }
 
     async fn read(&self) -> Result<Membership, String> {
@@ -150,22 +152,27 @@ impl Administrator {
     async fn run(&self, command: &[String], subject: Option<&NodeVariables>) -> Result<String, String> {
         let words = self.variables.render_command(command, subject, None)?;
         let home = self.variables.home.clone();
-        let run = move || probe::run(&words, &home, COMMAND_TIMEOUT);
-        spawn_blocking(run).await.map_err(|error| error.to_string())?
+        spawn_blocking(move || probe::run(&words, &home, COMMAND_TIMEOUT))
+            .await
+            .map_err(|error| error.to_string())?
     }
 }
 
 /// Returns whether a text contains the name or the address of a node as a whole word.
 fn is_named(node: &NodeVariables, text: &str) -> bool {
-    let continues = |next: Option<char>| next.is_some_and(|c| c.is_alphanumeric() || "-_.".contains(c));
-    let contains = |word: &str| {
-        text.match_indices(word).any(|(at, _)| {
-            let before = &text[..at];
-            let after = &text[at + word.len()..];
-            !continues(before.chars().next_back()) && !continues(after.chars().next())
-        })
-    };
-    contains(&node.name) || contains(&node.ip.to_string())
+    has_word(text, &node.name) || has_word(text, &node.ip.to_string())
+}
+
+fn has_word(text: &str, word: &str) -> bool {
+    text.match_indices(word).any(|(at, _)| {
+        let before = &text[..at];
+        let after = &text[at + word.len()..];
+        !before.ends_with(is_part_of_word) && !after.starts_with(is_part_of_word)
+    })
+}
+
+fn is_part_of_word(character: char) -> bool {
+    character.is_alphanumeric() || "-_.".contains(character)
 }
 
 #[cfg(test)]

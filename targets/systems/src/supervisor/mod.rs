@@ -141,10 +141,9 @@ pub struct SuperviseArgs {
 /// Runs the command `tribunal supervise`: runs the processes of one node until one of them exits, and returns
 /// its exit code.
 pub fn supervise(args: &SuperviseArgs) -> ExitCode {
-    let run_processes = || start(args).and_then(|(spec, lease)| spec.run(lease));
     let ended = match container::plan() {
-        Some(plan) => container::run(&plan, &args.spec, run_processes),
-        None => run_processes(),
+        Some(plan) => container::run(&plan, &args.spec, || run_processes(args)),
+        None => run_processes(args),
     };
     match ended {
         Ok(code) => ExitCode::from(code),
@@ -153,6 +152,11 @@ pub fn supervise(args: &SuperviseArgs) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn run_processes(args: &SuperviseArgs) -> Result<u8, String> {
+    let (spec, lease) = start(args)?;
+    spec.run(lease)
 }
 
 /// Prepares this process, and reads what it is to run.
@@ -187,28 +191,43 @@ fn start(args: &SuperviseArgs) -> Result<(NodeSpec, Lease), String> {
 
 /// Intercepts the system calls of the node's processes that would bypass a lossy disk or a changed clock.
 fn intercept_system_calls(data: &Path, has_clock_faults: bool) {
-    let handlers = [
-        (sync_handler(data), "sync() and syncfs() make nothing durable here"),
-        (
-            has_clock_faults.then(clock_handler).flatten(),
-            "clock faults reach neither deadlines nor new programs here",
-        ),
-    ];
-    let (handlers, limits): (Vec<_>, Vec<_>) =
-        handlers.into_iter().filter_map(|(handler, limit)| Some((handler?, limit))).unzip();
+    let mut handlers = Vec::new();
+    // What is lost if these handlers cannot be installed.
+    let mut limits = Vec::new();
+    if let Some(handler) = sync_handler(data) {
+        handlers.push(handler);
+        limits.push("sync() and syncfs() make nothing durable here");
+    }
+    if has_clock_faults && let Some(handler) = clock_handler() {
+        handlers.push(handler);
+        limits.push("clock faults reach neither deadlines nor new programs here");
+    }
 
     if let Err(error) = seccomp::intercept(handlers) {
         eprintln!("{}, because seccomp cannot intercept system calls: {error}", limits.join(", and "));
     }
 }
 
+/// Blocks until at least one of the signals has arrived, and discards all that have.
+fn await_signal(signals: &mut Signals) {
+    for _signal in signals.wait() {}
+}
+
+/// A process of the definition that was started.
+struct RunningProcess {
+    name: String,
+    child: Child,
+}
+
 /// The running processes of a node. They are killed when this is dropped.
 #[derive(Default)]
-struct RunningProcesses(Vec<(String, Child)>);
+struct RunningProcesses {
+    all: Vec<RunningProcess>,
+}
 
 impl Drop for RunningProcesses {
     fn drop(&mut self) {
-        for (_, child) in &mut self.0 {
+        for RunningProcess { child, .. } in &mut self.all {
             // Otherwise it was reaped, and another process may have its id.
             if matches!(child.try_wait(), Ok(None)) {
                 let _ended = process::signal_all(child.id(), Signal::SIGKILL as i32);
@@ -221,7 +240,12 @@ impl Drop for RunningProcesses {
 impl RunningProcesses {
     /// Returns the first process that has exited, if any.
     fn exited(&mut self) -> Option<(&str, ExitStatus)> {
-        self.0.iter_mut().find_map(|(name, child)| Some((name.as_str(), child.try_wait().ok()??)))
+        for RunningProcess { name, child } in &mut self.all {
+            if let Ok(Some(status)) = child.try_wait() {
+                return Some((name.as_str(), status));
+            }
+        }
+        None
     }
 }
 
@@ -233,11 +257,12 @@ impl NodeSpec {
         let registered = signal_hook::flag::register(SIGTERM, Arc::clone(&stop));
         registered.map_err(|error| format!("cannot handle SIGTERM: {error}"))?;
         self.forget_earlier_membership()?;
+
         let mut running = RunningProcesses::default();
         for process in &self.processes {
             let may_miss_files = process.directory.is_some() && !self.start_marker(process).exists();
             let child = self.start(process).map_err(|why| format!("process {}: {why}", process.name))?;
-            running.0.push((process.name.clone(), child));
+            running.all.push(RunningProcess { name: process.name.clone(), child });
             if !self.wait_until_ready(process, &mut running, &stop)? {
                 if may_miss_files && !stop.load(Ordering::Relaxed) {
                     self.advise_on_directory(process, &process.start);
@@ -245,10 +270,14 @@ impl NodeSpec {
                 return Ok(self.stop_processes(&mut running, &stop));
             }
         }
+
         let mut clocks = Vec::new();
-        for (process, (_, child)) in self.processes.iter().zip(&running.0) {
-            let unit = self.unit(process)?.map(|unit| unit.main_process()).transpose()?.flatten();
-            clocks.push(ClockObserver::new(unit.unwrap_or(child.id()).cast_signed()));
+        for (process, RunningProcess { child, .. }) in self.processes.iter().zip(&running.all) {
+            let of_unit = match self.unit(process)? {
+                Some(unit) => unit.main_process()?,
+                None => None,
+            };
+            clocks.push(ClockObserver::new(of_unit.unwrap_or(child.id()).cast_signed()));
         }
         let ip = self.variables.node.ip;
         let ready = self.ready.display();
@@ -259,7 +288,7 @@ impl NodeSpec {
         let mut signals =
             Signals::new([SIGCHLD, SIGTERM]).map_err(|error| format!("cannot handle SIGCHLD: {error}"))?;
         while running.exited().is_none() && !stop.load(Ordering::Relaxed) {
-            signals.wait().for_each(drop);
+            await_signal(&mut signals);
         }
         Ok(self.stop_processes(&mut running, &stop))
     }
@@ -276,25 +305,33 @@ impl NodeSpec {
         if known == joins {
             return Ok(());
         }
-        let forgotten = || -> io::Result<()> {
-            for entry in fs::read_dir(data)? {
-                let entry = entry?;
-                let is_directory = entry.file_type()?.is_dir();
-                if is_directory { fs::remove_dir_all(entry.path()) } else { fs::remove_file(entry.path()) }?;
-            }
-            // Otherwise a power cut could bring the files back.
-            fs::File::open(data)?.sync_all()?;
-            for process in &self.processes {
-                let started = self.start_marker(process);
-                if started.exists() {
-                    fs::remove_file(started)?;
-                }
-            }
-            fs::write(&marker, &joins)
-        };
-        forgotten().map_err(|error| {
+
+        self.remove_data().and_then(|()| fs::write(&marker, &joins)).map_err(|error| {
             format!("cannot remove the data of the node's earlier membership in {}: {error}", data.display())
         })
+    }
+
+    /// Empties the data directory, and marks all processes as never started.
+    fn remove_data(&self) -> io::Result<()> {
+        let data = &self.variables.data;
+        for entry in fs::read_dir(data)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                fs::remove_dir_all(entry.path())?;
+            } else {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        // Otherwise a power cut could bring the files back.
+        fs::File::open(data)?.sync_all()?;
+
+        for process in &self.processes {
+            let started = self.start_marker(process);
+            if started.exists() {
+                fs::remove_file(started)?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the path of the file that exists once a process was started for the first time.
@@ -308,23 +345,20 @@ impl NodeSpec {
         let marker = self.start_marker(process);
         let first = !marker.exists();
         let unit = self.unit(process)?;
-        if let Some(unit) = unit.as_ref().filter(|_| first) {
+        if first && let Some(unit) = &unit {
             unit.check()?;
         }
+
         // Some systems change their own configuration later, so only other settings are a reason to write it
         // again.
         let settings =
             format!("{:x?}", Sha1::digest(serde_json::to_vec(&self.variables.settings).unwrap_or_default()));
         let is_changed =
             first || fs::read_to_string(&marker).is_ok_and(|known| !known.is_empty() && known != settings);
-        for (name, text) in process.files.iter().filter(|_| is_changed) {
-            let path = dir.join(name);
-            let text = self.variables.render(text)?;
-            let written =
-                fs::create_dir_all(path.parent().unwrap_or(dir)).and_then(|()| fs::write(&path, text));
-            written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
-            self.change_owner(process, &path)?;
+        if is_changed {
+            self.write_files(process)?;
         }
+
         self.change_owner(process, &self.variables.data)?;
         let temporary = dir.join(TEMPORARY);
         fs::create_dir_all(&temporary)
@@ -351,6 +385,20 @@ impl NodeSpec {
         self.command(process, command)?
             .spawn()
             .map_err(|error| self.start_error(process, &command[0], &error))
+    }
+
+    /// Writes the `files` of a process into the directory of the node.
+    fn write_files(&self, process: &Process) -> Result<(), String> {
+        let dir = &self.variables.dir;
+        for (name, text) in &process.files {
+            let path = dir.join(name);
+            let text = self.variables.render(text)?;
+            let written =
+                fs::create_dir_all(path.parent().unwrap_or(dir)).and_then(|()| fs::write(&path, text));
+            written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+            self.change_owner(process, &path)?;
+        }
+        Ok(())
     }
 
     /// Creates the `directory` of a process, if it is missing and belongs to the node.
@@ -400,7 +448,8 @@ impl NodeSpec {
 
     /// Returns the unit by which systemd runs a process, if it does.
     fn unit(&self, process: &Process) -> Result<Option<SystemdUnit>, String> {
-        process.unit.as_ref().map(|name| self.variables.render(name).map(SystemdUnit)).transpose()
+        let Some(name) = &process.unit else { return Ok(None) };
+        Ok(Some(SystemdUnit(self.variables.render(name)?)))
     }
 
     /// Explains why a program was not started.
@@ -458,16 +507,18 @@ impl NodeSpec {
         let created = fs::create_dir_all(&folder).and_then(|()| crate::assertions::new_file(&folder, ""));
         let file =
             created.map_err(|error| format!("cannot create a file in {}: {error}", folder.display()))?;
-        self.change_owner(process, &file).map(|()| file)
+        self.change_owner(process, &file)?;
+        Ok(file)
     }
 
     /// Returns the user that runs a process, if it is another one. Only root can change the user.
     fn user(&self, process: &Process) -> Result<Option<User>, String> {
-        let Some(name) = process.user.as_ref().filter(|_| nix::unistd::geteuid().is_root()) else {
+        let Some(name) = &process.user else { return Ok(None) };
+        if !nix::unistd::geteuid().is_root() {
             return Ok(None);
-        };
+        }
         let user = User::named(&self.variables.render(name)?)?;
-        Ok((user.uid != nix::unistd::geteuid().as_raw()).then_some(user))
+        if user.uid == nix::unistd::geteuid().as_raw() { Ok(None) } else { Ok(Some(user)) }
     }
 
     /// Makes the user that runs the process the owner of a file or directory.
@@ -487,8 +538,11 @@ impl NodeSpec {
         running: &mut RunningProcesses,
         stop: &AtomicBool,
     ) -> Result<bool, String> {
-        let ports = process.ports.keys().map(|name| Probe::port(name));
-        let probes: Vec<Probe> = process.ready.clone().map_or_else(|| ports.collect(), |ready| vec![ready]);
+        let probes = match &process.ready {
+            Some(probe) => vec![probe.clone()],
+            None => process.ports.keys().map(|name| Probe::port(name)).collect(),
+        };
+
         let begin = Instant::now();
         let mut reported = begin;
         while probes.is_empty() && begin.elapsed() < UNPROBED_START {
@@ -520,11 +574,13 @@ impl NodeSpec {
         // Not every role has a port for clients.
         let clients = self.variables.address(&self.client_port).unwrap_or(listener.local_addr()?);
         let addresses = NodeAddresses { peers: clients, clients, control: listener.local_addr()? };
-        let variables = self.variables.clone();
-        let administrator = self.members.clone().map(|spec| Administrator { spec, variables, clients });
-        let administrator = administrator.map(Administrator::start).transpose()?;
+        let administrator = match self.members.clone() {
+            Some(spec) => Some(Administrator { spec, variables: self.variables.clone(), clients }.start()?),
+            None => None,
+        };
+
         // In the simulator, regular probes would be most of the node's work.
-        let interval = if !is_inside() { Some(PROBE_INTERVAL) } else { None };
+        let interval = if is_inside() { None } else { Some(PROBE_INTERVAL) };
         let mut leadership =
             self.leader.clone().map(|probe| Leadership::watch(probe, self.variables.clone(), interval));
         let outside =
@@ -563,10 +619,8 @@ impl NodeSpec {
             return code(status);
         }
 
-        let parse = |name: &String| format!("SIG{name}").parse::<Signal>().ok();
-        let signals: Vec<_> =
-            self.processes.iter().map(|process| process.stop.as_ref().and_then(parse)).collect();
-        for (&signal, (_, child)) in signals.iter().zip(&mut running.0) {
+        let signals: Vec<_> = self.processes.iter().map(stop_signal).collect();
+        for (&signal, RunningProcess { child, .. }) in signals.iter().zip(&mut running.all) {
             // Every process received SIGTERM already. It is not reaped here, so its id is still its own.
             if let (Some(signal), Ok(None)) = (signal, child.try_wait()) {
                 let _gone = signal::kill(Pid::from_raw(child.id().cast_signed()), signal);
@@ -574,10 +628,11 @@ impl NodeSpec {
         }
 
         let mut worst = 0;
-        for (signal, (name, child)) in signals.iter().zip(&mut running.0) {
+        for (signal, RunningProcess { name, child }) in signals.iter().zip(&mut running.all) {
             let Ok(status) = child.wait() else { continue };
-            let is_by = |signal: i32| i32::from(code(status)) == 128 + signal;
-            if !status.success() && !is_by(SIGTERM) && !signal.is_some_and(|signal| is_by(signal as i32)) {
+            let is_by_stop = was_ended_by(status, Signal::SIGTERM)
+                || signal.is_some_and(|signal| was_ended_by(status, signal));
+            if !status.success() && !is_by_stop {
                 eprintln!("{name} exited after SIGTERM: {status}");
                 // Programs such as NATS 2.9 end an orderly stop with 1. A panic has another code.
                 if status.code() != Some(1) {
@@ -587,6 +642,16 @@ impl NodeSpec {
         }
         worst
     }
+}
+
+/// Returns the signal that a process names in `stop`.
+fn stop_signal(process: &Process) -> Option<Signal> {
+    format!("SIG{}", process.stop.as_ref()?).parse().ok()
+}
+
+/// Returns whether a signal has ended a process, or the program that its shell has run.
+fn was_ended_by(status: ExitStatus, signal: Signal) -> bool {
+    i32::from(code(status)) == 128 + signal as i32
 }
 
 /// Returns the exit code by which shells report this status.

@@ -29,8 +29,8 @@ pub fn resolve(variables: &Variables, spares: &[NodeVariables]) -> io::Result<()
 
     let nodes = variables.nodes.iter().chain(spares).chain([&variables.node]);
     let nodes: BTreeMap<u16, &NodeVariables> = nodes.map(|node| (node.id, node)).collect();
-    let names = |node: &NodeVariables| (node.ip, names_of(node, is_container || is_namespace));
-    let nodes: Vec<_> = nodes.into_values().map(names).collect();
+    let has_host_names = is_container || is_namespace;
+    let nodes: Vec<_> = nodes.into_values().map(|node| (node.ip, names_of(node, has_host_names))).collect();
     let text = hosts_file(&nodes, &fs::read_to_string(HOSTS).unwrap_or_default());
     if is_container {
         return fs::write(HOSTS, text);
@@ -65,9 +65,14 @@ fn replace(original: &CStr, file: &Path, text: &str) -> io::Result<()> {
 /// Returns the names of a node. Reverse lookups find the first.
 fn names_of(node: &NodeVariables, has_host_name: bool) -> Vec<String> {
     let mut names = vec![node.name.clone()];
-    let role = Some(Roles::in_name(&node.name)).filter(|role| *role != "n");
-    let host_name = if has_host_name { Some(NodeId(node.id).to_string()) } else { None };
-    names.extend(role.map(str::to_owned).into_iter().chain(host_name).filter(|name| *name != node.name));
+    let role = Roles::in_name(&node.name);
+    if role != "n" && role != node.name {
+        names.push(role.to_owned());
+    }
+    let host_name = NodeId(node.id).to_string();
+    if has_host_name && host_name != node.name {
+        names.push(host_name);
+    }
     names
 }
 
@@ -76,8 +81,7 @@ fn names_of(node: &NodeVariables, has_host_name: bool) -> Vec<String> {
 fn hosts_file(nodes: &[(IpAddr, Vec<String>)], of_machine: &str) -> String {
     let mut lines: Vec<String> =
         nodes.iter().map(|(ip, names)| format!("{ip} {}", names.join(" "))).collect();
-    let is_taken =
-        |name: &str| nodes.iter().flat_map(|(_, names)| names).any(|own| own.eq_ignore_ascii_case(name));
+    let taken: Vec<&String> = nodes.iter().flat_map(|(_, names)| names).collect();
 
     let mut loopbacks = vec![
         (IpAddr::from(Ipv4Addr::LOCALHOST), "localhost"),
@@ -87,7 +91,8 @@ fn hosts_file(nodes: &[(IpAddr, Vec<String>)], of_machine: &str) -> String {
         let mut words = line.split('#').next().unwrap_or_default().split_whitespace();
         let Some(address) = words.next() else { continue };
         // Resolvers return the addresses of all lines with a name.
-        let names: Vec<&str> = words.filter(|name| !is_taken(name)).collect();
+        let names: Vec<&str> =
+            words.filter(|name| !taken.iter().any(|taken| taken.eq_ignore_ascii_case(name))).collect();
         if !names.is_empty() {
             lines.push(format!("{address} {}", names.join(" ")));
             loopbacks.retain(|(ip, _)| address.parse() != Ok(*ip));

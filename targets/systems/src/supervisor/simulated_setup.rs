@@ -15,23 +15,24 @@ pub fn delegate(command: &Command, variables: &Variables) -> Result<bool, String
         return Ok(false);
     }
 
-    let own = command.get_envs().filter_map(|(name, value)| Some((name.into(), value?.into())));
+    let added = command.get_envs().filter_map(|(name, value)| Some((name.into(), value?.into())));
     let setup = Setup {
         command: [command.get_program()].into_iter().chain(command.get_args()).map(Into::into).collect(),
-        environment: env::vars_os().chain(own).collect(),
+        environment: env::vars_os().chain(added).collect(),
         directory: command.get_current_dir().unwrap_or(&variables.home).to_owned(),
         node_directory: variables.dir.clone(),
     };
-    let request = |waited| {
-        Request::SetUp(setup.clone(), waited)
-            .send()
-            .map_err(|why| format!("cannot simulate the command `setup`: {why}"))
-    };
 
-    let mut answer = request(Duration::ZERO)?;
+    let mut answer = request(&setup, Duration::ZERO)?;
     if let Answer::SetUpAfter(duration) = answer {
         thread::sleep(duration);
-        answer = request(duration)?;
+        answer = request(&setup, duration)?;
     }
     Ok(matches!(answer, Answer::Done))
+}
+
+fn request(setup: &Setup, waited: Duration) -> Result<Answer, String> {
+    Request::SetUp(setup.clone(), waited)
+        .send()
+        .map_err(|why| format!("cannot simulate the command `setup`: {why}"))
 }

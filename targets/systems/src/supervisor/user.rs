@@ -26,10 +26,10 @@ impl User {
     }
 
     fn find(text: &str, name: &str) -> Option<User> {
-        let fields = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
-        let fields = fields.into_iter().find(|fields| fields.first() == Some(&name))?;
-        let number = |index: usize| fields.get(index)?.parse().ok();
-        Some(User { name: name.to_owned(), uid: number(2)?, gid: number(3)? })
+        let mut lines = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
+        let fields = lines.find(|fields| fields.first() == Some(&name))?;
+        let [_name, _password, uid, gid, ..] = fields[..] else { return None };
+        Some(User { name: name.to_owned(), uid: uid.parse().ok()?, gid: gid.parse().ok()? })
     }
 }
 

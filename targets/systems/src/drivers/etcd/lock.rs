@@ -29,9 +29,10 @@ impl Connection {
             let granted = self.post("lease/grant", &grant).await;
             let granted = granted.map_err(Failure::definite)?;
             // Without an id, the lock would never expire.
-            let no_id =
-                || FailReason::Other(format!("the response to a request for a lease has no id: {granted}"));
-            let id = granted["ID"].as_str().ok_or_else(|| Failure::Definite(no_id()))?;
+            let Some(id) = granted["ID"].as_str() else {
+                let why = format!("the response to a request for a lease has no id: {granted}");
+                return Err(Failure::Definite(FailReason::Other(why)));
+            };
             request["lease"] = json!(id);
         }
         let response = self.execute_if(vec![created(key, 0)], vec![json!({"requestPut": request})]).await?;

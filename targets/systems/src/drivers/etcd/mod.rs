@@ -33,6 +33,10 @@ use std::future::Future;
 use std::io;
 use std::pin::Pin;
 
+/// gRPC's codes for an invalid argument and for an exhausted resource.
+const INVALID_ARGUMENT: u64 = 3;
+const RESOURCE_EXHAUSTED: u64 = 8;
+
 /// How often a change of a value is tried again after another client has changed it in the meantime.
 const ATTEMPTS: usize = 10;
 
@@ -121,6 +125,8 @@ struct Entry {
     key: String,
     value: String,
     revision: String,
+    /// The revision at which the key was created.
+    created: i64,
 }
 
 type Result<T> = std::result::Result<T, Failure>;
@@ -223,8 +229,8 @@ impl Connection {
                     json!({"key": encode(&prefix(*key)), "range_end": encode(&end(*key)), "prev_kv": true});
                 let response = self.post("kv/deleterange", &range).await?;
                 let mut removed = entries(&response["prev_kvs"])?;
-                removed.sort_by_key(|(created, _)| *created);
-                Reply::List(removed.iter().map(|(_, entry)| entry.number()).collect::<Result<_>>()?)
+                removed.sort_by_key(|entry| entry.created);
+                Reply::List(removed.iter().map(Entry::number).collect::<Result<_>>()?)
             }
             Call::NextId { key } => {
                 let response = self.post("kv/put", &put(&register(*key), &0)).await?;
@@ -254,17 +260,19 @@ impl Connection {
         let response = received.json.unwrap_or_default();
         if status == 200 {
             // Every response of etcd has a header. Other fields are left out if they are false or empty.
-            let is_whole = response["header"].is_object();
-            let why = || Failure::Unknown(excerpt(&format!("not a response of etcd: {}", received.text)));
-            return if is_whole { Ok(response) } else { Err(why()) };
+            if !response["header"].is_object() {
+                return Err(Failure::Unknown(excerpt(&format!("not a response of etcd: {}", received.text))));
+            }
+            return Ok(response);
         }
+
         let message = response["message"].as_str().or(response["error"].as_str()).unwrap_or(&received.text);
         let why = format!("status {status}: {}", excerpt(message));
-        // gRPC's codes for an invalid argument and for an exhausted resource. If that is the space for data,
-        // etcd may have executed the request all the same.
         let is_definite = match response["code"].as_u64() {
-            Some(3) => true,
-            Some(8) => message.contains("too many requests"),
+            Some(INVALID_ARGUMENT) => true,
+            // If the exhausted resource is the space for data, etcd may have executed the request all the
+            // same.
+            Some(RESOURCE_EXHAUSTED) => message.contains("too many requests"),
             _ => false,
         };
         Err(if is_definite { Failure::Definite(FailReason::Other(why)) } else { Failure::Unknown(why) })
@@ -280,7 +288,7 @@ impl Connection {
 
     async fn read(&mut self, key: &str) -> Result<Option<Entry>> {
         let response = self.post("kv/range", &self.range(key)).await?;
-        Ok(entries(&response["kvs"])?.pop().map(|(_, entry)| entry))
+        Ok(entries(&response["kvs"])?.pop())
     }
 
     /// Executes `requests`, at least one, at the same time, on the condition that all of `conditions` are
@@ -288,8 +296,10 @@ impl Connection {
     async fn execute_if(&mut self, conditions: Vec<Json>, requests: Vec<Json>) -> Result<TxnResponse> {
         // etcd leaves out what is false or empty. So there is always a request, whose result shows what was
         // executed.
-        let read = |condition: &Json| json!({"requestRange": {"key": condition["key"]}});
-        let otherwise: Vec<Json> = conditions.first().map(read).into_iter().collect();
+        let otherwise = match conditions.first() {
+            Some(condition) => vec![json!({"requestRange": {"key": condition["key"]}})],
+            None => Vec::new(),
+        };
         let txn = json!({"compare": conditions, "success": requests, "failure": otherwise});
         let mut response = self.post("kv/txn", &txn).await?;
         let is_met = response["succeeded"] == true;
@@ -318,7 +328,7 @@ impl Connection {
         if response.is_met {
             return Ok(Reply::Done);
         }
-        let found = found(&response.results[0])?.first().map(|(_, entry)| entry.number()).transpose()?;
+        let found = found(&response.results[0])?.first().map(Entry::number).transpose()?;
         Err(Failure::Definite(FailReason::Mismatch { found }))
     }
 
@@ -333,9 +343,9 @@ impl Connection {
         if written.is_empty() {
             return Ok(results);
         }
-        let revision =
-            |entry: &Option<Entry>| entry.as_ref().map_or("0".to_owned(), |entry| entry.revision.clone());
-        let compare: Vec<Json> = state.iter().map(|(key, entry)| unchanged(key, &revision(entry))).collect();
+
+        let compare: Vec<Json> =
+            state.iter().map(|(key, entry)| unchanged(key, revision_of(entry.as_ref()))).collect();
         let puts: Vec<Json> =
             written.iter().map(|(key, value)| json!({"requestPut": put(key, &content(value))})).collect();
         let is_met = self.execute_if(compare, puts).await?.is_met;
@@ -349,9 +359,11 @@ impl Connection {
         }
         let reads: Vec<Json> = keys.iter().map(|key| json!({"requestRange": self.range(key)})).collect();
         let results = self.execute_if(Vec::new(), reads).await?.results;
-        let entry =
-            |(key, result): (&String, &Json)| Ok((key.clone(), found(result)?.pop().map(|(_, entry)| entry)));
-        keys.iter().zip(&results).map(entry).collect()
+        let mut state = BTreeMap::new();
+        for (key, result) in keys.iter().zip(&results) {
+            state.insert(key.clone(), found(result)?.pop());
+        }
+        Ok(state)
     }
 
     /// Increases the value of a key by `by`, on the condition that no other client has changed it since it
@@ -359,11 +371,14 @@ impl Connection {
     async fn change(&mut self, key: &str, by: i64) -> Result<()> {
         for _ in 0..ATTEMPTS {
             let old = self.read(key).await.map_err(Failure::definite)?;
-            let revision = old.as_ref().map_or("0", |entry| entry.revision.as_str());
             let number = old.as_ref().map_or(Ok(0), Entry::integer).map_err(Failure::definite)?;
-            let overflow = || Failure::Definite(FailReason::Other("the counter would overflow".to_owned()));
-            let put = json!({"requestPut": put(key, &number.checked_add(by).ok_or_else(overflow)?)});
-            if self.execute_if(vec![unchanged(key, revision)], vec![put]).await?.is_met {
+            let Some(sum) = number.checked_add(by) else {
+                return Err(Failure::Definite(FailReason::Other("the counter would overflow".to_owned())));
+            };
+
+            let condition = unchanged(key, revision_of(old.as_ref()));
+            let put = json!({"requestPut": put(key, &sum)});
+            if self.execute_if(vec![condition], vec![put]).await?.is_met {
                 return Ok(());
             }
         }
@@ -376,9 +391,8 @@ impl Connection {
         set["range_end"] = json!(encode(&end(key)));
         let reads = vec![json!({"requestRange": self.range(&register(key))}), json!({"requestRange": set})];
         let results = self.execute_if(Vec::new(), reads).await?.results;
-        let list = found(&results[0])?.pop().map(|(_, entry)| entry.object()).transpose()?;
-        let set: Vec<Value> =
-            found(&results[1])?.iter().map(|(_, entry)| entry.number()).collect::<Result<_>>()?;
+        let list = found(&results[0])?.last().map(Entry::object).transpose()?;
+        let set: Vec<Value> = found(&results[1])?.iter().map(Entry::number).collect::<Result<_>>()?;
         Ok(if let Some(MopResult::List(list)) = list { [list, set].concat() } else { set })
     }
 
@@ -391,7 +405,7 @@ impl Connection {
         for _ in 0..ATTEMPTS {
             let response = self.post("kv/range", &first).await.map_err(Failure::definite)?;
             let found = entries(&response["kvs"]).map_err(Failure::definite)?.pop();
-            let Some((_, entry)) = found else { return Ok(None) };
+            let Some(entry) = found else { return Ok(None) };
             let remove = json!({"requestDeleteRange": {"key": encode(&entry.key)}});
             let condition = unchanged(&entry.key, &entry.revision);
             if self.execute_if(vec![condition], vec![remove]).await?.is_met {
@@ -445,10 +459,12 @@ fn apply(
 
 /// Returns whether a request can change keys.
 fn is_change(path: &str, request: &Json) -> bool {
-    let reads = |request: &Json| request["requestRange"].is_object();
     match path {
         "kv/range" | "lease/grant" => false,
-        "kv/txn" => !request["success"].as_array().into_iter().flatten().all(reads),
+        "kv/txn" => {
+            let mut steps = request["success"].as_array().into_iter().flatten();
+            steps.any(|step| !step["requestRange"].is_object())
+        }
         _ => true,
     }
 }
@@ -462,9 +478,9 @@ fn key(mop: &Mop) -> Option<Key> {
 
 impl Entry {
     fn integer(&self) -> Result<i64> {
-        let unexpected =
-            || Failure::Unknown(format!("{} holds {:?}, which is no number", self.key, self.value));
-        value_size::value(&self.value).ok_or_else(unexpected)
+        value_size::value(&self.value).ok_or_else(|| {
+            Failure::Unknown(format!("{} holds {:?}, which is no number", self.key, self.value))
+        })
     }
 
     fn number(&self) -> Result<Value> {
@@ -518,36 +534,45 @@ fn unchanged(key: &str, revision: &str) -> Json {
     json!({"key": encode(key), "target": "MOD", "result": "EQUAL", "mod_revision": revision})
 }
 
-/// Reads the keys that a read in a transaction has found, with the revisions at which they were created.
-fn found(result: &Json) -> Result<Vec<(i64, Entry)>> {
-    let range = &result["response_range"];
-    let unexpected =
-        || Failure::Unknown(excerpt(&format!("a read in a transaction has the result {result}")));
-    if range.is_object() { entries(&range["kvs"]) } else { Err(unexpected()) }
+/// Returns the revision of the last change of a key, as [`unchanged`] needs it.
+fn revision_of(entry: Option<&Entry>) -> &str {
+    entry.map_or("0", |entry| &entry.revision)
 }
 
-/// Reads a list of keys with the revisions at which they were created. An empty list is left out of
-/// responses, and so are empty values.
-fn entries(list: &Json) -> Result<Vec<(i64, Entry)>> {
-    let entry = |entry: &Json| {
-        let text = |name: &str| {
-            let bytes = BASE64_STANDARD.decode(entry[name].as_str().unwrap_or_default()).ok();
-            let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-            text.ok_or_else(|| Failure::Unknown(format!("a response has an invalid {name}: {entry}")))
-        };
-        let revision = entry["mod_revision"].as_str().unwrap_or_default().to_owned();
-        Ok((
-            integer(&entry["create_revision"])?,
-            Entry { key: text("key")?, value: text("value")?, revision },
-        ))
-    };
-    list.as_array().into_iter().flatten().map(entry).collect()
+/// Reads the keys that a read in a transaction has found.
+fn found(result: &Json) -> Result<Vec<Entry>> {
+    let range = &result["response_range"];
+    if !range.is_object() {
+        return Err(Failure::Unknown(excerpt(&format!("a read in a transaction has the result {result}"))));
+    }
+    entries(&range["kvs"])
+}
+
+/// Reads a list of keys. An empty list is left out of responses, and so are empty values.
+fn entries(list: &Json) -> Result<Vec<Entry>> {
+    let mut entries = Vec::new();
+    for entry in list.as_array().into_iter().flatten() {
+        entries.push(Entry {
+            created: integer(&entry["create_revision"])?,
+            key: decoded(entry, "key")?,
+            value: decoded(entry, "value")?,
+            revision: entry["mod_revision"].as_str().unwrap_or_default().to_owned(),
+        });
+    }
+    Ok(entries)
+}
+
+/// Reads a field that is encoded in Base64.
+fn decoded(entry: &Json, name: &str) -> Result<String> {
+    let bytes = BASE64_STANDARD.decode(entry[name].as_str().unwrap_or_default()).ok();
+    let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+    text.ok_or_else(|| Failure::Unknown(format!("a response has an invalid {name}: {entry}")))
 }
 
 /// Reads a 64-bit number, which JSON responses contain as text.
 fn integer(number: &Json) -> Result<i64> {
-    let unexpected = || Failure::Unknown(format!("a response has {number} in place of a number"));
-    number.as_str().and_then(|text| text.parse().ok()).ok_or_else(unexpected)
+    let parsed = number.as_str().and_then(|text| text.parse().ok());
+    parsed.ok_or_else(|| Failure::Unknown(format!("a response has {number} in place of a number")))
 }
 
 #[cfg(test)]

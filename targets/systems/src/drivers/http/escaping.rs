@@ -38,11 +38,15 @@ pub fn in_url(marked: &str) -> String {
             return value.to_owned();
         }
 
-        let is_kept = |byte: u8| byte.is_ascii_alphanumeric() || KEPT_IN_URLS.as_bytes().contains(&byte);
-        value
-            .bytes()
-            .map(|byte| if is_kept(byte) { char::from(byte).into() } else { format!("%{byte:02X}") })
-            .collect()
+        let mut encoded = String::new();
+        for byte in value.bytes() {
+            if byte.is_ascii_alphanumeric() || KEPT_IN_URLS.as_bytes().contains(&byte) {
+                encoded.push(char::from(byte));
+            } else {
+                encoded += &format!("%{byte:02X}");
+            }
+        }
+        encoded
     })
 }
 

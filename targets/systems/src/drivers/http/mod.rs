@@ -84,8 +84,8 @@ pub struct Options {
 #[derive(Clone)]
 pub struct Http {
     operations: Arc<BTreeMap<CallKind, Operation>>,
-    /// The requests for the operations of the definition's own workloads.
-    own: Arc<BTreeMap<String, Operation>>,
+    /// The requests for the custom operations of the definition's workloads.
+    custom: Arc<BTreeMap<String, Operation>>,
     /// A request with the headers of `[client]`, if a workload generates its requests.
     blank: Option<Arc<Request>>,
     password: Option<String>,
@@ -106,56 +106,74 @@ impl Http {
                 BASE64_STANDARD.encode(format!("{user}:{}", password.as_deref().unwrap_or_default()));
             headers.insert("Authorization".to_owned(), format!("Basic {secret}"));
         }
-        let complete = |name: &str, mut operation: Operation, sample: TemplateValues<'_>| {
-            for (name, value) in &headers {
-                if !operation.headers.keys().any(|own| own.eq_ignore_ascii_case(name)) {
-                    operation.headers.insert(name.clone(), value.clone());
-                }
-            }
-            let checked = operation.check(&sample.with(password.as_deref(), None));
-            checked.map(|()| operation).map_err(|why| format!("[client.{name}] {why}"))
-        };
+
         let mut operations = BTreeMap::new();
-        let mut own = BTreeMap::new();
+        let mut custom = BTreeMap::new();
         for (name, arguments) in &application.operations {
-            let sample = Call::own(name, &arguments.iter().map(|argument| (argument, 1)).collect());
-            let operation = read_own_section(name, sections.remove(name))?;
-            own.insert(name.clone(), complete(name, operation, TemplateValues::of(&sample))?);
+            let call = Call::own(name, &arguments.iter().map(|argument| (argument, 1)).collect());
+            let operation = read_custom_section(name, sections.remove(name))?;
+            let sample = TemplateValues::of(&call).with(password.as_deref(), None);
+            custom.insert(name.clone(), complete(name, operation, &headers, &sample)?);
         }
         for (name, section) in sections {
             let (kind, operation) = read_section(&name, section)?;
-            let operation = complete(&name, operation, TemplateValues::default())?;
+            let sample = TemplateValues::default().with(password.as_deref(), None);
+            let operation = complete(&name, operation, &headers, &sample)?;
             if operations.insert(kind, operation).is_some() {
                 return Err(format!("[client.{name}] is there twice, in different spellings: remove one"));
             }
         }
-        let blank = application.has_api.then(|| blank_request(headers, password.as_deref())).transpose()?;
-        if operations.is_empty() && own.is_empty() && blank.is_none() {
+        let blank =
+            if application.has_api { Some(blank_request(headers, password.as_deref())?) } else { None };
+
+        if operations.is_empty() && custom.is_empty() && blank.is_none() {
             return Err("[client] has no operation such as [client.read]".to_owned());
         }
         if value_bytes.text(0).len() > 1 && !operations.values().any(Operation::sends_only_value) {
             return Err("[client] value_bytes needs an operation with body = \"{{ value }}\"".to_owned());
         }
-        let misplaced = |(kind, operation): (&CallKind, &Operation)| {
-            operation.read_first && (*kind != CallKind::Cas || !operations.contains_key(&CallKind::Read))
-        };
-        if operations.iter().any(misplaced) {
-            return Err("`read_first` is only for [client.cas], and needs [client.read]".to_owned());
+        for (kind, operation) in &operations {
+            if operation.read_first && (*kind != CallKind::Cas || !operations.contains_key(&CallKind::Read)) {
+                return Err("`read_first` is only for [client.cas], and needs [client.read]".to_owned());
+            }
         }
         if password.is_some()
             && user.is_none()
             && blank.is_none()
-            && !operations.values().chain(own.values()).any(|it| it.uses("password"))
+            && !operations.values().chain(custom.values()).any(|operation| operation.uses("password"))
         {
             let header = "headers = { Authorization = \"Bearer {{ password }}\" }";
             return Err(format!("[client] has a password that nothing sends: add `user`, or {header}"));
         }
-        Ok(Http { operations: Arc::new(operations), own: Arc::new(own), blank, password, tls, value_bytes })
+        Ok(Http {
+            operations: Arc::new(operations),
+            custom: Arc::new(custom),
+            blank,
+            password,
+            tls,
+            value_bytes,
+        })
     }
 }
 
+/// Adds the headers of `[client]` that an operation does not set itself, and checks it with sample values.
+fn complete(
+    name: &str,
+    mut operation: Operation,
+    headers: &BTreeMap<String, String>,
+    sample: &TemplateValues<'_>,
+) -> Result<Operation, String> {
+    for (header, value) in headers {
+        if !operation.headers.keys().any(|present| present.eq_ignore_ascii_case(header)) {
+            operation.headers.insert(header.clone(), value.clone());
+        }
+    }
+    operation.check(sample).map_err(|why| format!("[client.{name}] {why}"))?;
+    Ok(operation)
+}
+
 fn blank_request(headers: BTreeMap<String, String>, password: Option<&str>) -> Result<Arc<Request>, String> {
-    let mut operation = read_own_section("", Some(BTreeMap::from([("request", "GET /")]).into()))?;
+    let mut operation = read_custom_section("", Some(BTreeMap::from([("request", "GET /")]).into()))?;
     operation.headers = headers;
     let request = operation.request(&TemplateValues::default().with(password, None));
     request
@@ -163,21 +181,24 @@ fn blank_request(headers: BTreeMap<String, String>, password: Option<&str>) -> R
         .map_err(|why| format!("[client] {why}; a header with a token of `login` belongs into the workload"))
 }
 
-fn read_own_section(name: &str, section: Option<toml::Value>) -> Result<Operation, String> {
+fn read_custom_section(name: &str, section: Option<toml::Value>) -> Result<Operation, String> {
     let section =
         section.ok_or_else(|| format!("the operation {name} has no request: add [client.{name}]"))?;
     let operation: Operation =
         section.try_into().map_err(|error| format!("[client.{name}] {}", error.message()))?;
-    match operation.knows_absence() || operation.read_first {
-        true => Err(format!("[client.{name}] cannot have `missing` or `read_first`: use `fail` or `ok_if`")),
-        false => Ok(operation),
+    if operation.knows_absence() || operation.read_first {
+        return Err(format!("[client.{name}] cannot have `missing` or `read_first`: use `fail` or `ok_if`"));
     }
+    Ok(operation)
+}
+
+fn names(kinds: &[CallKind]) -> String {
+    kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", ")
 }
 
 fn read_section(name: &str, section: toml::Value) -> Result<(CallKind, Operation), String> {
-    let names = |kinds: &[CallKind]| kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", ");
-    let is_named = |kind: &&CallKind| history::typed::name(kind.name()) == history::typed::name(name);
-    let Some(kind) = CALLS.iter().find(is_named) else {
+    let wanted = history::typed::name(name);
+    let Some(kind) = CALLS.iter().find(|kind| history::typed::name(kind.name()) == wanted) else {
         return Err(format!(
             "[client] has an unknown field {name:?}; this driver has headers, user, password, tls and value_bytes, and makes one request for \
              each of {}; other operations need a client program, or a place in [workloads]",
@@ -240,21 +261,25 @@ impl Connection {
     /// Executes a call. The error is the outcome if there was no response to interpret.
     async fn execute(&mut self, call: &Call) -> Result<Outcome, Outcome> {
         let operations = Arc::clone(&self.driver.operations);
-        let own = Arc::clone(&self.driver.own);
-        let operation =
-            call.own_text().map_or_else(|| operations.get(&call.kind()), |(name, _)| own.get(&name));
+        let custom = Arc::clone(&self.driver.custom);
+        let operation = match call.own_text() {
+            Some((name, _)) => custom.get(&name),
+            None => operations.get(&call.kind()),
+        };
         let Some(operation) = operation else { return self.execute_generated(call).await };
+
         let mut read = None;
         self.is_reading_first = operation.read_first;
-        if let (Call::Cas { key, expected, .. }, true) = (call, operation.read_first) {
+        if operation.read_first
+            && let Call::Cas { key, expected, .. } = call
+        {
             let first = Call::Read { key: *key };
             let operation = &operations[&CallKind::Read];
             let response = self.request(operation, &first, None).await?;
-            let failed = |why: String| Ok(Outcome::Fail(FailReason::Other(why)));
             match response::outcome(operation, &first, &response) {
                 Outcome::Ok(Reply::Read(found)) if found == *expected => read = Some(response),
-                Outcome::Ok(_) => return failed(cluster::internal::CAS_MISMATCH.to_owned()),
-                other => return failed(format!("the read before it ended with {other}")),
+                Outcome::Ok(_) => return Ok(failed(cluster::internal::CAS_MISMATCH.to_owned())),
+                other => return Ok(failed(format!("the read before it ended with {other}"))),
             }
             self.is_reading_first = false;
             self.reopen().await?;
@@ -266,27 +291,27 @@ impl Connection {
     /// Sends the request that a call contains. No redirect is followed, since it could lead to an endpoint
     /// that is not included.
     async fn execute_generated(&mut self, call: &Call) -> Result<Outcome, Outcome> {
-        let blank = self
-            .driver
-            .blank
-            .as_ref()
-            .filter(|_| call.is_own())
-            .ok_or(Outcome::Fail(FailReason::Unserved))?;
-        let Generated { line, headers: own, body } =
+        let blank = match &self.driver.blank {
+            Some(blank) if call.is_own() => blank,
+            _ => return Err(Outcome::Fail(FailReason::Unserved)),
+        };
+        let Generated { line, headers: generated_headers, body } =
             Generated::of(call, &self.endpoint, self.driver.password.as_deref())?;
-        let invalid =
-            |what: &str| Outcome::Fail(FailReason::Other(format!("HTTP does not allow its {what}")));
-        let (method, path) =
-            line.split_once(' ').filter(|(_, path)| path.starts_with('/')).ok_or_else(|| invalid("path"))?;
+        let (method, path) = match line.split_once(' ') {
+            Some((method, path)) if path.starts_with('/') => (method, path),
+            _ => return Err(invalid("path")),
+        };
 
         let mut headers = blank.headers.clone();
-        for (name, value) in own {
+        for (name, value) in generated_headers {
             let name = HeaderName::try_from(name).map_err(|_| invalid("header"))?;
             headers.insert(name, value.try_into().map_err(|_| invalid("header"))?);
         }
         let method = method.parse().map_err(|_| invalid("method"))?;
         match self.http.send(Request { method, path: path.to_owned(), headers, body: body.into() }).await {
-            Ok(it) => Ok(generated::answered(&self.endpoint, it.status, &it.text, it.headers.get("cookie"))),
+            Ok(Response { status, text, headers, .. }) => {
+                Ok(generated::answered(&self.endpoint, status, &text, headers.get("cookie")))
+            }
             Err(error) => Err(Outcome::Unknown(UnknownReason::Other(error.to_string()))),
         }
     }
@@ -308,7 +333,6 @@ impl Connection {
         call: &Call,
         read: Option<&Response>,
     ) -> Result<Response, Outcome> {
-        let failed = |why: String| Outcome::Fail(FailReason::Other(why));
         let values = TemplateValues::of(call).with(self.driver.password.as_deref(), read);
         let mut request = operation.request(&values).map_err(failed)?;
         if operation.sends_only_value() && !call.is_own() && !matches!(call, Call::Increment { .. }) {
@@ -322,11 +346,14 @@ impl Connection {
                 }
                 Err(error) => return Err(Outcome::Unknown(UnknownReason::Other(error.to_string()))),
             };
-            if let Some(value) =
-                value_size::large_value(&response.text).filter(|_| response.is_whole && !call.is_own())
+            if response.is_whole
+                && !call.is_own()
+                && let Some(value) = value_size::large_value(&response.text)
             {
-                (response.text, response.json) = (value.to_string(), Some(value.into()));
+                response.text = value.to_string();
+                response.json = Some(value.into());
             }
+
             let Some((node, location)) = self.redirect(&request, &response) else { return Ok(response) };
             match node {
                 Some(node) if node != self.endpoint.node => {
@@ -376,6 +403,15 @@ impl Connection {
             None
         }
     }
+}
+
+fn failed(why: String) -> Outcome {
+    Outcome::Fail(FailReason::Other(why))
+}
+
+/// Returns the outcome of a generated request with an invalid part.
+fn invalid(part: &str) -> Outcome {
+    failed(format!("HTTP does not allow its {part}"))
 }
 
 fn path_of(location: &Uri) -> &str {

@@ -63,11 +63,10 @@ impl TryFrom<String> for Condition {
     fn try_from(text: String) -> Result<Condition, String> {
         let within_braces = text.trim().strip_prefix("{{").and_then(|rest| rest.strip_suffix("}}"));
         let expression = within_braces.unwrap_or(&text).to_owned();
-        let compiled =
-            Environment::new().compile_expression(&expression).map(|it| it.undeclared_variables(false));
-        let variables =
-            compiled.map_err(|error| format!("{text:?} is not like \"json.rows == 1\": {error}"))?;
-        let variables: BTreeSet<String> = variables.into_iter().collect();
+        let variables: BTreeSet<String> = match Environment::new().compile_expression(&expression) {
+            Ok(compiled) => compiled.undeclared_variables(false).into_iter().collect(),
+            Err(error) => return Err(format!("{text:?} is not like \"json.rows == 1\": {error}")),
+        };
         match variables.iter().find(|name| !CONDITION_VARIABLES.contains(&name.as_str())) {
             Some(name) => Err(format!("{text:?}: {name} is none of {}", CONDITION_VARIABLES.join(", "))),
             None => Ok(Condition { expression, variables }),
@@ -165,7 +164,8 @@ impl TemplateValues<'_> {
         let value = arguments.clone().unwrap_or_else(|| (*value).into());
         let environment = environment();
         let values = context! { key, value, expected, ..variables_of(response) };
-        let result = environment.compile_expression(&condition.expression).and_then(|it| it.eval(values));
+        let result =
+            environment.compile_expression(&condition.expression).and_then(|compiled| compiled.eval(values));
         result.is_ok_and(|result| result.is_true())
     }
 
@@ -197,10 +197,11 @@ impl Operation {
         // What a read returns is not known yet.
         let mut known = self.clone();
         if self.read_first {
-            self.templates().try_for_each(|text| match environment().template_from_str(text) {
-                Ok(_) => Ok(()),
-                Err(error) => Err(format!("{text:?}: {error}")),
-            })?;
+            for text in self.templates() {
+                if let Err(error) = environment().template_from_str(text) {
+                    return Err(format!("{text:?}: {error}"));
+                }
+            }
             let texts = [&mut known.request, &mut known.body].into_iter().chain(known.headers.values_mut());
             for text in texts.filter(|text| uses(text, "read")) {
                 "PUT /".clone_into(text);
@@ -251,18 +252,19 @@ impl Operation {
 
         let mut headers = HeaderMap::new();
         for (name, template) in &self.headers {
-            // Without the value, which may be a password.
-            let invalid = || format!("the header {name:?} has a character that HTTP does not allow there");
-            let value =
-                HeaderValue::try_from(escaping::plain(&values.render(template)?)).map_err(|_| invalid())?;
-            headers.insert(HeaderName::try_from(name).map_err(|_| invalid())?, value);
+            let value = escaping::plain(&values.render(template)?);
+            let (Ok(header), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) else {
+                // The error leaves out the value, which may be a password.
+                return Err(format!("the header {name:?} has a character that HTTP does not allow there"));
+            };
+            headers.insert(header, value);
         }
 
-        let is_form = |kind: &HeaderValue| kind.as_bytes().starts_with(b"application/x-www-form-urlencoded");
-        let body = match headers.get(CONTENT_TYPE).is_some_and(is_form) {
-            true => escaping::in_url(&values.render(&self.body)?),
-            false => escaping::in_body(&values.render(&self.body)?),
-        };
+        let is_form = headers
+            .get(CONTENT_TYPE)
+            .is_some_and(|kind| kind.as_bytes().starts_with(b"application/x-www-form-urlencoded"));
+        let body = values.render(&self.body)?;
+        let body = if is_form { escaping::in_url(&body) } else { escaping::in_body(&body) };
         Ok(Request { method, path: path.to_owned(), headers, body: body.into() })
     }
 }
@@ -270,5 +272,5 @@ impl Operation {
 fn uses(template: &str, variable: &str) -> bool {
     environment()
         .template_from_str(template)
-        .is_ok_and(|it| it.undeclared_variables(false).contains(variable))
+        .is_ok_and(|parsed| parsed.undeclared_variables(false).contains(variable))
 }

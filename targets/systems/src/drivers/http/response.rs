@@ -83,20 +83,30 @@ pub fn outcome(operation: &Operation, call: &Call, response: &Response) -> Outco
     }
 }
 
+/// Returns whether a response meets a condition of the definition. What the body of a server's error lacks or
+/// denies proves nothing. So unless the status `is_usual` for this kind of condition, the condition must have
+/// been written with the status in mind.
+fn holds(
+    condition: Option<&Condition>,
+    values: &TemplateValues<'_>,
+    response: &Response,
+    is_usual: bool,
+) -> bool {
+    let Some(condition) = condition else { return false };
+    (is_usual || condition.uses("status")) && values.meet(condition, response)
+}
+
 /// Returns the reply; `None` if the call certainly had no effect. The error is what leaves the outcome open,
 /// unless the status shows that.
 fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<Option<Reply>, String> {
     let values = TemplateValues::of(call);
     let status = response.status;
-    // What the body of a server's error lacks or denies proves nothing, unless the condition was written with
-    // the status in mind.
-    let holds = |condition: &Option<Condition>, is_usual: bool| {
-        condition.as_ref().is_some_and(|it| (is_usual || it.uses("status")) && values.meet(it, response))
-    };
     let is_finished = FINISHED.contains(&status);
-    let is_missing = holds(&operation.missing_if, is_finished || status == 404);
-    let has_failed =
-        holds(&operation.fail_if, is_finished || ((400..500).contains(&status) && status != 408));
+    // After a timeout (408), the server may have executed the request.
+    let is_refused = (400..500).contains(&status) && status != 408;
+
+    let is_missing = holds(operation.missing_if.as_ref(), &values, response, is_finished || status == 404);
+    let has_failed = holds(operation.fail_if.as_ref(), &values, response, is_finished || is_refused);
     if operation.missing.contains(&status) || (is_missing && !has_failed) {
         return Ok(Some(match call {
             Call::Contains { .. } => Reply::Is(false),
@@ -106,13 +116,15 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
     if operation.fail.contains(&status) {
         return Ok(None);
     }
-    let is_confirmed = holds(&operation.ok_if, is_finished);
+
+    let is_confirmed = holds(operation.ok_if.as_ref(), &values, response, is_finished);
     match (has_failed, is_confirmed) {
         (true, true) => return Err("both `ok_if` and `fail_if` hold".to_owned()),
         (true, false) => return Ok(None),
         (false, true) if !has_result(call) => return Ok(Some(Reply::Done)),
         (false, _) => {}
     }
+
     let is_error = !is_finished || response.json.as_ref().is_some_and(|json| reports_error("", json));
     // A read has no effect, whatever went wrong.
     if !is_confirmed && call.is_read() && (is_error || operation.ok_if.is_some()) {
@@ -127,6 +139,7 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
     if !is_confirmed && operation.ok_if.is_some() {
         return Err("`ok_if` does not hold, or uses a field that is not there".to_owned());
     }
+
     let body = response.json.clone().unwrap_or_else(|| Json::from(response.text.trim()));
     // So that a misspelt path is not taken for a missing object.
     let result = body.pointer(&operation.result).ok_or_else(|| format!("it has no {}", operation.result))?;
@@ -142,21 +155,23 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
     if has_result(call) {
         let is_empty =
             result.is_null() || result == Json::Array(Vec::new()) || result == 0 || result == false;
-        return match call {
-            _ if !is_confirmed && (is_error || is_empty && has_message("", &body)) => {
-                Err(CONDITIONS.to_owned())
-            }
-            Call::Contains { .. } if operation.knows_absence() && result == "" => Ok(Some(Reply::Is(true))),
-            _ => reply(call, &result).map(Some),
-        };
+        if !is_confirmed && (is_error || (is_empty && has_message("", &body))) {
+            return Err(CONDITIONS.to_owned());
+        }
+        if matches!(call, Call::Contains { .. }) && operation.knows_absence() && result == "" {
+            return Ok(Some(Reply::Is(true)));
+        }
+        return reply(call, &result).map(Some);
     }
+
     // Many services report with the status 200 that the register had another value.
     if matches!(call, Call::Cas { .. }) && result == false && !has_message("", &body) {
         return Ok(None);
     }
-    (!is_error && is_done(operation, call, &result))
-        .then_some(Some(Reply::Done))
-        .ok_or_else(|| CONDITIONS.to_owned())
+    if is_error || !is_done(operation, call, &result) {
+        return Err(CONDITIONS.to_owned());
+    }
+    Ok(Some(Reply::Done))
 }
 
 /// Returns whether the result of a change says that it was executed.
@@ -166,7 +181,7 @@ fn is_done(operation: &Operation, call: &Call, result: &Json) -> bool {
         // Another number may be the value that was found. 0 may be a count, or the code for no error.
         Json::Number(number) if is_cas => number.as_i64() == Some(1),
         Json::Number(number) => {
-            number.as_i64().is_some_and(|it| it > 0 || it == TemplateValues::of(call).value)
+            number.as_i64().is_some_and(|integer| integer > 0 || integer == TemplateValues::of(call).value)
         }
         _ => match meaning("", result) {
             Meaning::Done => true,
@@ -181,26 +196,27 @@ fn is_done(operation: &Operation, call: &Call, result: &Json) -> bool {
     }
 }
 
+fn ends_with_any(name: &str, ends: &[&str]) -> bool {
+    ends.iter().any(|end| name.ends_with(end))
+}
+
 /// Returns what the field with this name, in lower case, says about a change.
 fn meaning(name: &str, json: &Json) -> Meaning {
-    let is = |ends: &[&str]| ends.iter().any(|end| name.ends_with(end));
     match json {
         Json::Null => Meaning::Nothing,
         Json::Array(_) | Json::Object(_) => {
             parts(name, json).iter().map(|(name, part)| meaning(name, part)).max().unwrap_or(Meaning::Nothing)
         }
-        _ if is_error_name(name) => match is_set(json) {
-            true => Meaning::Unclear,
-            false => Meaning::Nothing,
-        },
+        _ if is_error_name(name) && is_set(json) => Meaning::Unclear,
+        _ if is_error_name(name) => Meaning::Nothing,
         Json::Bool(true) if name.is_empty() || name == "result" || DONE.contains(&name) => Meaning::Done,
         Json::String(text) if DONE.contains(&text.to_ascii_lowercase().as_str()) => Meaning::Done,
         Json::String(text) if text.is_empty() => Meaning::Nothing,
-        Json::Number(count) if is(COUNTS) || DONE.contains(&name) => match count.as_u64() {
+        Json::Number(count) if ends_with_any(name, COUNTS) || DONE.contains(&name) => match count.as_u64() {
             Some(1..) => Meaning::Done,
             _ => Meaning::Unclear,
         },
-        Json::String(_) | Json::Number(_) if is(DETAILS) => Meaning::Nothing,
+        Json::String(_) | Json::Number(_) if ends_with_any(name, DETAILS) => Meaning::Nothing,
         _ => Meaning::Unclear,
     }
 }
@@ -224,8 +240,8 @@ fn is_error_name(name: &str) -> bool {
 }
 
 fn is_set(json: &Json) -> bool {
-    let is_empty =
-        json.as_array().is_some_and(Vec::is_empty) || json.as_object().is_some_and(|it| it.is_empty());
+    let is_empty = json.as_array().is_some_and(Vec::is_empty)
+        || json.as_object().is_some_and(|fields| fields.is_empty());
     !(is_empty || json.is_null() || *json == false || *json == 0 || *json == "")
 }
 

@@ -141,7 +141,8 @@ impl Connection {
         let password = options.password.as_deref().unwrap_or_default();
         let mut session = Session::open(endpoint.address, &options.user, password).await?;
         let membership = match session.query(MEMBERSHIP).await {
-            Ok(rows) => Some(rows.values).filter(|values| values.iter().any(|value| value == "Galera")),
+            Ok(rows) if rows.values.iter().any(|value| value == "Galera") => Some(rows.values),
+            Ok(_) => None,
             // Other databases with this protocol may lack the statement.
             Err(Error::Refused { code: 1064 | 1105 | 1235, .. }) => None,
             Err(error) => return Err(error),
@@ -169,14 +170,14 @@ impl Connection {
     /// Returns the outcome of a single statement, or of a `COMMIT`, that failed.
     async fn failed_commit(&mut self, error: &Error) -> Outcome {
         let is_conflict = matches!(error, Error::Refused { code: CONFLICT, .. });
-        let why = match had_no_effect(error) {
-            true if !is_conflict || self.has_kept_cluster().await.unwrap_or(false) => {
-                return Outcome::Fail(reason(error));
-            }
-            true => format!("{error}, and the node may have lost its cluster during the commit"),
-            false => error.to_string(),
-        };
-        Outcome::Unknown(UnknownReason::Other(why))
+        if !had_no_effect(error) {
+            return Outcome::Unknown(UnknownReason::Other(error.to_string()));
+        }
+        if is_conflict && !self.has_kept_cluster().await.unwrap_or(false) {
+            let why = format!("{error}, and the node may have lost its cluster during the commit");
+            return Outcome::Unknown(UnknownReason::Other(why));
+        }
+        Outcome::Fail(reason(error))
     }
 
     /// Returns whether the membership of Galera is the same as when the connection was opened; true for other
@@ -205,8 +206,8 @@ impl Connection {
         Ok(match call {
             Call::Read { key } => register_outcome(&self.query(&read(*key)).await?, Reply::Read),
             Call::Count { key } => {
-                let count = |value: Option<Value>| Reply::Count(value.map_or(0, |value| value.0));
-                register_outcome(&self.query(&read(*key)).await?, count)
+                let rows = self.query(&read(*key)).await?;
+                register_outcome(&rows, |value| Reply::Count(value.map_or(0, |value| value.0)))
             }
             Call::Cas { key, expected: Some(expected), new } => {
                 let key = key.0;

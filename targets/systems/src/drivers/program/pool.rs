@@ -54,12 +54,15 @@ struct Programs {
 }
 
 /// Changes the pool when it is dropped, also with a future that is cancelled.
-struct OnDrop(Arc<Pool>, fn(&mut Programs));
+struct OnDrop {
+    pool: Arc<Pool>,
+    change: fn(&mut Programs),
+}
 
 impl Drop for OnDrop {
     fn drop(&mut self) {
-        self.1(&mut self.0.lock());
-        self.0.changed.notify_waiters();
+        (self.change)(&mut self.pool.lock());
+        self.pool.changed.notify_waiters();
     }
 }
 
@@ -67,10 +70,13 @@ impl Pool {
     /// Creates an empty pool. Its programs end with the current runtime.
     pub fn open() -> Arc<Pool> {
         let pool = Arc::<Pool>::default();
-        let close = OnDrop(Arc::clone(&pool), |programs| {
-            programs.is_closed = true;
-            programs.idle.clear();
-        });
+        let close = OnDrop {
+            pool: Arc::clone(&pool),
+            change: |programs| {
+                programs.is_closed = true;
+                programs.idle.clear();
+            },
+        };
         tokio::spawn(async move {
             let _close = close;
             pending::<()>().await;
@@ -104,7 +110,8 @@ impl Pool {
             programs.paused_until = Some(Instant::now() + pause.min(MAX_PAUSE));
             match started {
                 Ok(program) => programs.idle.push(program),
-                Err(error) => programs.error = Some(error).filter(|_| programs.waiting > 0),
+                Err(error) if programs.waiting > 0 => programs.error = Some(error),
+                Err(_) => programs.error = None,
             }
             pool.changed.notify_waiters();
         });
@@ -146,7 +153,7 @@ impl Pool {
         F: Future<Output = io::Result<Program>> + Send + 'static,
     {
         self.lock().waiting += 1;
-        let _waiting = OnDrop(Arc::clone(self), |programs| programs.waiting -= 1);
+        let _waiting = OnDrop { pool: Arc::clone(self), change: |programs| programs.waiting -= 1 };
         loop {
             let changed = self.changed.notified();
             let (is_needed, pause) = {
@@ -163,7 +170,9 @@ impl Pool {
                 let pause = programs.paused_until.filter(|end| is_further && *end > Instant::now());
                 let at_once = if is_further { usize::from(pause.is_none()) } else { programs.waiting };
                 let is_needed = programs.starting < at_once;
-                programs.starting += usize::from(is_needed);
+                if is_needed {
+                    programs.starting += 1;
+                }
                 (is_needed, pause)
             };
             if is_needed {
@@ -171,7 +180,9 @@ impl Pool {
             }
 
             match pause {
-                Some(end) => drop(timeout_at(end, changed).await),
+                Some(end) => {
+                    let _changed_or_over = timeout_at(end, changed).await;
+                }
                 None => changed.await,
             }
         }

@@ -29,8 +29,10 @@ pub struct Program {
     responses: BufReader<ChildStdout>,
     /// The part of the next line that was read so far.
     line: Vec<u8>,
-    /// The file with its standard error, and the length that the file had before.
-    log: (File, u64),
+    /// The file with its standard error.
+    log: File,
+    /// The length that this file had before the program started.
+    log_begin: u64,
     /// The number of the last request.
     id: u64,
     state: State,
@@ -56,6 +58,10 @@ pub enum State {
     Spent,
 }
 
+fn failure(doing: &str, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("cannot {doing}: {error}"))
+}
+
 impl Program {
     /// Starts a program and lets it prepare. `tribunal` is the path of this program, which makes sure that it
     /// ends with the run.
@@ -69,26 +75,28 @@ impl Program {
         let variables = &endpoint.variables;
         let command = variables.render_all(command).map_err(io::Error::other)?;
         let log_path = endpoint.directory.join(cluster::CLIENT_LOG);
-        let failed = |doing: String| {
-            move |error: io::Error| io::Error::new(error.kind(), format!("cannot {doing}: {error}"))
-        };
         let log = File::options().create(true).append(true).read(true).open(&log_path);
-        let log = log.map_err(failed(format!("open {}", log_path.display())))?;
-        let length = log.metadata()?.len();
+        let log = log.map_err(|error| failure(&format!("open {}", log_path.display()), &error))?;
+        let log_begin = log.metadata()?.len();
+
         let mut child = Command::new(tribunal);
         child.args(["agent", "--tie", &std::process::id().to_string(), "--"]).args(command);
         child.current_dir(&variables.home).kill_on_drop(true);
         child.envs(crate::assertions::of_client(&endpoint.directory)?);
         let child = child.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log.try_clone()?).spawn();
         let doing = format!("start the client program in {}", variables.home.display());
-        let mut child = child.map_err(failed(doing))?;
-        let missing = || io::Error::other("the client has no standard input or output");
+        let mut child = child.map_err(|error| failure(&doing, &error))?;
+        let (Some(requests), Some(responses)) = (child.stdin.take(), child.stdout.take()) else {
+            return Err(io::Error::other("the client has no standard input or output"));
+        };
+
         let mut program = Program {
-            requests: child.stdin.take().ok_or_else(missing)?,
-            responses: BufReader::new(child.stdout.take().ok_or_else(missing)?),
+            requests,
+            responses: BufReader::new(responses),
             child,
             line: Vec::new(),
-            log: (log, length),
+            log,
+            log_begin,
             id: 0,
             state: State::Idle,
             has_locked: false,
@@ -139,7 +147,11 @@ impl Program {
         if outcome.is_ok() {
             self.node = Arc::clone(node);
         }
-        self.unknown_since = outcome.is_unknown().then(|| self.unknown_since.unwrap_or_else(Instant::now));
+        if outcome.is_unknown() {
+            self.unknown_since.get_or_insert_with(Instant::now);
+        } else {
+            self.unknown_since = None;
+        }
         // Its connection may have ended with an earlier process of the node.
         if !Arc::ptr_eq(&self.node, node)
             || self.unknown_since.is_some_and(|since| since.elapsed() > PATIENCE)
@@ -195,12 +207,12 @@ impl Program {
     /// Returns the end of what the programs of this node have written to standard error since the start of
     /// this one.
     fn log_tail(&self) -> io::Result<String> {
-        let (log, before) = &self.log;
-        let length = log.metadata()?.len();
+        let length = self.log.metadata()?.len();
         // The log may have been shortened since.
-        let begin = length.saturating_sub(LOG_TAIL).max(if length < *before { 0 } else { *before });
+        let earliest = if length < self.log_begin { 0 } else { self.log_begin };
+        let begin = length.saturating_sub(LOG_TAIL).max(earliest);
         let mut tail = [0; LOG_TAIL as usize];
-        let length = log.read_at(&mut tail, begin)?;
+        let length = self.log.read_at(&mut tail, begin)?;
         Ok(cluster::internal::without_colours(&String::from_utf8_lossy(&tail[..length])))
     }
 }

@@ -6,10 +6,21 @@ pub struct Account {
     pub home: String,
 }
 
+/// The fields of a line of passwd(5). A line of group(5) has its number at the same place.
+const NUMBER: usize = 2;
+const GROUP: usize = 3;
+const HOME: usize = 5;
+
 /// Returns the fields of the line with this name or number, in the format of passwd(5) or group(5).
 fn entry<'t>(text: &'t str, name: &str) -> Vec<&'t str> {
     let mut lines = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
-    lines.find(|fields| fields[0] == name || fields.get(2) == Some(&name)).unwrap_or_default()
+    lines.find(|fields| fields[0] == name || fields.get(NUMBER) == Some(&name)).unwrap_or_default()
+}
+
+/// Returns the number of a user or a group. A name that has no entry must be a number itself.
+fn id(text: &str, name: &str) -> Result<u32, String> {
+    let id = entry(text, name).get(NUMBER).unwrap_or(&name).parse();
+    id.map_err(|_| format!("its image has no user or group {name:?}; correct `user`, or use a number"))
 }
 
 impl Account {
@@ -18,18 +29,12 @@ impl Account {
         let (user, group) = written.split_once(':').unwrap_or((written, ""));
         let user = if user.is_empty() { "0" } else { user };
         let fields = entry(users, user);
-        let group = if group.is_empty() { fields.get(3).unwrap_or(&"0") } else { group };
+        let group = if group.is_empty() { fields.get(GROUP).unwrap_or(&"0") } else { group };
 
-        let id = |text: &str, name: &str| {
-            let id = entry(text, name).get(2).unwrap_or(&name).parse();
-            id.map_err(|_| {
-                format!("its image has no user or group {name:?}; correct `user`, or use a number")
-            })
-        };
         Ok(Account {
             user: id(users, user)?,
             group: id(groups, group)?,
-            home: (*fields.get(5).unwrap_or(&"/")).to_owned(),
+            home: (*fields.get(HOME).unwrap_or(&"/")).to_owned(),
         })
     }
 }

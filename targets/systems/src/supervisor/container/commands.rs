@@ -32,7 +32,7 @@ pub const INTERVAL: Duration = Duration::from_millis(100);
 pub const SHORT_INTERVAL: Duration = Duration::from_millis(10);
 /// The exit code of a command that was killed, alone or with its container.
 pub const KILLED: u8 = 128 + Signal::SIGKILL as u8;
-/// That of one that could not be started, as in a shell.
+/// The exit code of a command that could not be started, as in a shell.
 pub const NOT_STARTED: u8 = 126;
 
 /// Returns whether the container with this directory is a job that has not ended yet.
@@ -40,8 +40,13 @@ pub fn is_working_job(directory: &Path) -> bool {
     directory.join(linux::virtual_time::containers::JOB).exists() && !directory.join(super::EXITED).exists()
 }
 
+/// Returns the paths in a directory; none if it cannot be read.
+fn entries(directory: PathBuf) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+/// Writes the [`LIST`], and starts a thread that runs the requested commands.
 pub(super) fn serve(runner: &Arc<Runner>) -> io::Result<()> {
-    let entries = |directory| fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path());
     let files = entries(PathBuf::from(TEST_TEMPLATES)).flat_map(entries).filter(|path| !path.is_dir());
     let list: String = files
         .filter_map(|path| Some(format!("{}\n", path.strip_prefix(TEST_TEMPLATES).ok()?.display())))
@@ -61,37 +66,47 @@ pub(super) fn serve(runner: &Arc<Runner>) -> io::Result<()> {
     Ok(())
 }
 
-fn follow(runner: &Runner, folder: &Path, is_restart: bool) -> io::Result<()> {
-    let file = |number: u32, ending: &str| folder.join(format!("{number}.{ending}"));
-    let end = |number, code: u8| fs::write(file(number, "exit"), code.to_string());
+fn file(folder: &Path, number: u32, ending: &str) -> PathBuf {
+    folder.join(format!("{number}.{ending}"))
+}
 
-    // These were meant for an earlier start of the container.
+fn report_exit(folder: &Path, number: u32, code: u8) -> io::Result<()> {
+    fs::write(file(folder, number, "exit"), code.to_string())
+}
+
+/// Starts and kills commands as the files in the folder request, and reports their exits.
+fn follow(runner: &Runner, folder: &Path, is_restart: bool) -> io::Result<()> {
+    // After a restart, the existing requests were meant for an earlier start of the container.
     let mut next = 1;
-    let mut running = Vec::new();
-    while is_restart && file(next, "start").exists() {
-        if fs::read(file(next, "exit")).unwrap_or_default().is_empty() {
-            end(next, KILLED)?;
+    while is_restart && file(folder, next, "start").exists() {
+        if fs::read(file(folder, next, "exit")).unwrap_or_default().is_empty() {
+            report_exit(folder, next, KILLED)?;
         }
         next += 1;
     }
 
+    let mut running = Vec::new();
     loop {
-        while let Some(name) = fs::read_to_string(file(next, "start")).ok().filter(|name| !name.is_empty()) {
-            match start(runner, &name, &file(next, "log")) {
+        while let Ok(name) = fs::read_to_string(file(folder, next, "start"))
+            && !name.is_empty()
+        {
+            let log = file(folder, next, "log");
+            match start(runner, &name, &log) {
                 Ok(child) => running.push((next, child)),
                 Err(why) => {
-                    fs::write(file(next, "log"), why.to_string()).and_then(|()| end(next, NOT_STARTED))?
+                    fs::write(log, why.to_string())?;
+                    report_exit(folder, next, NOT_STARTED)?;
                 }
             }
             next += 1;
         }
 
         for (number, mut child) in std::mem::take(&mut running) {
-            if file(number, "kill").exists() {
+            if file(folder, number, "kill").exists() {
                 let _ended = killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL);
             }
             match child.try_wait()? {
-                Some(status) => end(number, code(status))?,
+                Some(status) => report_exit(folder, number, code(status))?,
                 None => running.push((number, child)),
             }
         }
@@ -100,9 +115,11 @@ fn follow(runner: &Runner, folder: &Path, is_restart: bool) -> io::Result<()> {
 }
 
 fn start(runner: &Runner, name: &str, log: &Path) -> Result<Child, Box<dyn Error>> {
-    let of_template =
-        |_| Execution { words: vec![format!("{TEST_TEMPLATES}/{name}")], ..Execution::default() };
-    let mut command = runner.execution(&serde_json::from_str(name).unwrap_or_else(of_template))?;
+    let execution = match serde_json::from_str(name) {
+        Ok(execution) => execution,
+        Err(_) => Execution { words: vec![format!("{TEST_TEMPLATES}/{name}")], ..Execution::default() },
+    };
+    let mut command = runner.execution(&execution)?;
     let log = File::create(log)?;
     command.process_group(0);
     let started = command.stdout(log.try_clone()?).stderr(log).spawn();

@@ -9,7 +9,8 @@ pub mod commands;
 mod root;
 
 use super::{
-    ASSERTIONS_VARIABLE, NodeSpec, PROBE_INTERVAL, REPORT_INTERVAL, SLOW_PROBE_INTERVAL, UNPROBED_START, code,
+    ASSERTIONS_VARIABLE, NodeSpec, PROBE_INTERVAL, REPORT_INTERVAL, SLOW_PROBE_INTERVAL, UNPROBED_START,
+    await_signal, code,
 };
 use crate::command;
 use account::Account;
@@ -42,12 +43,14 @@ const HEALTHY: &str = "container.healthy";
 const EXITED: &str = "container.exited";
 /// How long a container may take to open a port that only its image declares.
 const WAIT_FOR_PORT_OF_IMAGE: Duration = Duration::from_secs(15);
-/// The first and the longest pause before a restart.
-const RESTART_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
+/// The pause before the first restart. It doubles with each further one.
+const FIRST_RESTART_PAUSE: Duration = Duration::from_millis(100);
+const MAX_RESTART_PAUSE: Duration = Duration::from_secs(5);
 
 /// Returns the [`Container`] as JSON, if this process is to run one.
 pub fn plan() -> Option<String> {
-    std::env::var(VARIABLE).ok().filter(|_| is_inside())
+    let plan = std::env::var(VARIABLE).ok()?;
+    if is_inside() { Some(plan) } else { None }
 }
 
 /// Runs a container to its end, and returns its exit code. `node` is its [`NodeSpec`], unless it is a
@@ -58,9 +61,14 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
         return Root::enter(&container).and_then(|_root| run_processes());
     }
 
-    let node = if !container.is_bystander { Some(serde_json::from_str::<NodeSpec>(node)) } else { None };
-    let node = node.transpose().map_err(|error| error.to_string())?;
-    if let Some(clients) = node.as_ref().and_then(|it| it.variables.address(&it.client_port)) {
+    let node = if container.is_bystander {
+        None
+    } else {
+        Some(serde_json::from_str::<NodeSpec>(node).map_err(|error| error.to_string())?)
+    };
+    if let Some(node) = &node
+        && let Some(clients) = node.variables.address(&node.client_port)
+    {
         container.ports = vec![clients.port()];
     }
 
@@ -73,7 +81,9 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
         });
         ended.map_err(|why| format!("{}: {why}", container.name))
     });
-    if let Some((node, pid)) = node.zip(is_ready.recv().ok()) {
+    if let Ok(pid) = is_ready.recv()
+        && let Some(node) = node
+    {
         let lease = Lease::begin(None).map_err(|error| error.to_string())?;
         node.announce(vec![ClockObserver::new(pid)], lease)
             .map_err(|error| format!("cannot listen for Tribunal's own requests: {error}"))?;
@@ -85,20 +95,25 @@ pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, St
     ended
 }
 
+/// Reads one of the files with the state of the container that has this directory.
+fn read_state(directory: &Path, file: &str) -> Option<String> {
+    fs::read_to_string(Path::new(RUN).join(directory).join(file)).ok()
+}
+
 /// Waits until the containers are in their states on which this one depends. As with Compose, a restart does
 /// not wait.
 fn await_dependencies(container: &Container) -> Result<(), String> {
-    let read = |directory: &Path, file| fs::read_to_string(Path::new(RUN).join(directory).join(file)).ok();
-    if read(&container.directory, STARTED).is_some() {
+    if read_state(&container.directory, STARTED).is_some() {
         return Ok(());
     }
 
     for (name, directory, condition, is_required) in &container.dependencies {
         eprintln!("{} waits for {name}", container.name);
         loop {
-            match (condition, read(directory, EXITED).filter(|code| !code.is_empty()).as_deref()) {
-                (Condition::Started, _) if read(directory, STARTED).is_some() => break,
-                (Condition::Healthy, _) if read(directory, HEALTHY).is_some() => break,
+            let exit_code = read_state(directory, EXITED).filter(|code| !code.is_empty());
+            match (condition, exit_code.as_deref()) {
+                (Condition::Started, _) if read_state(directory, STARTED).is_some() => break,
+                (Condition::Healthy, _) if read_state(directory, HEALTHY).is_some() => break,
                 (Condition::Completed, Some("0")) => break,
                 (_, Some(_)) if !is_required => break,
                 (_, Some(code)) => {
@@ -115,8 +130,15 @@ fn await_dependencies(container: &Container) -> Result<(), String> {
 }
 
 fn account_in_image(user: &str) -> Result<Account, String> {
-    let [users, groups] = ["/etc/passwd", "/etc/group"].map(|it| fs::read_to_string(it).unwrap_or_default());
+    let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let groups = fs::read_to_string("/etc/group").unwrap_or_default();
     Account::find(user, &users, &groups)
+}
+
+/// Why a container is not ready, and how long to wait before the next probe.
+struct NotReady {
+    why: String,
+    pause: Duration,
 }
 
 /// The thread inside the image.
@@ -140,7 +162,7 @@ impl Runner {
     /// Runs the entry point as often as the restart policy says. `ready` gets its process id.
     fn run(&self, ready: &Sender<i32>) -> Result<u8, Box<dyn Error>> {
         let mut signals = Signals::new([SIGCHLD, SIGTERM])?;
-        let mut pause = RESTART_PAUSES[0];
+        let mut pause = FIRST_RESTART_PAUSE;
         if self.container.is_idle || self.root.directory().join(COMPLETED).exists() {
             return self.stay_idle(ready, &mut signals);
         }
@@ -153,9 +175,11 @@ impl Runner {
             let mut child = entry
                 .spawn()
                 .map_err(|error| format!("cannot run {:?} in its image: {error}", entry.get_program()))?;
-            // Compose runs the hooks, so neither a fault nor a restart policy repeats them.
-            for hook in self.container.hooks.iter().filter(|_| !self.root.directory().join(STARTED).exists())
-            {
+            for hook in &self.container.hooks {
+                // Compose runs the hooks, so neither a fault nor a restart policy repeats them.
+                if self.root.directory().join(STARTED).exists() {
+                    continue;
+                }
                 let status = self.execution(hook)?.status()?;
                 if !status.success() {
                     return Err(format!("its `post_start` hook has ended with {status}").into());
@@ -168,13 +192,15 @@ impl Runner {
                 ready.send(child.id().cast_signed())?;
             }
             while self.goes_on(&mut child) {
-                signals.wait().for_each(drop);
+                await_signal(&mut signals);
             }
 
             let status = self.end(child)?;
             eprintln!("{} exited: {status}", self.container.name);
+            if self.stop.load(Ordering::Relaxed) {
+                return Ok(self.code_after_stop(status));
+            }
             match self.container.restart {
-                _ if self.stop.load(Ordering::Relaxed) => return Ok(self.code_after_stop(status)),
                 Restart::Never | Restart::OnFailure if status.success() && self.may_be_job() => {
                     self.root.mark(COMPLETED)?;
                     return self.stay_idle(ready, &mut signals);
@@ -188,7 +214,7 @@ impl Runner {
             let _none = kill(Pid::from_raw(-1), Signal::SIGKILL);
             sleep(pause);
             root::empty_memory(&self.container);
-            pause = (2 * pause).min(RESTART_PAUSES[1]);
+            pause = (2 * pause).min(MAX_RESTART_PAUSE);
         }
     }
 
@@ -203,23 +229,28 @@ impl Runner {
         self.root.mark(STARTED)?;
         ready.send(std::process::id().cast_signed())?;
         while !self.stop.load(Ordering::Relaxed) {
-            signals.wait().for_each(drop);
+            await_signal(signals);
         }
         Ok(0)
     }
 
     fn execution(&self, given: &Execution) -> Result<Command, Box<dyn Error>> {
         let Container { command, entry_point, .. } = &self.container;
-        let mut command = self.command(&match given.uses_entry_point {
-            true if given.words.is_empty() => command.clone(),
-            true => [&command[..*entry_point], &given.words].concat(),
-            false => given.words.clone(),
-        })?;
+        let words = if !given.uses_entry_point {
+            given.words.clone()
+        } else if given.words.is_empty() {
+            command.clone()
+        } else {
+            [&command[..*entry_point], &given.words].concat()
+        };
+
+        let mut command = self.command(&words)?;
         command.envs(given.environment.clone()).env(ASSERTIONS_VARIABLE, self.root.new_assertions_file()?);
         if let Some(directory) = &given.directory {
             command.current_dir(directory);
         }
-        if let Some(Account { user, group, .. }) = given.user.as_deref().map(account_in_image).transpose()? {
+        if let Some(name) = &given.user {
+            let Account { user, group, .. } = account_in_image(name)?;
             command.uid(user).gid(group);
         }
         Ok(command)
@@ -227,7 +258,8 @@ impl Runner {
 
     /// Returns 0 for the ends that `docker stop` brings about in a sound program.
     fn code_after_stop(&self, status: ExitStatus) -> u8 {
-        let usual = [1, 128 + self.container.stop.0, 128 + Signal::SIGKILL as i32];
+        let (stop_signal, _) = self.container.stop;
+        let usual = [1, 128 + stop_signal, 128 + Signal::SIGKILL as i32];
         if usual.contains(&code(status).into()) { 0 } else { code(status) }
     }
 
@@ -260,7 +292,7 @@ impl Runner {
         let begin = Instant::now();
         let mut reported = Instant::now();
         while self.goes_on(child) {
-            let Err((why, pause)) = self.probe(begin.elapsed()) else { return true };
+            let Err(NotReady { why, pause }) = self.probe(begin.elapsed()) else { return true };
             if reported.elapsed() > REPORT_INTERVAL {
                 reported = Instant::now();
                 eprintln!("{} is not ready: {why}", self.container.name);
@@ -270,31 +302,32 @@ impl Runner {
         false
     }
 
-    /// Returns why it is not ready at this age, and when to look again. Ports come first, because entry
-    /// points often run a temporary server without one, which passes the health check.
-    fn probe(&self, age: Duration) -> Result<(), (String, Duration)> {
+    /// Checks whether the container is ready at this age. Ports come first, because entry points often run a
+    /// temporary server without one, which passes the health check.
+    fn probe(&self, age: Duration) -> Result<(), NotReady> {
         let Container { ports, ports_of_image, health_check, .. } = &self.container;
         let ports = if ports.is_empty() && age < WAIT_FOR_PORT_OF_IMAGE { ports_of_image } else { ports };
-        let is_open = |port: &u16| {
-            TcpStream::connect((Ipv4Addr::LOCALHOST, *port))
-                .or_else(|_| TcpStream::connect((address_of(self.container.host), *port)))
-                .is_ok()
-        };
-
-        match health_check {
-            _ if !ports.is_empty() && !ports.iter().any(is_open) => {
-                Err((format!("it listens on none of the ports {ports:?}"), PROBE_INTERVAL))
-            }
-            Some((words, limit)) => {
-                let passed = self.command(words).and_then(|it| command::run(it, *limit, None)?.success());
-                passed
-                    .map(drop)
-                    .map_err(|why| (format!("its health check fails: {why}"), SLOW_PROBE_INTERVAL))
-            }
-            None if ports.is_empty() && age < UNPROBED_START => {
-                Err(("it has just begun".to_owned(), PROBE_INTERVAL))
-            }
-            None => Ok(()),
+        if !ports.is_empty() && !ports.iter().any(|port| self.is_open(*port)) {
+            let why = format!("it listens on none of the ports {ports:?}");
+            return Err(NotReady { why, pause: PROBE_INTERVAL });
         }
+
+        if let Some((words, limit)) = health_check {
+            let passed = self.command(words).and_then(|check| command::run(check, *limit, None)?.success());
+            if let Err(why) = passed {
+                return Err(NotReady {
+                    why: format!("its health check fails: {why}"),
+                    pause: SLOW_PROBE_INTERVAL,
+                });
+            }
+        } else if ports.is_empty() && age < UNPROBED_START {
+            return Err(NotReady { why: "it has just begun".to_owned(), pause: PROBE_INTERVAL });
+        }
+        Ok(())
+    }
+
+    fn is_open(&self, port: u16) -> bool {
+        TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok()
+            || TcpStream::connect((address_of(self.container.host), port)).is_ok()
     }
 }

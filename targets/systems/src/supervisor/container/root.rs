@@ -27,7 +27,9 @@ const OWN_LIBRARIES: &str = "/.tribunal/lib";
 
 /// The directories of the machine that are still needed inside the image. No path of the image leads to them.
 pub struct Root {
+    /// The directory of the run.
     run: File,
+    /// The directory of the container in it.
     own: File,
     sources: File,
     /// Has the layers, and outlasts the programs of the machine.
@@ -56,28 +58,23 @@ impl Root {
                 .map_err(|error| format!("cannot mount {}: {error}", path.display()))?;
         }
 
-        let seal = || {
-            hide_native_library()?;
-            fs::create_dir_all(&container.working_directory)?;
-            let read_only =
-                container.mounts.iter().filter(|(path, it)| it.1 && path.exists()).map(|(path, _)| &**path);
-            read_only.chain(container.is_read_only.then_some(Path::new("/"))).try_for_each(make_read_only)?;
-            forbid_mounts()
-        };
-        seal().map(|()| root).map_err(|error| format!("cannot prepare its files: {error}"))
+        seal(container).map_err(|error| format!("cannot prepare its files: {error}"))?;
+        Ok(root)
     }
 
     fn of_image(container: &Container) -> io::Result<Root> {
         unshare(CloneFlags::CLONE_NEWNS)?;
-        let [run, own, sources, home] =
-            [RUN.into(), Path::new(RUN).join(&container.directory), SOURCES.into(), HOME.into()]
-                .map(File::open);
-        let root = Root { run: run?, own: own?, sources: sources?, home: home? };
+        let root = Root {
+            run: File::open(RUN)?,
+            own: File::open(Path::new(RUN).join(&container.directory))?,
+            sources: File::open(SOURCES)?,
+            home: File::open(HOME)?,
+        };
 
         let top = Path::new(HOME).join("root");
         overlay(&Path::new(SOURCES).join("0"), &Path::new(HOME).join("image"), &top)?;
-        for it in ["proc", "dev", "sys"].iter() {
-            bind(&Path::new("/").join(it), &top.join(it))?;
+        for name in ["proc", "dev", "sys"] {
+            bind(&Path::new("/").join(name), &top.join(name))?;
         }
         mount(Path::new("tmpfs"), &top.join("dev/shm"), MsFlags::empty(), "")?;
 
@@ -85,12 +82,15 @@ impl Root {
         std::env::set_current_dir(&top)?;
         mount(Path::new("."), Path::new("/"), MsFlags::MS_MOVE, "")?;
         chroot(".")?;
-        root.add_own_files(container).map(|()| root)
+        root.add_own_files(container)?;
+        Ok(root)
     }
 
     /// Adds the files for names, which a fault can change from outside, and those of assertions and places.
     fn add_own_files(&self, container: &Container) -> io::Result<()> {
-        container.host_name.iter().try_for_each(sethostname)?;
+        if let Some(name) = &container.host_name {
+            sethostname(name)?;
+        }
         let own = path_of(&self.own);
         let host_name = format!("{}\n", gethostname()?.display());
         for (name, text, path) in [
@@ -122,11 +122,16 @@ impl Root {
                 fs::set_permissions(&layer, std::os::unix::fs::PermissionsExt::from_mode(*mode))?;
                 bind(&layer, path)
             }
-            Mount::Bind(source) => match path_of(&self.sources).join(source.to_string()) {
-                source if source.is_dir() => overlay(&source, &layer, path),
-                source if !layer.exists() => copy(&source, &layer).and_then(|()| bind(&layer, path)),
-                _ => bind(&layer, path),
-            },
+            Mount::Bind(number) => {
+                let source = path_of(&self.sources).join(number.to_string());
+                if source.is_dir() {
+                    return overlay(&source, &layer, path);
+                }
+                if !layer.exists() {
+                    copy(&source, &layer)?;
+                }
+                bind(&layer, path)
+            }
             Mount::Volume(directory, _) => bind(&path_of(&self.run).join(directory), path),
         }
     }
@@ -150,7 +155,8 @@ impl Root {
 
     /// Returns whether the run has injected a fault by now.
     pub fn has_had_fault(&self) -> bool {
-        fs::read_to_string(path_of(&self.run).join("history.jsonl")).is_ok_and(|it| it.contains("\"inject\""))
+        fs::read_to_string(path_of(&self.run).join("history.jsonl"))
+            .is_ok_and(|history| history.contains("\"inject\""))
     }
 
     /// Creates a file in the directory of the container, which others can see.
@@ -158,7 +164,7 @@ impl Root {
         fs::write(path_of(&self.own).join(name), "")
     }
 
-    /// Returns that directory.
+    /// Returns the directory of the container.
     pub fn directory(&self) -> PathBuf {
         path_of(&self.own)
     }
@@ -182,6 +188,22 @@ impl Root {
     }
 }
 
+/// Makes the last changes to the files of a container, and then makes read-only what is meant to be.
+fn seal(container: &Container) -> io::Result<()> {
+    hide_native_library()?;
+    fs::create_dir_all(&container.working_directory)?;
+
+    for (path, (_, is_read_only)) in &container.mounts {
+        if *is_read_only && path.exists() {
+            make_read_only(path)?;
+        }
+    }
+    if container.is_read_only {
+        make_read_only(Path::new("/"))?;
+    }
+    forbid_mounts()
+}
+
 fn hide_native_library() -> io::Result<()> {
     let Ok(library) = fs::read(NATIVE_LIBRARY) else { return Ok(()) };
     fs::create_dir_all(OWN_LIBRARIES)?;
@@ -192,11 +214,14 @@ fn hide_native_library() -> io::Result<()> {
 
 /// Empties the directories that a container has in memory, for its next start.
 pub fn empty_memory(container: &Container) {
-    let own = container.mounts.iter().filter(|(_, (mount, _))| matches!(mount, Mount::Memory(_)));
-    let directories = own.map(|(path, _)| &**path).chain([Path::new("/dev/shm")]);
-    for path in directories.flat_map(fs::read_dir).flatten().flatten().map(|it| it.path()) {
-        if !container.mounts.keys().any(|mount| mount.starts_with(&path)) {
-            let _in_use = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
+    let in_memory = container.mounts.iter().filter(|(_, (mount, _))| matches!(mount, Mount::Memory(_)));
+    for directory in in_memory.map(|(path, _)| path.as_path()).chain([Path::new("/dev/shm")]) {
+        let Ok(entries) = fs::read_dir(directory) else { continue };
+        for entry in entries.flatten() {
+            let path = entry.path();
+            if !container.mounts.keys().any(|mount| mount.starts_with(&path)) {
+                let _in_use = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
+            }
         }
     }
 }
@@ -207,7 +232,11 @@ fn mount(source: &Path, path: &Path, flags: MsFlags, options: &str) -> io::Resul
 }
 
 fn bind(source: &Path, path: &Path) -> io::Result<()> {
-    fs::create_dir_all(path.parent().filter(|_| !source.is_dir()).unwrap_or(path))?;
+    // The mount point must be of the same kind as the source.
+    match path.parent() {
+        Some(parent) if !source.is_dir() => fs::create_dir_all(parent)?,
+        _ => fs::create_dir_all(path)?,
+    }
     if !path.exists() {
         File::create(path)?;
     }
@@ -218,7 +247,9 @@ fn bind(source: &Path, path: &Path) -> io::Result<()> {
 fn overlay(source: &Path, layer: &Path, path: &Path) -> io::Result<()> {
     let upper = layer.join("upper");
     let work = layer.join("work");
-    [&upper, &work, path].into_iter().try_for_each(fs::create_dir_all)?;
+    for directory in [&upper, &work, path] {
+        fs::create_dir_all(directory)?;
+    }
 
     let [lower, upper, work] = [source, &upper, &work].map(Path::display);
     let options = format!("lowerdir={lower},upperdir={upper},workdir={work},userxattr,index=off,xino=off");
@@ -242,7 +273,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     if found.is_dir() {
         fs::create_dir_all(to)?;
         for entry in fs::read_dir(from)? {
-            entry.and_then(|it| copy(&it.path(), &to.join(it.file_name())))?;
+            let entry = entry?;
+            copy(&entry.path(), &to.join(entry.file_name()))?;
         }
     } else {
         fs::write(to, fs::read(from)?)?;
