@@ -30,11 +30,10 @@ pub(super) struct Found {
 impl Conversation {
     /// `is_joined` is whether the connection has carried data before.
     pub fn new(is_joined: bool) -> Conversation {
-        let (log, open) = Default::default();
         Conversation {
             reader: Box::<Opaque>::default(),
-            log,
-            open,
+            log: Log::default(),
+            open: BTreeMap::new(),
             is_joined,
             has_overlap: false,
             has_begun: false,
@@ -63,23 +62,14 @@ impl Conversation {
     /// Reads the next bytes of the caller, or of the server.
     pub fn read(&mut self, data: &[u8], is_of_caller: bool) -> Vec<Found> {
         let is_first = !std::mem::replace(&mut self.has_begun, true);
-        let detected = match is_of_caller {
-            true => {
-                if self.reader.is_guess() {
-                    Some(protocols::detect(data))
-                } else {
-                    None
-                }
-            }
-            false => {
-                if is_first {
-                    Some(protocols::detect_greeting(data))
-                } else {
-                    None
-                }
-            }
+        let detected = if is_of_caller && self.reader.is_guess() {
+            protocols::detect(data)
+        } else if !is_of_caller && is_first {
+            protocols::detect_greeting(data)
+        } else {
+            None
         };
-        if let Some(reader) = detected.flatten() {
+        if let Some(reader) = detected {
             self.reader = reader;
         }
 
@@ -88,12 +78,14 @@ impl Conversation {
         let earlier = self.last_open().map(|asked| asked.id);
         while !rest.is_empty() {
             let start = data.len() - rest.len();
-            let read = match is_of_caller {
-                _ if self.open.len() > MAX_OPEN => Err(Switch::Lost),
-                true => self.reader.read_caller(&mut rest, &mut self.log),
-                false => self.reader.read_server(&mut rest, &mut self.log),
+            let read = if self.open.len() > MAX_OPEN {
+                Err(Switch::Lost)
+            } else if is_of_caller {
+                self.reader.read_caller(&mut rest, &mut self.log)
+            } else {
+                self.reader.read_server(&mut rest, &mut self.log)
             };
-            self.collect(&mut found, (start, data.len() - rest.len()), earlier);
+            self.collect(&mut found, start, data.len() - rest.len(), earlier);
 
             let Err(switch) = read else { continue };
             // Data of the server that is not understood may be a reply. That of the caller is a request of
@@ -103,11 +95,13 @@ impl Conversation {
             for id in self.open.keys() {
                 self.log.answer(*id, outcome);
             }
-            self.collect(&mut found, (start, data.len()), None);
+            self.collect(&mut found, start, data.len(), None);
             match switch {
                 Switch::To(reader) => self.reader = reader,
                 Switch::Lost => {
-                    (self.reader, self.is_joined, rest) = (Box::<Opaque>::default(), true, &data[start..])
+                    self.reader = Box::<Opaque>::default();
+                    self.is_joined = true;
+                    rest = &data[start..];
                 }
             }
         }
@@ -116,7 +110,7 @@ impl Conversation {
 
     /// Moves the events of the reader to `found`. `earlier` is the last request that was open before this
     /// data.
-    fn collect(&mut self, found: &mut Vec<Found>, (start, end): (usize, usize), earlier: Option<Id>) {
+    fn collect(&mut self, found: &mut Vec<Found>, start: usize, end: usize, earlier: Option<Id>) {
         for mut event in self.log.events.drain(..) {
             match &mut event {
                 Event::Asked(asked) => {
@@ -142,11 +136,13 @@ impl Conversation {
 /// the byte 0xf5 ends. It exists for the fuzzer.
 pub fn recognise(turns: &[u8]) -> Vec<Request> {
     let mut conversation = Conversation::new(false);
-    let found = turns
-        .split(|byte| *byte == 0xf5)
-        .enumerate()
-        .flat_map(|(turn, data)| conversation.read(data, turn % 2 == 0));
-    found
-        .filter_map(|found| if let Event::Asked(asked) = found.event { Some(asked.request) } else { None })
-        .collect()
+    let mut requests = Vec::new();
+    for (turn, data) in turns.split(|byte| *byte == 0xf5).enumerate() {
+        for found in conversation.read(data, turn % 2 == 0) {
+            if let Event::Asked(asked) = found.event {
+                requests.push(asked.request);
+            }
+        }
+    }
+    requests
 }

@@ -10,8 +10,9 @@ const MAX_KINDS: usize = 100;
 
 #[derive(Debug, Default)]
 pub(super) struct Selection {
-    /// The numbers of requests that have counted, and that were chosen.
+    /// The number of requests that have counted.
     pub counted: u32,
+    /// The number of requests that were chosen.
     chosen: u32,
     /// How many requests of each kind have been candidates for the share, by their port and their words.
     kinds: BTreeMap<(u16, String), u32>,
@@ -22,8 +23,11 @@ impl Selection {
     pub fn chooses(&mut self, rule: &Rule, request: &Request, port: u16, rng: &mut Rng) -> bool {
         self.counted = self.counted.saturating_add(1);
         let is_due = self.counted >= rule.nth && self.chosen < rule.times;
-        let is_chosen = is_due && (rule.share.0 >= 1000 || rng.coin(self.probability(rule, request, port)));
-        self.chosen += u32::from(is_chosen);
+        let (permille, _) = rule.share;
+        let is_chosen = is_due && (permille >= 1000 || rng.coin(self.probability(permille, request, port)));
+        if is_chosen {
+            self.chosen += 1;
+        }
         is_chosen
     }
 
@@ -39,15 +43,16 @@ impl Selection {
 
     /// Returns how likely a request is among the share. Each kind gets about as many hits, since the rare
     /// ones often matter most.
-    fn probability(&mut self, rule: &Rule, request: &Request, port: u16) -> f64 {
-        let is_fixed = |part: &&str| !part.contains(|letter: char| letter.is_ascii_digit());
-        let subject = request.subject.split('/').filter(is_fixed).take(2);
+    fn probability(&mut self, permille: u16, request: &Request, port: u16) -> f64 {
+        // A part with a digit is probably an id.
+        let subject =
+            request.subject.split('/').filter(|part| !part.contains(|c: char| c.is_ascii_digit())).take(2);
         let kind = (port, subject.fold(request.verb.clone(), |kind, part| kind + "/" + part));
         let is_known = self.kinds.len() < MAX_KINDS || self.kinds.contains_key(&kind);
         let kind = if is_known { kind } else { Default::default() };
 
-        let own = *self.kinds.entry(kind).and_modify(|count| *count += 1).or_insert(1);
+        let of_kind = *self.kinds.entry(kind).and_modify(|count| *count += 1).or_insert(1);
         let mean = f64::from(self.kinds.values().sum::<u32>()) / self.kinds.len() as f64;
-        (f64::from(rule.share.0) / 1000.0 * mean / f64::from(own)).min(1.0)
+        (f64::from(permille) / 1000.0 * mean / f64::from(of_kind)).min(1.0)
     }
 }

@@ -4,6 +4,14 @@ use serde::{Deserialize, Serialize};
 
 const REASON: &str = "Injected by Tribunal";
 
+/// The kinds of frames of HTTP/2, and their flags.
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const SETTINGS: u8 = 4;
+const GOAWAY: u8 = 7;
+const END_STREAM: u8 = 0x01;
+const END_HEADERS: u8 = 0x04;
+
 /// What a status has besides its code.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
@@ -26,48 +34,42 @@ pub(super) enum Form {
 impl Status {
     /// Returns the code of gRPC, if the caller gets one.
     pub(super) fn grpc_code(&self, code: u16, form: Form) -> Option<u8> {
+        if !matches!(form, Form::Grpc { .. }) {
+            return None;
+        }
         let usual = match code {
-            400 => 13,
-            401 => 16,
-            403 => 7,
-            404 => 12,
-            429 | 502..=504 => 14,
-            _ => 2,
+            400 => 13,             // INTERNAL
+            401 => 16,             // UNAUTHENTICATED
+            403 => 7,              // PERMISSION_DENIED
+            404 => 12,             // UNIMPLEMENTED
+            429 | 502..=504 => 14, // UNAVAILABLE
+            _ => 2,                // UNKNOWN
         };
-        matches!(form, Form::Grpc { .. }).then_some(self.grpc.unwrap_or(usual))
+        Some(self.grpc.unwrap_or(usual))
     }
 
     pub(super) fn bytes(&self, code: u16, form: Form) -> Vec<u8> {
-        let body = |has_body| if has_body { &*self.body } else { "" };
         match form {
             Form::Http1 { has_body } => {
                 let headers: String =
                     self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
                 let length = self.body.len();
-                let body = body(has_body);
+                let body = if has_body { &*self.body } else { "" };
                 format!("HTTP/1.1 {code} {REASON}\r\n{headers}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}").into_bytes()
             }
             Form::Http2 { stream, has_body } => {
-                self.frames(stream, &[(":status", &code.to_string())], body(has_body))
+                let body = if has_body { &*self.body } else { "" };
+                self.frames(stream, &[(":status", &code.to_string())], body)
             }
             Form::Grpc { stream, has_head } => {
-                let escaped = |byte: u8| {
-                    if matches!(byte, b' '..=b'~') && byte != b'%' {
-                        char::from(byte).to_string()
-                    } else {
-                        format!("%{byte:02X}")
-                    }
-                };
-                let message: String =
-                    if self.body.is_empty() { REASON } else { &self.body }.bytes().map(escaped).collect();
+                let message = percent_encoded(if self.body.is_empty() { REASON } else { &self.body });
                 let code = self.grpc_code(code, form).unwrap_or_default().to_string();
-                let all = [
-                    (":status", "200"),
-                    ("content-type", "application/grpc"),
-                    ("grpc-status", &code),
-                    ("grpc-message", &message),
-                ];
-                self.frames(stream, &all[2 * usize::from(has_head)..], "")
+                let mut headers = Vec::new();
+                if !has_head {
+                    headers.extend([(":status", "200"), ("content-type", "application/grpc")]);
+                }
+                headers.extend([("grpc-status", code.as_str()), ("grpc-message", message.as_str())]);
+                self.frames(stream, &headers, "")
             }
         }
     }
@@ -83,12 +85,28 @@ impl Status {
 
         // SETTINGS must be the first frame of a server. GOAWAY sends retries to a new connection, and
         // promises nothing about other streams.
-        let settings = frame(4, 0, 0, &[]);
-        let go_away = frame(7, 0, 0, &[0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0]);
-        let headers = frame(1, 4 | u8::from(body.is_empty()), stream, &block);
-        let data = if body.is_empty() { Vec::new() } else { frame(0, 1, stream, body.as_bytes()) };
+        let settings = frame(SETTINGS, 0, 0, &[]);
+        let go_away = frame(GOAWAY, 0, 0, &[0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0]);
+        if body.is_empty() {
+            return [settings, go_away, frame(HEADERS, END_HEADERS | END_STREAM, stream, &block)].concat();
+        }
+        let headers = frame(HEADERS, END_HEADERS, stream, &block);
+        let data = frame(DATA, END_STREAM, stream, body.as_bytes());
         [settings, go_away, headers, data].concat()
     }
+}
+
+/// Encodes a text as the header `grpc-message` needs it.
+fn percent_encoded(text: &str) -> String {
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        if matches!(byte, b' '..=b'~') && byte != b'%' {
+            encoded.push(char::from(byte));
+        } else {
+            encoded += &format!("%{byte:02X}");
+        }
+    }
+    encoded
 }
 
 /// Returns a frame of HTTP/2.
@@ -98,6 +116,10 @@ pub(super) fn frame(kind: u8, flags: u8, stream: u32, content: &[u8]) -> Vec<u8>
 
 /// Returns a text of less than 16 KiB as HPACK has it.
 fn text(text: &str) -> Vec<u8> {
-    let long = |more: usize| vec![0x7f, more as u8 | 0x80, (more >> 7) as u8];
-    [text.len().checked_sub(0x7f).map_or(vec![text.len() as u8], long), text.into()].concat()
+    // A length of 127 or more continues in further bytes, seven bits in each.
+    let length = match text.len().checked_sub(0x7f) {
+        None => vec![text.len() as u8],
+        Some(more) => vec![0x7f, more as u8 | 0x80, (more >> 7) as u8],
+    };
+    [length, text.into()].concat()
 }

@@ -10,6 +10,7 @@ const MAX_EARLY: usize = 1_024;
 pub(super) struct Stream {
     /// The sequence number of the next byte.
     next: Option<u32>,
+    /// The segments that have overtaken a missing one, each after its sequence number.
     early: Vec<(u32, Vec<u8>)>,
 }
 
@@ -41,13 +42,14 @@ impl Stream {
         };
 
         let mut new = Cow::Borrowed(data.get(known..).unwrap_or_default());
-        let end = |new: &[u8]| start.wrapping_add(new.len() as u32);
-        while let Some(place) = self.early.iter().position(|(at, _)| distance(*at, end(&new)) >= 0) {
-            let (at, bytes) = self.early.swap_remove(place);
-            let known = distance(at, end(&new)) as usize;
+        let mut end = start.wrapping_add(new.len() as u32);
+        while let Some(index) = self.early.iter().position(|(at, _)| distance(*at, end) >= 0) {
+            let (at, bytes) = self.early.swap_remove(index);
+            let known = distance(at, end) as usize;
             new.to_mut().extend_from_slice(bytes.get(known..).unwrap_or_default());
+            end = start.wrapping_add(new.len() as u32);
         }
-        self.next = Some(end(&new));
+        self.next = Some(end);
         (start, new)
     }
 }

@@ -5,7 +5,7 @@ use super::protocols::{Answered, Asked, Event, Id};
 use super::request::{Doubt, Outcome, Protocol, Request};
 use super::rule::{Failures, Rule, Tampering};
 use super::selection::Selection;
-use super::status::{Form, Status};
+use super::status::Form;
 use super::stream::distance;
 use super::witness::{Followed, News, Witness};
 use history::Rng;
@@ -130,9 +130,25 @@ struct Connection {
     chosen: BTreeMap<Id, Hit>,
     /// The request of HTTP that is to be listed or copied when it is whole.
     unfinished: Option<Hit>,
-    /// The sequence number from which the caller's data is withheld, and until when.
-    withheld: Option<(u32, Duration)>,
+    withheld: Option<Withheld>,
     stage: Stage,
+}
+
+/// The part of the caller's data that is kept from the server.
+#[derive(Debug, Clone, Copy)]
+struct Withheld {
+    /// The sequence number of its first byte.
+    from: u32,
+    until: Duration,
+}
+
+/// A request that fits the rule of the fault.
+struct Candidate {
+    asked: Asked,
+    /// How a status would have to look, if the request can get one.
+    form: Option<Form>,
+    /// The sequence number at which the last part of the request begins.
+    from: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,12 +177,16 @@ impl Connection {
 
     /// Returns what becomes of a segment of the caller, as far as its data may be withheld.
     fn withholding(&mut self, segment: Segment<'_>, now: Duration) -> Verdict {
-        if self.withheld.take_if(|(_, until)| *until <= now).is_some() {
+        let Some(Withheld { from, until }) = self.withheld else { return Verdict::Pass };
+        if until <= now {
+            self.withheld = None;
             self.followed.conversation.withhold(false);
+            return Verdict::Pass;
         }
-        match self.withheld.map(|(from, _)| distance(segment.position, from)) {
-            Some(..=0) => Verdict::Drop,
-            Some(before) if before < segment.data.len() as i64 => Verdict::Shorten(before as usize),
+
+        match distance(segment.position, from) {
+            ..=0 => Verdict::Drop,
+            before if before < segment.data.len() as i64 => Verdict::Shorten(before as usize),
             _ => Verdict::Pass,
         }
     }
@@ -175,16 +195,16 @@ impl Connection {
 impl Tamperer {
     /// Begins a fault.
     pub fn new(rule: Rule) -> Tamperer {
-        let (selection, connections, contents, copies, hits) = Default::default();
+        let (_, seed) = rule.share;
         Tamperer {
-            rng: Rng::new(rule.share.1),
+            rng: Rng::new(seed),
             rule,
             failures: Failures::new(),
-            selection,
-            connections,
-            contents,
-            copies,
-            hits,
+            selection: Selection::default(),
+            connections: BTreeMap::new(),
+            contents: BTreeMap::new(),
+            copies: Vec::new(),
+            hits: Vec::new(),
         }
     }
 
@@ -192,9 +212,13 @@ impl Tamperer {
     /// happen to them.
     #[must_use]
     pub fn knowing(self, witness: Option<&Witness>, failures: Failures) -> Tamperer {
-        let open =
-            witness.into_iter().flat_map(|it| &it.0).map(|(ends, it)| (*ends, Connection::new(it.clone())));
-        Tamperer { connections: open.collect(), failures, ..self }
+        let mut connections = BTreeMap::new();
+        if let Some(Witness(open)) = witness {
+            for (ends, followed) in open {
+                connections.insert(*ends, Connection::new(followed.clone()));
+            }
+        }
+        Tamperer { connections, failures, ..self }
     }
 
     /// Returns whether it is a fault that holds segments.
@@ -232,7 +256,9 @@ impl Tamperer {
             return Verdict::Pass;
         }
         if self.connections.len() >= MAX_CONNECTIONS {
-            self.connections.retain(|_, it| it.stage != Stage::Untouched || !it.chosen.is_empty());
+            self.connections.retain(|_, connection| {
+                connection.stage != Stage::Untouched || !connection.chosen.is_empty()
+            });
         }
 
         // The ports of an earlier connection may be used again.
@@ -249,7 +275,7 @@ impl Tamperer {
         };
 
         let has_ended = segment.kind == SegmentKind::Reset
-            || segment.kind == SegmentKind::End && !segment.is_for_server
+            || (segment.kind == SegmentKind::End && !segment.is_for_server)
             || matches!(connection.stage, Stage::Ended | Stage::Answered);
         if has_ended {
             self.selection.give_back(std::mem::take(&mut connection.chosen).len());
@@ -268,7 +294,8 @@ impl Tamperer {
                 Verdict::Reset
             }
             (Tampering::Stall, ..) if has_content => {
-                if std::mem::replace(&mut connection.stage, Stage::Stalled) != Stage::Stalled {
+                if connection.stage != Stage::Stalled {
+                    connection.stage = Stage::Stalled;
                     self.hits.push(self.hit(segment, None));
                 }
                 Verdict::Drop
@@ -295,13 +322,13 @@ impl Tamperer {
     }
 
     fn of_data(&mut self, connection: &mut Connection, segment: Segment<'_>, now: Duration) -> Verdict {
-        let News { position, length, found, is_restarted } = connection.followed.read(segment);
+        let News { position, length, mut found, is_restarted } = connection.followed.read(segment);
         if is_restarted {
             connection.withheld = None;
             self.selection.give_back(std::mem::take(&mut connection.chosen).len());
         }
         if !segment.is_for_server {
-            return self.of_replies(connection, segment, (position, found), now);
+            return self.of_replies(connection, segment, position, found, now);
         }
 
         // A limit of bytes can be reached in the middle of a request.
@@ -309,14 +336,15 @@ impl Tamperer {
         let before = connection.sent;
         connection.sent += length as u64;
         let is_midway = (1..=limit).contains(&before) && connection.sent > limit && found.is_empty();
-        let begun = connection.followed.conversation.last_open().filter(|_| is_midway).cloned();
-        let mut form = begun
-            .as_ref()
-            .filter(|it| it.request.protocol == Protocol::Http)
-            .map(|_| Form::Http1 { has_body: true });
-        let begun = begun.map(|asked| Found { event: Event::Asked(asked), start: 0, end: 0 });
+        let mut form = None;
+        if is_midway && let Some(asked) = connection.followed.conversation.last_open() {
+            if asked.request.protocol == Protocol::Http {
+                form = Some(Form::Http1 { has_body: true });
+            }
+            found.push(Found { event: Event::Asked(asked.clone()), start: 0, end: 0 });
+        }
 
-        for Found { event, start, .. } in found.into_iter().chain(begun) {
+        for Found { event, start, .. } in found {
             match (event, form.take()) {
                 (Event::Replaceable(next, _), _) => form = Some(next),
                 (Event::Asked(asked), _) if self.rule.cannot_read(&asked.request) => {
@@ -327,43 +355,35 @@ impl Tamperer {
                 }
                 (Event::Asked(asked), form) if self.rule.accepts(&asked.request, connection.sent) => {
                     let from = position.wrapping_add(start as u32);
-                    if let Some(verdict) = self.of_request(connection, segment, (asked, form), (from, now)) {
+                    if let Some(verdict) =
+                        self.of_request(connection, segment, Candidate { asked, form, from }, now)
+                    {
                         return verdict;
                     }
                 }
                 (Event::Asked(_), _) => {}
                 (Event::Whole(digest, bytes), _) => self.finish(connection, segment, Some(digest), bytes),
-                (Event::Answered(answered), _) => drop(self.settle(connection, answered)),
+                (Event::Answered(answered), _) => {
+                    self.settle(connection, answered);
+                }
             }
         }
         connection.withholding(segment, now)
     }
 
-    /// Handles a request that fits the rule, and whose last part begins at the sequence number `from`.
-    /// Returns the verdict if the request is not to arrive.
+    /// Handles a request that fits the rule. Returns the verdict if the request is not to arrive.
     fn of_request(
         &mut self,
         connection: &mut Connection,
         segment: Segment<'_>,
-        (Asked { id, request, digest, races }, form): (Asked, Option<Form>),
-        (from, now): (u32, Duration),
+        candidate: Candidate,
+        now: Duration,
     ) -> Option<Verdict> {
+        let Candidate { asked: Asked { id, request, digest, races }, form, from } = candidate;
         let is_listing = self.rule.tampering == Tampering::List;
         let is_counting = self.selection.is_counting(&self.rule);
         let chosen = if is_listing || self.rule.tampering == Tampering::Copy {
-            self.selection.counted = self.selection.counted.saturating_add(is_listing.into());
-            let is_whole = request.protocol != Protocol::Http;
-            let hit = self.hit(segment, Some(request));
-            let failure = self
-                .failures
-                .get(&hit.number)
-                .filter(|it| is_listing && it.0 != Tampering::Copy)
-                .map(|it| Hit { tampering: it.0, ..hit.clone() });
-            connection.unfinished = Some(hit);
-            if is_whole {
-                self.finish(connection, segment, digest, None);
-            }
-            failure
+            self.record(connection, segment, request, digest)
         } else {
             self.choose(segment, request)
         };
@@ -376,25 +396,53 @@ impl Tamperer {
             }
             Some(hit @ Hit { tampering: Tampering::Status(code), .. }) => {
                 // A server of HTTP/2 also sends what no request has caused, and that may be on its way.
-                let position = connection
-                    .followed
-                    .of_server
-                    .next()
-                    .filter(|_| connection.followed.conversation.is_multiplexed());
-                return self
-                    .answer(connection, hit, code, form)
-                    .map(|bytes| Verdict::Answer(position, bytes));
+                let Followed { conversation, of_server, .. } = &connection.followed;
+                let position = if conversation.is_multiplexed() { of_server.next() } else { None };
+                let bytes = self.answer(connection, hit, code, form)?;
+                return Some(Verdict::Answer(position, bytes));
             }
-            other => connection.chosen.extend(other.map(|hit| (id, hit))),
+            Some(hit) => {
+                connection.chosen.insert(id, hit);
+            }
+            None => {}
         }
 
         // Other data that is taken for the reply would be hit in its place, or would make the request count
         // twice.
         if races && (is_counting || is_listing || connection.chosen.contains_key(&id)) {
-            connection.withheld = Some((from, now + WITHHOLDING));
+            connection.withheld = Some(Withheld { from, until: now + WITHHOLDING });
             connection.followed.conversation.withhold(true);
         }
         None
+    }
+
+    /// Lists or copies a request as soon as it is whole. Returns the hit if a listed request is to fail.
+    fn record(
+        &mut self,
+        connection: &mut Connection,
+        segment: Segment<'_>,
+        request: Request,
+        digest: Option<u64>,
+    ) -> Option<Hit> {
+        let is_listing = self.rule.tampering == Tampering::List;
+        if is_listing {
+            self.selection.counted = self.selection.counted.saturating_add(1);
+        }
+
+        let is_whole = request.protocol != Protocol::Http;
+        let hit = self.hit(segment, Some(request));
+        let failure = match self.failures.get(&hit.number) {
+            Some(&(tampering, _)) if is_listing && tampering != Tampering::Copy => {
+                Some(Hit { tampering, ..hit.clone() })
+            }
+            _ => None,
+        };
+
+        connection.unfinished = Some(hit);
+        if is_whole {
+            self.finish(connection, segment, digest, None);
+        }
+        failure
     }
 
     /// Returns the status for a chosen request. Without a form, that leaves its turn to the next.
@@ -408,12 +456,15 @@ impl Tamperer {
         let Some(form) = form else {
             let is_hidden = connection.followed.conversation.is_multiplexed()
                 && connection.followed.conversation.is_joined;
-            self.hits
-                .push(Hit { spared: Some(if is_hidden { Outcome::Hidden } else { Outcome::Begun }), ..hit });
+            let outcome = if is_hidden { Outcome::Hidden } else { Outcome::Begun };
+            self.hits.push(Hit { spared: Some(outcome), ..hit });
             self.selection.give_back(1);
             return None;
         };
-        let status: &Status = self.failures.get(&hit.number).map_or(&self.rule.status, |it| &it.1);
+        let status = match self.failures.get(&hit.number) {
+            Some((_, status)) => status,
+            None => &self.rule.status,
+        };
         self.hits.push(Hit { grpc: status.grpc_code(code, form), ..hit });
         connection.stage = Stage::Answered;
         Some(status.bytes(code, form))
@@ -445,24 +496,33 @@ impl Tamperer {
         }
 
         let copied = if hit.tampering == Tampering::List {
-            let digest =
-                digest.filter(|it| self.contents.len() < MAX_CONTENTS || self.contents.contains_key(it));
-            let same_as = digest.map(|digest| *self.contents.entry(digest).or_insert(hit.number));
+            let same_as = digest.and_then(|digest| self.first_with_content(digest, hit.number));
             self.hits.push(Hit { same_as, ..hit.clone() });
-            self.failures
-                .get(&hit.number)
-                .filter(|it| it.0 == Tampering::Copy)
-                .map(|it| Hit { tampering: it.0, ..hit })
+            match self.failures.get(&hit.number) {
+                Some((Tampering::Copy, _)) => Some(Hit { tampering: Tampering::Copy, ..hit }),
+                _ => None,
+            }
         } else {
             hit.request.and_then(|request| self.choose(segment, request))
         };
-        match (copied, bytes) {
-            (Some(hit), Some(copy)) => {
+
+        let Some(hit) = copied else { return };
+        match bytes {
+            Some(copy) => {
                 self.copies.push(copy.clone());
                 self.hits.push(Hit { copy, ..hit });
             }
-            (hit, _) => self.selection.give_back(usize::from(hit.is_some())),
+            None => self.selection.give_back(1),
         }
+    }
+
+    /// Returns the number of the first listed request with this digest, which is `number` if the digest is
+    /// new. Returns `None` if no further digest can be remembered.
+    fn first_with_content(&mut self, digest: u64, number: u32) -> Option<u32> {
+        if self.contents.len() >= MAX_CONTENTS && !self.contents.contains_key(&digest) {
+            return None;
+        }
+        Some(*self.contents.entry(digest).or_insert(number))
     }
 
     /// Returns the hit if the reply with this outcome is to be hit. A chosen request that was not executed
@@ -482,36 +542,51 @@ impl Tamperer {
         None
     }
 
+    /// Decides about a segment of the server. `found` are the events in its new bytes, which begin at the
+    /// sequence number `position`.
     fn of_replies(
         &mut self,
         connection: &mut Connection,
         segment: Segment<'_>,
-        (position, found): (u32, Vec<Found>),
+        position: u32,
+        found: Vec<Found>,
         now: Duration,
     ) -> Verdict {
+        // Where the first reply that is hit ends in the segment, and what happens to it.
         let mut first = None;
         let mut replaceable = None;
         for Found { event, end, .. } in found {
-            let (before, hit) = match event {
-                Event::Replaceable(form, length) => (replaceable.replace((form, length)), None),
-                Event::Answered(answered) => (replaceable.take(), self.settle(connection, answered)),
+            let answered = match event {
+                Event::Replaceable(form, length) => {
+                    replaceable = Some((form, length));
+                    continue;
+                }
+                Event::Answered(answered) => answered,
                 _ => continue,
             };
-            let Some(hit) = hit else { continue };
+            let reply = replaceable.take();
+            let Some(hit) = self.settle(connection, answered) else { continue };
 
-            if let Tampering::LateStatus(code) = hit.tampering {
-                let start = |length: usize| {
-                    usize::try_from(distance(segment.position, position) + end as i64 - length as i64).ok()
-                };
-                let (form, kept) = before
-                    .and_then(|(form, length)| Some((form, segment.data.get(..start(length)?)?)))
-                    .unzip();
-                if let Some((bytes, kept)) = self.answer(connection, hit, code, form).zip(kept) {
-                    return Verdict::Replace([kept, &bytes].concat());
-                }
-            } else {
+            let Tampering::LateStatus(code) = hit.tampering else {
                 first.get_or_insert((end.min(segment.data.len()), hit.tampering));
                 self.hits.push(hit);
+                continue;
+            };
+
+            // A status can replace only a reply that begins in this segment. The bytes before that reply are
+            // kept.
+            let mut form = None;
+            let mut kept: &[u8] = &[];
+            if let Some((form_of_reply, length)) = reply
+                && let Ok(start) =
+                    usize::try_from(distance(segment.position, position) + end as i64 - length as i64)
+                && let Some(before) = segment.data.get(..start)
+            {
+                form = Some(form_of_reply);
+                kept = before;
+            }
+            if let Some(status) = self.answer(connection, hit, code, form) {
+                return Verdict::Replace([kept, &status].concat());
             }
         }
 
@@ -519,9 +594,7 @@ impl Tamperer {
             (None, Stage::Delayed(until)) if now < until => return Verdict::Hold(until - now),
             (None, _) => return Verdict::Pass,
             (Some((_, Tampering::DelayReply(given))), _) => {
-                let drawn =
-                    || Duration::from_millis(self.rng.pick(&USUAL_DELAYS_MS).copied().unwrap_or_default());
-                let delay = given.unwrap_or_else(drawn);
+                let delay = given.unwrap_or_else(|| self.draw_delay());
                 (Stage::Delayed(now + delay), Verdict::Hold(delay))
             }
             (Some((end, Tampering::CutReply)), _) => (Stage::Ended, Verdict::Cut(end / 2)),
@@ -529,5 +602,9 @@ impl Tamperer {
         };
         connection.stage = stage;
         verdict
+    }
+
+    fn draw_delay(&mut self) -> Duration {
+        Duration::from_millis(self.rng.pick(&USUAL_DELAYS_MS).copied().unwrap_or_default())
     }
 }

@@ -23,6 +23,7 @@ const PUBLISH: Method = (60, 40);
 const ACK: Method = (60, 80);
 const NACK: Method = (60, 120);
 const GET: Method = (60, 70);
+const GET_OK: Method = (60, 71);
 const GET_EMPTY: Method = (60, 72);
 
 /// Whether the server answers a method.
@@ -67,13 +68,8 @@ const FRAMES: Framing = Framing {
     length: |header| match *header {
         [1..=3 | 8, _, _, 0, a, b, c] => Some(u32::from_be_bytes([0, a, b, c]) as usize + 1),
         // The last byte of the greeting counts as a body.
-        _ => {
-            if header == &GREETING[..7] {
-                Some(1)
-            } else {
-                None
-            }
-        }
+        _ if header == &GREETING[..7] => Some(1),
+        _ => None,
     },
 };
 
@@ -116,8 +112,9 @@ fn method(frame: &Frame) -> Option<(u16, Method, &[u8])> {
     else {
         return None;
     };
-    let number = |high: &u8, low: &u8| u16::from_be_bytes([*high, *low]);
-    Some((number(high, low), (number(a, b), number(c, d)), arguments))
+    let channel = u16::from_be_bytes([*high, *low]);
+    let method = (u16::from_be_bytes([*a, *b]), u16::from_be_bytes([*c, *d]));
+    Some((channel, method, arguments))
 }
 
 impl Reply {
@@ -129,9 +126,10 @@ impl Reply {
             Reply::Optional { method, strings, bit } => {
                 let mut rest = arguments.get(2..)?;
                 for _ in 0..strings {
-                    take_short(&mut rest).map(drop)?;
+                    take_short(&mut rest)?;
                 }
-                if rest.first()? >> bit & 1 == 0 { Some(method) } else { None }
+                let is_no_wait = (rest.first()? >> bit) & 1 == 1;
+                if is_no_wait { None } else { Some(method) }
             }
         }
     }
@@ -162,8 +160,9 @@ impl Channel {
         let tag = u64::from_be_bytes(*tag);
         let is_multiple = bits & 1 == 1;
         let numbers = if is_multiple { 0..=tag } else { tag..=tag };
-        for number in Vec::from_iter(self.published.range(numbers).map(|(number, _)| *number)) {
-            for id in self.published.remove(&number) {
+        let confirmed: Vec<u64> = self.published.range(numbers).map(|(number, _)| *number).collect();
+        for number in confirmed {
+            if let Some(id) = self.published.remove(&number) {
                 log.answer(id, outcome);
             }
         }
@@ -172,8 +171,8 @@ impl Channel {
 
 impl Reader for Amqp {
     fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
-        let frame = self.of_caller.read(data, FRAMES, 1024)?;
-        let Some((number, method, arguments)) = frame.as_ref().and_then(method) else { return Ok(()) };
+        let Some(frame) = self.of_caller.read(data, FRAMES, 1024)? else { return Ok(()) };
+        let Some((number, method, arguments)) = method(&frame) else { return Ok(()) };
         let channel = self.channels.entry(number).or_default();
         // A caller that goes on has not waited for a confirmation, and perhaps none will come.
         if channel.confirms == Confirms::Unknown {
@@ -190,8 +189,7 @@ impl Reader for Amqp {
         };
 
         // The content of a message comes in later frames.
-        let digest =
-            frame.as_ref().filter(|_| method != PUBLISH).map(|frame| super::digest((name, frame.digest())));
+        let digest = if method == PUBLISH { None } else { Some(super::digest((name, frame.digest()))) };
         let id = log.ask(Request::new(Protocol::Amqp, name, "", Purpose::Write), digest);
         match reply.to(arguments) {
             Some(reply) => channel.waiting.push_back((id, (method.0, reply))),
@@ -202,8 +200,8 @@ impl Reader for Amqp {
     }
 
     fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
-        let frame = self.of_server.read(data, FRAMES, 16)?;
-        let Some((number, method, arguments)) = frame.as_ref().and_then(method) else { return Ok(()) };
+        let Some(frame) = self.of_server.read(data, FRAMES, 16)? else { return Ok(()) };
+        let Some((number, method, arguments)) = method(&frame) else { return Ok(()) };
         let Some(channel) = self.channels.get_mut(&number) else { return Ok(()) };
 
         match method {
@@ -216,8 +214,9 @@ impl Reader for Amqp {
                 }
             }
             _ => {
-                let method = if method == GET_EMPTY { (GET.0, GET.1 + 1) } else { method };
-                if let Some((id, _)) = channel.waiting.front().copied().filter(|(_, reply)| *reply == method)
+                let method = if method == GET_EMPTY { GET_OK } else { method };
+                if let Some(&(id, reply)) = channel.waiting.front()
+                    && reply == method
                 {
                     channel.waiting.pop_front();
                     log.answer(id, Outcome::Executed);

@@ -53,8 +53,12 @@ impl Frame {
         let part = take(data, self.missing);
         self.missing -= part.len();
         self.hasher.write(part);
-        self.body.extend_from_slice(&part[..part.len().min(kept.saturating_sub(self.body.len()))]);
-        Ok((self.missing == 0).then(|| std::mem::take(self)))
+        let room = kept.saturating_sub(self.body.len());
+        self.body.extend_from_slice(&part[..part.len().min(room)]);
+        if self.missing > 0 {
+            return Ok(None);
+        }
+        Ok(Some(std::mem::take(self)))
     }
 
     /// Returns a digest of the whole body.
@@ -88,6 +92,10 @@ impl Line {
         if self.0.len() > Line::LONGEST {
             return Err(Switch::Lost);
         }
-        Ok(end.map(|_| String::from_utf8_lossy(std::mem::take(&mut self.0).trim_ascii_end()).into_owned()))
+        if end.is_none() {
+            return Ok(None);
+        }
+        let line = std::mem::take(&mut self.0);
+        Ok(Some(String::from_utf8_lossy(line.trim_ascii_end()).into_owned()))
     }
 }

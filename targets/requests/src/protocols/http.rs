@@ -57,7 +57,7 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
     let line = String::from_utf8_lossy(&data[..end.unwrap_or(data.len())]);
     let is_long = end.is_none() && data.len() >= FULL_SEGMENT;
     let is_begun = line.split_once(" /").is_some_and(|(method, _)| is_method(method));
-    if request_of(line.trim_end()).is_some() || is_long && is_begun {
+    if request_of(line.trim_end()).is_some() || (is_long && is_begun) {
         Some(Box::<Http>::default() as _)
     } else {
         None
@@ -72,9 +72,9 @@ fn is_method(word: &str) -> bool {
 fn request_of(line: &str) -> Option<Request> {
     let [method, target, version] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
     // A request to a proxy has a whole URL, which may have a password.
-    let path = match target.split_once("://").filter(|_| !target.starts_with('/')) {
-        Some((_, rest)) => rest.find('/').map_or("/", |start| &rest[start..]),
-        None => target,
+    let path = match target.split_once("://") {
+        Some((_, rest)) if !target.starts_with('/') => rest.find('/').map_or("/", |start| &rest[start..]),
+        _ => target,
     };
 
     let path = path.split('?').next()?;
@@ -130,12 +130,14 @@ impl Message {
         while !data.is_empty() {
             self.part = match self.part {
                 Part::Head | Part::Done => break,
-                Part::Body(missing) => Some(missing - take(data, missing).len())
-                    .filter(|missing| *missing > 0)
-                    .map_or(Part::Done, Part::Body),
-                Part::Chunk(missing) => Some(missing - take(data, missing).len())
-                    .filter(|missing| *missing > 0)
-                    .map_or(Part::ChunkSize, Part::Chunk),
+                Part::Body(missing) => match missing - take(data, missing).len() {
+                    0 => Part::Done,
+                    missing => Part::Body(missing),
+                },
+                Part::Chunk(missing) => match missing - take(data, missing).len() {
+                    0 => Part::ChunkSize,
+                    missing => Part::Chunk(missing),
+                },
                 Part::ChunkSize => {
                     let Some(line) = self.line.read(data)? else { break };
                     let digits = line.split(';').next().unwrap_or_default().trim();
@@ -164,9 +166,12 @@ impl Http {
         }
 
         let (id, method) = self.waiting.pop_front().ok_or(Switch::Lost)?;
-        self.response.part = match method == "HEAD" || [101, 204, 304].contains(&status) {
-            true => Part::Done,
-            false => self.response.announced.unwrap_or(Part::Body(usize::MAX)),
+        let is_without_body = method == "HEAD" || [101, 204, 304].contains(&status);
+        // A body without a length ends with the connection.
+        self.response.part = if is_without_body {
+            Part::Done
+        } else {
+            self.response.announced.unwrap_or(Part::Body(usize::MAX))
         };
         let before = data.len();
         let read = self.response.read_body(data);
@@ -199,8 +204,10 @@ impl Reader for Http {
         }
 
         if self.request.part == Part::Done {
-            let bytes = Some(std::mem::take(&mut self.bytes)).filter(|bytes| bytes.len() <= LONGEST_COPY);
-            log.events.push(Event::Whole(std::mem::take(&mut self.request).content.finish(), bytes));
+            let request = std::mem::take(&mut self.request);
+            let bytes = std::mem::take(&mut self.bytes);
+            let copy = if bytes.len() <= LONGEST_COPY { Some(bytes) } else { None };
+            log.events.push(Event::Whole(request.content.finish(), copy));
         }
         Ok(())
     }

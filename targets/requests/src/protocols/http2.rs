@@ -15,6 +15,8 @@ const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
 const PUSH_PROMISE: u8 = 5;
+const PING: u8 = 6;
+const WINDOW_UPDATE: u8 = 8;
 const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 0x01;
 const END_HEADERS: u8 = 0x04;
@@ -79,11 +81,11 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
         [0, _, _, HEADERS, flags, 0, _, _, stream, _, _, _, ..] => {
             flags & !(END_STREAM | PRIORITY) == END_HEADERS && stream % 2 == 1
         }
-        [0, 0, 8, 6, 0 | 1, 0, 0, 0, 0, ..] | [0, 0, 4, 8, 0, 0, 0, 0, 0, ..] => true,
+        [0, 0, 8, PING, 0 | 1, 0, 0, 0, 0, ..] | [0, 0, 4, WINDOW_UPDATE, 0, 0, 0, 0, 0, ..] => true,
         _ => false,
     };
     let preface = if data.starts_with(PREFACE) { PREFACE.len() } else { 0 };
-    if preface > 0 || is_open && FRAMES.fits(data) {
+    if preface > 0 || (is_open && FRAMES.fits(data)) {
         Some(Box::new(Http2 { preface, ..Http2::default() }) as _)
     } else {
         None
@@ -92,7 +94,20 @@ pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
 
 impl Message {
     fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|header| header.0 == name).map(|header| &*header.1)
+        self.headers.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
+    }
+
+    fn numeric_header(&self, name: &str) -> Option<u16> {
+        self.header(name)?.parse().ok()
+    }
+
+    /// Returns whether a request is one of gRPC; `None` if the headers that would show it cannot be read.
+    fn is_grpc(&self) -> Option<bool> {
+        if let Some(kind) = self.header("content-type") {
+            return Some(kind == "application/grpc" || kind.starts_with("application/grpc+"));
+        }
+        let is_readable = self.header(super::hpack::UNSEEN).is_none();
+        if is_readable || self.header(":method") == Some("GET") { Some(false) } else { None }
     }
 }
 
@@ -112,14 +127,25 @@ impl Direction {
             return Ok(Some(message));
         }
 
-        let is_padded = flags & PADDED != 0;
-        let start = usize::from(is_padded)
-            + 5 * usize::from(flags & PRIORITY != 0)
-            + 4 * usize::from(kind == PUSH_PROMISE);
-        let padding = body.first().filter(|_| is_padded).map_or(0, |it| usize::from(*it));
-        let part =
-            body.get(start..length.saturating_sub(padding)).filter(|_| message.length <= LONGEST_BLOCK);
-        block.extend(part.ok_or(Switch::Lost)?);
+        if message.length > LONGEST_BLOCK {
+            return Err(Switch::Lost);
+        }
+
+        // The length of the padding, the priority and the promised stream precede the headers.
+        let mut start = 0;
+        let mut padding = 0;
+        if flags & PADDED != 0 {
+            start += 1;
+            padding = body.first().copied().map_or(0, usize::from);
+        }
+        if flags & PRIORITY != 0 {
+            start += 5;
+        }
+        if kind == PUSH_PROMISE {
+            start += 4;
+        }
+        block.extend(body.get(start..length.saturating_sub(padding)).ok_or(Switch::Lost)?);
+
         if flags & END_HEADERS == 0 {
             self.continued = Some((message, block));
             return Ok(None);
@@ -131,8 +157,7 @@ impl Direction {
 impl Open {
     /// Returns the outcome if this message of the server shows it.
     fn outcome(self, message: &Message) -> Option<Outcome> {
-        let number = |name| message.header(name)?.parse::<u16>().ok();
-        Some(match (message.kind, number("grpc-status"), number(":status")) {
+        Some(match (message.kind, message.numeric_header("grpc-status"), message.numeric_header(":status")) {
             (RST_STREAM, ..) => Outcome::Unknown(Doubt::Failure),
             // Resource exhausted, unimplemented, unavailable and unauthenticated; then cancelled and deadline
             // exceeded.
@@ -150,15 +175,12 @@ impl Open {
 
     /// Returns how a status would have to look now, if there can be one.
     fn form(self, stream: u32) -> Option<Form> {
-        match self.is_grpc? {
-            true => Some(Form::Grpc { stream, has_head: self.has_head }),
-            false => {
-                if !self.has_head {
-                    Some(Form::Http2 { stream, has_body: self.has_body })
-                } else {
-                    None
-                }
-            }
+        if self.is_grpc? {
+            Some(Form::Grpc { stream, has_head: self.has_head })
+        } else if self.has_head {
+            None
+        } else {
+            Some(Form::Http2 { stream, has_body: self.has_body })
         }
     }
 }
@@ -185,13 +207,9 @@ impl Reader for Http2 {
         }
 
         let [method, path] = [":method", ":path"].map(|name| message.header(name).unwrap_or_default());
-        let is_readable = message.header(super::hpack::UNSEEN).is_none() || method == "GET";
-        let is_grpc = message
-            .header("content-type")
-            .map(|it| it == "application/grpc" || it.starts_with("application/grpc+"));
         let open = Open {
             id: 0,
-            is_grpc: is_grpc.or(is_readable.then_some(false)),
+            is_grpc: message.is_grpc(),
             has_body: method != "HEAD",
             has_head: false,
             has_data: false,
@@ -199,16 +217,14 @@ impl Reader for Http2 {
 
         // A status cannot begin inside a frame of the server.
         let is_between_frames = self.of_server.frame.header.is_empty() && self.of_server.continued.is_none();
-        log.events.extend(
-            open.form(message.stream).filter(|_| is_between_frames).map(|form| Event::Replaceable(form, 0)),
-        );
+        if is_between_frames && let Some(form) = open.form(message.stream) {
+            log.events.push(Event::Replaceable(form, 0));
+        }
 
         let purpose = if is_among(http::READS, method) { Purpose::Read } else { Purpose::Write };
         let method: String = method.chars().filter(char::is_ascii_alphabetic).take(16).collect();
-        let id = log.ask(
-            Request::new(Protocol::Http2, &method, path.split('?').next().unwrap_or_default(), purpose),
-            None,
-        );
+        let path = path.split('?').next().unwrap_or_default();
+        let id = log.ask(Request::new(Protocol::Http2, &method, path, purpose), None);
         self.last_stream = message.stream;
         self.open.insert(message.stream, Open { id, ..open });
         Ok(())
@@ -219,11 +235,13 @@ impl Reader for Http2 {
         let Some(mut open) = self.open.remove(&message.stream) else { return Ok(()) };
 
         if let Some(outcome) = open.outcome(&message) {
-            log.events.extend(open.form(message.stream).map(|form| Event::Replaceable(form, message.length)));
+            if let Some(form) = open.form(message.stream) {
+                log.events.push(Event::Replaceable(form, message.length));
+            }
             log.answer(open.id, outcome);
         } else {
-            open.has_head |=
-                message.kind == HEADERS && message.header(":status").is_none_or(|it| !it.starts_with('1'));
+            let is_interim = message.header(":status").is_some_and(|status| status.starts_with('1'));
+            open.has_head |= message.kind == HEADERS && !is_interim;
             open.has_data |= message.kind == DATA;
             self.open.insert(message.stream, open);
         }

@@ -78,10 +78,6 @@ struct Reply {
 
 /// Many protocols begin their messages with a length as this one does, so the rest must fit closely.
 pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
-    let is_text = |text: &[u8]| {
-        text.get(..3)
-            .is_some_and(|it| it.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace()))
-    };
     let is_known = match data {
         [_, _, _, 0, QUERY, 0, 1, text @ ..] | [_, _, _, 0, QUERY | PREPARE, text @ ..] => is_text(text),
         [_, _, _, 0, EXECUTE, _, _, _, _, _, 1, 0, 0, 0, ..] | [_, _, _, 0, BULK_EXECUTE, _, _, 0, 0, ..] => {
@@ -107,36 +103,54 @@ pub(super) fn detect_greeting(data: &[u8]) -> Option<Box<dyn Reader>> {
     Some(Box::new(MySql { is_greeted: true, ..MySql::default() }) as _)
 }
 
+/// Returns whether bytes begin like the text of a statement.
+fn is_text(bytes: &[u8]) -> bool {
+    let Some(beginning) = bytes.get(..3) else { return false };
+    beginning.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())
+}
+
 fn number(bytes: &[u8]) -> u16 {
     bytes.first_chunk().map_or(0, |two| u16::from_le_bytes(*two))
 }
 
+/// Returns where a number of variable length ends that begins at `start`.
+fn end_of_number(body: &[u8], start: usize) -> usize {
+    match body.get(start) {
+        Some(0xfc) => start + 3,
+        Some(0xfd) => start + 4,
+        Some(0xfe) => start + 9,
+        _ => start + 1,
+    }
+}
+
 /// Returns the status in a packet OK, which follows two numbers of variable length.
 fn status(body: &[u8]) -> u16 {
-    let skip = |at: usize| match body.get(at) {
-        Some(0xfc) => at + 3,
-        Some(0xfd) => at + 4,
-        Some(0xfe) => at + 9,
-        _ => at + 1,
-    };
-    number(body.get(skip(skip(1))..).unwrap_or_default())
+    let after_affected_rows = end_of_number(body, 1);
+    let after_insert_id = end_of_number(body, after_affected_rows);
+    number(body.get(after_insert_id..).unwrap_or_default())
+}
+
+/// Returns the requests for a text in a packet, of which only the beginning may have been kept.
+fn statements(packet: &Frame, text: &[u8]) -> Vec<Request> {
+    sql::statements(&MySqlDialect {}, text, packet.length > packet.body.len())
 }
 
 impl MySql {
     fn ask(&mut self, packet: &Frame, log: &mut Log) {
         let Some((command, body)) = packet.body.split_first() else { return };
-        let statements = |text| sql::statements(&MySqlDialect {}, text, packet.length > packet.body.len());
         let mut requests = Vec::new();
         let mut prepares = None;
 
         match (*command, body) {
             // With query attributes, their number and that of their sets come first, and then their values.
-            (QUERY, [0, 1, text @ ..]) => requests = statements(text),
+            (QUERY, [0, 1, text @ ..]) => requests = statements(packet, text),
             (QUERY, [_, 1, ..]) => requests.push(sql::unreadable()),
-            (QUERY, text) => requests = statements(text),
+            (QUERY, text) => requests = statements(packet, text),
             (PREPARE, text) => {
-                prepares = statements(text).into_iter().next();
-                self.statements.extend(prepares.clone().map(|request| (LAST_PREPARED, request)));
+                prepares = statements(packet, text).into_iter().next();
+                if let Some(request) = &prepares {
+                    self.statements.insert(LAST_PREPARED, request.clone());
+                }
             }
             (EXECUTE | BULK_EXECUTE, _) => {
                 let known = body.first_chunk().and_then(|id| self.statements.get(id));
@@ -146,13 +160,14 @@ impl MySql {
             _ => {}
         }
 
-        let asked = requests.into_iter().enumerate().map(|(place, request)| {
+        let mut asked = Vec::new();
+        for (place, request) in requests.into_iter().enumerate() {
             // The file of a LOAD comes later, so equal texts are no repetitions.
+            let content = if request.verb == "LOAD" { None } else { Some(digest((packet.digest(), place))) };
             let purpose = request.purpose;
-            let is_whole = request.verb != "LOAD";
-            (log.ask(request, is_whole.then(|| digest((packet.digest(), place)))), purpose)
-        });
-        self.waiting.push_back(Command { sequence: 1, asked: asked.collect(), prepares });
+            asked.push((log.ask(request, content), purpose));
+        }
+        self.waiting.push_back(Command { sequence: 1, asked, prepares });
     }
 
     /// Reads a packet of the reply to a statement. Returns the outcome if it is the last.
@@ -176,7 +191,8 @@ impl MySql {
                 return None;
             }
             (_, false) => {
-                (reply.has_rows, reply.has_columns) = (true, false);
+                reply.has_rows = true;
+                reply.has_columns = false;
                 return None;
             }
 
@@ -184,13 +200,19 @@ impl MySql {
             // rows.
             ([0xfe, _, _, low, high], true) => {
                 let status = number(&[*low, *high]);
-                let is_last = std::mem::replace(&mut reply.has_columns, true) || status & CURSOR_EXISTS != 0;
-                is_last.then_some(status)?
+                if !reply.has_columns {
+                    reply.has_columns = true;
+                    if status & CURSOR_EXISTS == 0 {
+                        return None;
+                    }
+                }
+                status
             }
             ([0xfe, ..], true) if packet.length < LONGEST_PACKET => status(&packet.body),
             (_, true) => return None,
         };
-        (reply.has_rows, reply.results) = (false, reply.results + 1);
+        reply.has_rows = false;
+        reply.results += 1;
         if status & MORE_RESULTS == 0 { Some(Outcome::Executed) } else { None }
     }
 }
@@ -225,8 +247,11 @@ impl Reader for MySql {
         if self.is_compressed && packet.body.first() == Some(&0) {
             return Err(Switch::Lost);
         }
-        let is_reply = |command: &&Command| self.reply.is_some() || command.sequence == packet.header[3];
-        let Some(command) = self.waiting.front().filter(is_reply) else { return Ok(()) };
+        let Some(command) = self.waiting.front() else { return Ok(()) };
+        let is_reply = self.reply.is_some() || command.sequence == packet.header[3];
+        if !is_reply {
+            return Ok(());
+        }
 
         if command.asked.is_empty() {
             let prepared = self.waiting.pop_front().and_then(|command| command.prepares);
@@ -241,7 +266,8 @@ impl Reader for MySql {
 
         let Some(outcome) = self.read_reply(&packet) else { return Ok(()) };
         let has_only_rows = self.reply.take().is_some_and(|reply| !reply.has_status);
-        for (id, purpose) in self.waiting.pop_front().into_iter().flat_map(|command| command.asked) {
+        let Some(command) = self.waiting.pop_front() else { return Ok(()) };
+        for (id, purpose) in command.asked {
             let was_read = purpose == Purpose::Unknown && has_only_rows;
             log.events.push(Event::Answered(Answered { id, outcome, was_read }));
         }

@@ -37,10 +37,9 @@ struct Postgres {
     phase: Phase,
     of_caller: Frame,
     of_server: Frame,
-    /// The prepared statements and the portals by their names, with the digests of their texts and values. An
-    /// empty one has no request.
-    statements: BTreeMap<Vec<u8>, (Option<Request>, u64)>,
-    portals: BTreeMap<Vec<u8>, (Option<Request>, u64)>,
+    /// The prepared statements and the portals by their names.
+    statements: BTreeMap<Vec<u8>, Prepared>,
+    portals: BTreeMap<Vec<u8>, Prepared>,
     waiting: VecDeque<Waiting>,
     /// The executions that have completed since the last ReadyForQuery.
     completed: Vec<(Answered, Purpose)>,
@@ -51,6 +50,22 @@ struct Postgres {
     /// The last request before a Flush.
     flushed: Id,
     is_in_transaction: bool,
+}
+
+/// A prepared statement, or a portal.
+#[derive(Debug, Clone)]
+struct Prepared {
+    /// `None` for an empty statement.
+    request: Option<Request>,
+    /// The digest of its text, and of the values of a portal.
+    digest: u64,
+}
+
+impl Prepared {
+    /// Stands for one that was prepared before the fault began.
+    fn unknown(name: &[u8]) -> Prepared {
+        Prepared { request: Some(sql::prepared()), digest: digest(name) }
+    }
 }
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -100,41 +115,58 @@ fn is_undone(request: &Request, tag: &str) -> bool {
     tag == "ROLLBACK" && is_among("COMMIT END", &request.verb)
 }
 
+/// Returns the requests for a text in a message, of which only the beginning may have been kept.
+fn statements(message: &Frame, text: &[u8]) -> Vec<Request> {
+    let is_cut = message.length > message.body.len() && !message.body.ends_with(&[0]);
+    sql::statements(&PostgreSqlDialect {}, text, is_cut && message.body.ends_with(text))
+}
+
 impl Postgres {
     fn ask(&mut self, message: &Frame, log: &mut Log) {
         let mut texts = message.body.split(|byte| *byte == 0);
         let first = texts.next().unwrap_or_default();
         let second = texts.next().unwrap_or_default();
-        let statements = |text: &[u8]| {
-            let is_cut = message.length > message.body.len() && !message.body.ends_with(&[0]);
-            sql::statements(&PostgreSqlDialect {}, text, is_cut && message.body.ends_with(text))
-        };
-        let unknown = || (Some(sql::prepared()), digest(first));
-        let mut ask = |request: Request, content| (log.ask(request.clone(), Some(content)), request);
 
         match message.header[0] {
+            // Query
             b'Q' => {
-                // The data of a COPY comes later, so equal texts are no repetitions.
-                let asked =
-                    statements(first).into_iter().enumerate().map(|(place, request)| match &*request.verb {
-                        "COPY" => (log.ask(request.clone(), None), request),
-                        _ => (log.ask(request.clone(), Some(digest((message.digest(), place)))), request),
-                    });
-                self.waiting.push_back(Waiting::Ready(asked.collect()));
+                let mut asked = Vec::new();
+                for (place, request) in statements(message, first).into_iter().enumerate() {
+                    // The data of a COPY comes later, so equal texts are no repetitions.
+                    let content =
+                        if request.verb == "COPY" { None } else { Some(digest((message.digest(), place))) };
+                    asked.push((log.ask(request.clone(), content), request));
+                }
+                self.waiting.push_back(Waiting::Ready(asked));
             }
-            b'F' => self.waiting.push_back(Waiting::Ready(vec![ask(sql::unreadable(), message.digest())])),
+            // FunctionCall
+            b'F' => {
+                let request = sql::unreadable();
+                let id = log.ask(request.clone(), Some(message.digest()));
+                self.waiting.push_back(Waiting::Ready(vec![(id, request)]));
+            }
+            // Parse
             b'P' => {
-                remember(&mut self.statements, first, (statements(second).into_iter().next(), digest(second)))
+                let request = statements(message, second).into_iter().next();
+                remember(&mut self.statements, first, Prepared { request, digest: digest(second) });
             }
+            // Bind
             b'B' => {
-                let (request, text) = self.statements.get(second).cloned().unwrap_or_else(unknown);
-                remember(&mut self.portals, first, (request, digest((text, message.digest()))));
+                let mut portal =
+                    self.statements.get(second).cloned().unwrap_or_else(|| Prepared::unknown(first));
+                portal.digest = digest((portal.digest, message.digest()));
+                remember(&mut self.portals, first, portal);
             }
+            // Execute
             b'E' => {
-                let (request, content) = self.portals.get(first).cloned().unwrap_or_else(unknown);
-                self.waiting.push_back(Waiting::Execute(request.map(|request| ask(request, content))));
+                let portal = self.portals.get(first).cloned().unwrap_or_else(|| Prepared::unknown(first));
+                let asked =
+                    portal.request.map(|request| (log.ask(request.clone(), Some(portal.digest)), request));
+                self.waiting.push_back(Waiting::Execute(asked));
             }
+            // Flush
             b'H' => self.flushed = log.last_id,
+            // Sync
             b'S' => self.waiting.push_back(Waiting::Ready(Vec::new())),
             _ => {}
         }
@@ -150,7 +182,8 @@ impl Postgres {
             Some(Waiting::Execute(Some(asked))) => asked,
             Some(Waiting::Ready(statements)) => {
                 if matches!(&statements[..], [(_, request)] if is_undone(request, tag)) {
-                    (self.has_progress, self.has_failed) = (false, true);
+                    self.has_progress = false;
+                    self.has_failed = true;
                 }
                 return self.waiting.push_front(Waiting::Ready(statements));
             }
@@ -176,19 +209,22 @@ impl Postgres {
 
         while let Some(waiting) = self.waiting.pop_front() {
             match waiting {
-                Waiting::Ready(all) => return all.into_iter().for_each(|(id, _)| log.answer(id, outcome)),
-                Waiting::Execute(skipped) => {
-                    for (id, _) in skipped {
-                        log.answer(id, Outcome::Refused);
+                Waiting::Ready(statements) => {
+                    for (id, _) in statements {
+                        log.answer(id, outcome);
                     }
+                    return;
                 }
+                // After an error, the server skips all executions up to the next Sync.
+                Waiting::Execute(Some((id, _))) => log.answer(id, Outcome::Refused),
+                Waiting::Execute(None) => {}
             }
         }
     }
 
     /// Reports the completed executions if the caller waits for them without having sent a Sync.
     fn flush(&mut self, log: &mut Log) {
-        if self.has_failed || self.waiting.iter().any(|it| matches!(it, Waiting::Ready(_))) {
+        if self.has_failed || self.waiting.iter().any(|waiting| matches!(waiting, Waiting::Ready(_))) {
             return;
         }
         for (answered, purpose) in self.completed.extract_if(.., |(answered, _)| answered.id <= self.flushed)

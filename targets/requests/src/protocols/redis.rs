@@ -62,6 +62,12 @@ fn is_word(text: &str) -> bool {
         && text.bytes().all(|byte| byte.is_ascii_alphabetic() || b"._".contains(&byte))
 }
 
+/// Returns the number in a line such as `*3`; `None` for a negative one, which stands for nil.
+fn count(line: &str) -> Result<Option<usize>, Switch> {
+    let count: i32 = line[1..].parse().map_err(|_| Switch::Lost)?;
+    Ok(usize::try_from(count).ok())
+}
+
 impl Value {
     /// Takes a line or a string from `data`, and returns the value if that completes it. A caller may send a
     /// bare line.
@@ -70,8 +76,9 @@ impl Value {
             let part = take(data, self.bytes);
             self.bytes -= part.len();
             self.hasher.write(part);
-            if let Some(word) =
-                self.words.last_mut().filter(|word| self.is_kept && word.len() <= LONGEST_WORD)
+            if self.is_kept
+                && let Some(word) = self.words.last_mut()
+                && word.len() <= LONGEST_WORD
             {
                 word.extend(part.iter().take(LONGEST_WORD + 3));
             }
@@ -79,7 +86,11 @@ impl Value {
             let Some(line) = self.line.read(data)? else { return Ok(None) };
             self.read_line(line, is_of_caller)?;
         }
-        Ok((self.values == 0 && self.bytes == 0).then(|| std::mem::take(self)))
+
+        if self.values > 0 || self.bytes > 0 {
+            return Ok(None);
+        }
+        Ok(Some(std::mem::take(self)))
     }
 
     fn read_line(&mut self, line: String, is_of_caller: bool) -> Result<(), Switch> {
@@ -87,18 +98,17 @@ impl Value {
         self.values = self.values.saturating_sub(1);
         self.hasher.write(line.as_bytes());
 
-        // A negative length stands for nil.
-        let count =
-            || line[1..].parse::<i32>().map(|count| usize::try_from(count).ok()).map_err(|_| Switch::Lost);
         match line.bytes().next() {
-            Some(b'*' | b'~' | b'>') => self.values += count()?.unwrap_or(0),
-            Some(b'%') => self.values += 2 * count()?.unwrap_or(0),
+            Some(b'*' | b'~' | b'>') => self.values += count(&line)?.unwrap_or(0),
+            Some(b'%') => self.values += 2 * count(&line)?.unwrap_or(0),
             // Attributes precede the value that they describe.
-            Some(b'|') => self.values += 2 * count()?.unwrap_or(0) + 1,
+            Some(b'|') => self.values += 2 * count(&line)?.unwrap_or(0) + 1,
             Some(b'$' | b'=' | b'!') => {
-                self.bytes = count()?.map_or(0, |length| length + 2);
+                self.bytes = count(&line)?.map_or(0, |length| length + 2);
                 self.is_kept = self.words.len() < 2;
-                self.words.extend(self.is_kept.then(Vec::new));
+                if self.is_kept {
+                    self.words.push(Vec::new());
+                }
             }
             _ if is_of_caller && is_first => self.words.extend(line.split(' ').take(2).map(Vec::from)),
             Some(b'+' | b'-' | b':' | b'_' | b'#' | b',' | b'(') => {}
@@ -120,7 +130,7 @@ impl Reader for Redis {
     fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
         let Some(command) = self.command.read(data, true)? else { return Ok(()) };
         let verb = command.word(0);
-        if command.first.is_empty() || is_among("REPLCONF", verb) && is_among("ACK", command.word(1)) {
+        if command.first.is_empty() || (is_among("REPLCONF", verb) && is_among("ACK", command.word(1))) {
             return Ok(());
         }
         if !is_word(verb) {
@@ -128,9 +138,9 @@ impl Reader for Redis {
         }
 
         let is_subscription = is_among(SUBSCRIPTIONS, verb);
-        self.is_subscribed = is_subscription || self.is_subscribed && is_among("PING", verb);
+        self.is_subscribed = is_subscription || (self.is_subscribed && is_among("PING", verb));
         self.is_unpaired |=
-            is_among("MONITOR", verb) || is_among("CLIENT", verb) && is_among("REPLY", command.word(1));
+            is_among("MONITOR", verb) || (is_among("CLIENT", verb) && is_among("REPLY", command.word(1)));
 
         let purpose = match verb {
             _ if is_among(OF_SESSIONS, verb) => Purpose::Session,
@@ -145,10 +155,12 @@ impl Reader for Redis {
     fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
         let Some(reply) = self.reply.read(data, false)? else { return Ok(()) };
         let is_push = reply.first.starts_with('>')
-            || self.is_subscribed && reply.first.starts_with('*') && reply.word(0) != "pong";
+            || (self.is_subscribed && reply.first.starts_with('*') && reply.word(0) != "pong");
+        let Some((id, verb)) = self.waiting.front().cloned() else { return Ok(()) };
         // Of all that the server pushes, only the confirmation of a subscription is a reply.
-        let is_answered = |(_, verb): &&(Id, String)| !is_push || verb.eq_ignore_ascii_case(reply.word(0));
-        let Some((id, verb)) = self.waiting.front().filter(is_answered).cloned() else { return Ok(()) };
+        if is_push && !verb.eq_ignore_ascii_case(reply.word(0)) {
+            return Ok(());
+        }
         self.waiting.pop_front();
 
         if reply.first == "+QUEUED" {

@@ -38,16 +38,22 @@ pub(super) fn statements(dialect: &dyn Dialect, text: &[u8], is_cut: bool) -> Ve
         .with_unescape(false)
         .tokenize_with_location_into_buf(&mut spans)
         .is_ok();
-    let tokens = spans.into_iter().map(|it| it.token).filter(|it| !matches!(it, Token::Whitespace(_)));
-    let tokens = Vec::from_iter(tokens);
+    let tokens: Vec<_> = spans
+        .into_iter()
+        .map(|span| span.token)
+        .filter(|token| !matches!(token, Token::Whitespace(_)))
+        .collect();
 
     let mut requests = Vec::new();
     let mut rest = &tokens[..];
     let mut is_ambiguous = false;
     while !rest.is_empty() {
         let (statement, later) = rest.split_at(end_of_statement(rest));
-        let trusted =
-            if is_ambiguous { 0 } else { statement.iter().take_while(|it| !depends_on_mode(it)).count() };
+        let trusted = if is_ambiguous {
+            0
+        } else {
+            statement.iter().take_while(|token| !depends_on_mode(token)).count()
+        };
         is_ambiguous |= trusted < statement.len();
 
         if !statement.is_empty() {
@@ -94,8 +100,11 @@ fn is(token: Option<&Token>, words: &str) -> bool {
 fn outermost(tokens: &[Token]) -> impl Iterator<Item = usize> {
     let mut depth = 0_usize;
     (0..tokens.len()).filter(move |place| {
-        depth += usize::from(tokens[*place] == Token::LParen);
-        depth = depth.saturating_sub(usize::from(tokens[*place] == Token::RParen));
+        match tokens[*place] {
+            Token::LParen => depth += 1,
+            Token::RParen => depth = depth.saturating_sub(1),
+            _ => {}
+        }
         depth == 0
     })
 }
@@ -105,41 +114,73 @@ fn outermost(tokens: &[Token]) -> impl Iterator<Item = usize> {
 fn end_of_statement(tokens: &[Token]) -> usize {
     let end = outermost(tokens).find(|place| tokens[*place] == Token::SemiColon).unwrap_or(tokens.len());
     let has_body = is(tokens.first(), "CREATE") && tokens[..end].iter().any(|token| is(Some(token), "BEGIN"));
-    if has_body || is(tokens.first(), "BEGIN") && is(tokens.get(1), "NOT") { tokens.len() } else { end }
+    let is_block = is(tokens.first(), "BEGIN") && is(tokens.get(1), "NOT");
+    if has_body || is_block { tokens.len() } else { end }
 }
 
 /// `trusted` is the beginning of the statement that certainly has no values among its words.
 fn request(statement: &[Token], trusted: &[Token]) -> Request {
     let verb = statement.iter().find(|token| **token != Token::LParen).map_or("", keyword);
-    let first = |words| is_among(words, verb);
-    let has = |words| outermost(statement).any(|place| is(statement.get(place), words));
-    // In `FOR UPDATE` and `FOR NO KEY UPDATE`, the word only locks.
-    let changes =
-        |pair: &[Token]| is(pair.get(1), "INSERT UPDATE DELETE MERGE") && !is(pair.first(), "FOR KEY");
+    match purpose(verb, statement) {
+        Some(purpose) => Request::new(Protocol::Sql, verb, &table(trusted), purpose),
+        None if is_among("EXECUTE", verb) => prepared(),
+        None => unreadable(),
+    }
+}
 
-    let purpose = match statement {
-        [_, Token::Number(..)] if first("SELECT") => Purpose::Session,
-        _ if first(OF_SESSIONS) || first("SET") && is(statement.get(1), LOGIN_SETTINGS) => Purpose::Session,
-        _ if first("PREPARE") && !is(statement.get(1), "TRANSACTION") => Purpose::Session,
-        _ if first("WITH EXPLAIN SET") && statement.windows(2).any(changes) => Purpose::Write,
-        _ if first("SELECT") && has("INTO") || first("BEGIN") && is(statement.get(1), "NOT") => {
-            Purpose::Write
-        }
-        _ if first("COPY") && has("STDOUT") || first(READS) => Purpose::Read,
-        _ if first(WRITES) => Purpose::Write,
-        _ if first("EXECUTE") => return prepared(),
-        _ => return unreadable(),
-    };
-    Request::new(Protocol::Sql, verb, &table(trusted), purpose)
+/// Returns what a statement with this first word is for; `None` if the word does not show that.
+fn purpose(verb: &str, statement: &[Token]) -> Option<Purpose> {
+    let second = statement.get(1);
+    let is_of_session = (is_among("SELECT", verb) && matches!(statement, [_, Token::Number(..)]))
+        || is_among(OF_SESSIONS, verb)
+        || (is_among("SET", verb) && is(second, LOGIN_SETTINGS))
+        || (is_among("PREPARE", verb) && !is(second, "TRANSACTION"));
+    if is_of_session {
+        return Some(Purpose::Session);
+    }
+
+    // These writes begin like reads.
+    let hides_write = (is_among("WITH EXPLAIN SET", verb) && has_change(statement))
+        || (is_among("SELECT", verb) && has_outermost(statement, "INTO"))
+        || (is_among("BEGIN", verb) && is(second, "NOT"));
+    if hides_write {
+        Some(Purpose::Write)
+    } else if is_among(READS, verb) || (is_among("COPY", verb) && has_outermost(statement, "STDOUT")) {
+        Some(Purpose::Read)
+    } else if is_among(WRITES, verb) {
+        Some(Purpose::Write)
+    } else {
+        None
+    }
+}
+
+/// Returns whether a statement has one of these words outside parentheses.
+fn has_outermost(statement: &[Token], words: &str) -> bool {
+    outermost(statement).any(|place| is(statement.get(place), words))
+}
+
+/// Returns whether a statement contains one that changes rows. In `FOR UPDATE` and `FOR NO KEY UPDATE`, the
+/// word only locks.
+fn has_change(statement: &[Token]) -> bool {
+    statement
+        .windows(2)
+        .any(|pair| is(pair.get(1), "INSERT UPDATE DELETE MERGE") && !is(pair.first(), "FOR KEY"))
+}
+
+/// Returns whether the name of a table follows the token at this place.
+fn precedes_table(tokens: &[Token], place: usize) -> bool {
+    if place == 0 {
+        return is(tokens.first(), "UPDATE COPY TRUNCATE");
+    }
+    is(tokens.get(place), "INTO FROM") && !is(tokens.get(place - 1), "DISTINCT")
 }
 
 /// Returns the name of the first table, with its schema.
 fn table(tokens: &[Token]) -> String {
-    let leads = |place: &usize| match *place {
-        0 => is(tokens.first(), "UPDATE COPY TRUNCATE"),
-        place => is(tokens.get(place), "INTO FROM") && !is(tokens.get(place - 1), "DISTINCT"),
+    let Some(place) = outermost(tokens).find(|place| precedes_table(tokens, *place)) else {
+        return String::new();
     };
-    let after = outermost(tokens).find(leads).map_or(&[][..], |place| &tokens[place + 1..]);
+    let after = &tokens[place + 1..];
 
     let mut parts = Vec::new();
     let mut rest = after.iter().skip_while(|token| is(Some(token), MODIFIERS));

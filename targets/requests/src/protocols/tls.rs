@@ -89,21 +89,33 @@ struct Hello<'h> {
 impl<'h> Hello<'h> {
     fn of(record: &'h Frame, kind: u8) -> Option<Hello<'h>> {
         // The kind, the length, the version and the random bytes come first.
-        let mut rest =
-            record.body.get(38..).filter(|_| record.header[0] == HANDSHAKE && record.body[0] == kind)?;
-        take_short(&mut rest)?;
+        let mut rest = record.body.get(38..)?;
+        if record.header[0] != HANDSHAKE || record.body[0] != kind {
+            return None;
+        }
+
+        let _session_id = take_short(&mut rest)?;
         let suite = if kind == CLIENT_HELLO {
-            take_long(&mut rest).and(take_short(&mut rest)).map(|_| 0)?
+            let _suites = take_long(&mut rest)?;
+            let _compressions = take_short(&mut rest)?;
+            0
         } else {
-            take_number(&mut rest).filter(|_| rest.split_off_first().is_some())?
+            let suite = take_number(&mut rest)?;
+            let _compression = rest.split_off_first()?;
+            suite
         };
         Some(Hello { suite, extensions: take_long(&mut rest).unwrap_or_default() })
     }
 
     fn extension(&self, wanted: u16) -> Option<&'h [u8]> {
         let mut rest = self.extensions;
-        std::iter::from_fn(|| Some((take_number(&mut rest)?, take_long(&mut rest)?)))
-            .find_map(|(kind, content)| (kind == wanted).then_some(content))
+        loop {
+            let kind = take_number(&mut rest)?;
+            let content = take_long(&mut rest)?;
+            if kind == wanted {
+                return Some(content);
+            }
+        }
     }
 
     /// Returns the protocol inside if the hello leaves only one.
@@ -118,11 +130,14 @@ impl<'h> Hello<'h> {
 
 /// Returns whether one of the records with which this data begins is as long as a Finished.
 fn has_finished(mut data: &[u8]) -> bool {
-    let mut lengths = std::iter::from_fn(|| {
-        let length = (RECORDS.length)(data.split_off(..5)?)?;
-        data.split_off(..length).map(|_| length)
-    });
-    lengths.any(|length| FINISHED.contains(&length))
+    while let Some(length) = data.split_off(..RECORDS.header).and_then(RECORDS.length)
+        && data.split_off(..length).is_some()
+    {
+        if FINISHED.contains(&length) {
+            return true;
+        }
+    }
+    false
 }
 
 impl Tls {
@@ -138,7 +153,9 @@ impl Tls {
 
     fn read_server_hello(&mut self, hello: &Hello<'_>) {
         if hello.extension(SUPPORTED_VERSIONS).is_some() {
-            (self.overhead, self.handshake, self.tickets) = (Some(OVERHEAD), Some(0), Some(Vec::new()));
+            self.overhead = Some(OVERHEAD);
+            self.handshake = Some(0);
+            self.tickets = Some(Vec::new());
             return;
         }
         self.overhead = match hello.suite {
@@ -160,9 +177,10 @@ impl Tls {
             return true;
         }
         // A certificate and its signature precede Finished, each in its own record or all in one.
-        let is_handshake = earlier == 0 || earlier == 1 && has_finished(later);
-        self.handshake = is_handshake.then_some(earlier + 1);
-        if !is_handshake && self.inner == Inner::Http {
+        let is_handshake = earlier == 0 || (earlier == 1 && has_finished(later));
+        if is_handshake {
+            self.handshake = Some(earlier + 1);
+        } else if self.inner == Inner::Http {
             self.inner = Inner::Unknown;
         }
         is_handshake
@@ -176,7 +194,7 @@ impl Tls {
         match self.inner {
             Inner::Http => length == ALERT || length == KEY_UPDATE || is_continue,
             Inner::Postgres | Inner::MySql => {
-                length == ALERT || self.overhead.is_some_and(|it| length == it + 5)
+                length == ALERT || self.overhead.is_some_and(|overhead| length == overhead + 5)
             }
             Inner::Unknown => length == ALERT || is_continue,
         }
@@ -192,7 +210,9 @@ impl Tls {
         match self.inner {
             Inner::Http if may_be_ticket => Outcome::Unknown(Doubt::Ticket),
             // Less than this may be an interim response, or the pong of a WebSocket.
-            Inner::Http if self.overhead.is_some_and(|it| length > CONTINUE.len() + it) => Outcome::Executed,
+            Inner::Http if self.overhead.is_some_and(|overhead| length > CONTINUE.len() + overhead) => {
+                Outcome::Executed
+            }
             _ => Outcome::Unknown(Doubt::Encrypted),
         }
     }
@@ -241,9 +261,12 @@ impl Reader for Tls {
         if self.logins > 0 {
             let is_last = self.inner == Inner::Postgres && record.length > LONGEST_CHALLENGE;
             if std::mem::take(&mut self.is_logging_in) {
-                (self.logins, self.tickets) = (if is_last { 0 } else { self.logins - 1 }, None);
+                self.logins = if is_last { 0 } else { self.logins - 1 };
+                self.tickets = None;
             }
-        } else if let Some(id) = self.asking.take_if(|_| !self.is_withheld) {
+        } else if !self.is_withheld
+            && let Some(id) = self.asking.take()
+        {
             log.answer(id, self.outcome(record.length));
         } else if let Some(tickets) = self.tickets.as_mut().filter(|tickets| tickets.len() < 2) {
             tickets.push(record.length);
