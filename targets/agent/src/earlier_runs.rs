@@ -13,23 +13,29 @@ const TIME_DIGITS: usize = 13;
 /// # Errors
 /// If one of them cannot be removed.
 pub fn remove(place: &Path) -> Result<(), String> {
-    let failed = |path: &Path, why: io::Error| format!("cannot remove {}: {why}", path.display());
     for entry in fs::read_dir(place).into_iter().flatten().flatten() {
         if is_run_directory(&entry.file_name().to_string_lossy()) {
-            fs::remove_dir_all(entry.path()).map_err(|why| failed(&entry.path(), why))?;
+            fs::remove_dir_all(entry.path()).map_err(|why| removal_error(&entry.path(), &why))?;
         }
     }
     match fs::remove_dir(place) {
         Err(why) if !matches!(why.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty) => {
-            Err(failed(place, why))
+            Err(removal_error(place, &why))
         }
         _ => Ok(()),
     }
 }
 
+fn removal_error(path: &Path, why: &io::Error) -> String {
+    format!("cannot remove {}: {why}", path.display())
+}
+
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
 /// Returns whether the directory of a run has this name: `TIME-PID-NODE`, or `TIME-PID` in version 0.1.
 pub fn is_run_directory(name: &str) -> bool {
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let mut parts = name.splitn(3, '-');
     let time = parts.next().unwrap_or_default();
     let pid = parts.next().unwrap_or_default();

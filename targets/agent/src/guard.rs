@@ -41,22 +41,27 @@ pub fn watch(args: &AgentArgs) -> Result<(), String> {
     let home = args.home.as_deref().ok_or("--home is missing")?;
     // Held until this process ends, for whatever reason. The agent has a lock of its own, which ends with the
     // agent.
-    let lock = |lock: &Path| service::lock_file(&lock.with_extension("guard"), LOCK_TIMEOUT);
-    let _held = args.lock.as_deref().map(lock).transpose()?;
+    let _held = match &args.lock {
+        Some(lock) => Some(service::lock_file(&lock.with_extension("guard"), LOCK_TIMEOUT)?),
+        None => None,
+    };
     // Signals to the agent's terminal or process group must not reach the guard.
     let _leader_already = setsid();
-    let failed = |doing: &str, why: &dyn std::fmt::Display| format!("cannot {doing}: {why}");
-    set_child_subreaper(true).map_err(|why| failed("become the parent of orphaned processes", &why))?;
-    let agent = start(args).map_err(|why| failed("start the agent", &why))?;
-    let blocked = SigSet::from_iter([Signal::SIGHUP, Signal::SIGINT, Signal::SIGTERM, Signal::SIGQUIT]);
-    blocked.thread_block().map_err(|why| failed("block signals", &why))?;
-    close_connection().map_err(|why| failed("close standard input and output", &why))?;
+    set_child_subreaper(true)
+        .map_err(|why| format!("cannot become the parent of orphaned processes: {why}"))?;
+
+    let agent = start(args).map_err(|why| format!("cannot start the agent: {why}"))?;
+    let blocked: SigSet =
+        [Signal::SIGHUP, Signal::SIGINT, Signal::SIGTERM, Signal::SIGQUIT].into_iter().collect();
+    blocked.thread_block().map_err(|why| format!("cannot block signals: {why}"))?;
+    close_connection().map_err(|why| format!("cannot close standard input and output: {why}"))?;
+
     let end = loop {
         match wait() {
             Ok(end) if end.pid() == Some(agent) => break end,
             // An orphaned descendant of the agent.
             Ok(_) | Err(Errno::EINTR) => {}
-            Err(why) => return Err(failed("wait for the agent", &why)),
+            Err(why) => return Err(format!("cannot wait for the agent: {why}")),
         }
     };
     let end = match end {
@@ -87,9 +92,11 @@ fn start(args: &AgentArgs) -> io::Result<Pid> {
     let mut agent = Command::new(std::env::current_exe()?);
     agent.args(["agent", "--stdio", "--under", &std::process::id().to_string()]);
     agent.args(["--lease", &lease.to_string()]);
-    let paths = [("--home", home), ("--lock", lock)];
-    for (name, path) in paths.into_iter().filter_map(|(name, path)| Some((name, path.as_ref()?))) {
-        agent.arg(name).arg(path);
+    if let Some(home) = home {
+        agent.arg("--home").arg(home);
+    }
+    if let Some(lock) = lock {
+        agent.arg("--lock").arg(lock);
     }
     for address in spare {
         agent.args(["--spare", &address.to_string()]);

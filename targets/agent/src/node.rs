@@ -37,6 +37,14 @@ pub struct Node {
     shortenings: u64,
 }
 
+fn word(state: ProcessState) -> &'static str {
+    match state {
+        ProcessState::Gone => "gone",
+        ProcessState::Runs => "running",
+        ProcessState::Stopped => "stopped",
+    }
+}
+
 impl Node {
     /// Creates a node that is not running. `home` is its directory, for data, ready file and log.
     pub fn new(home: PathBuf) -> Node {
@@ -57,7 +65,8 @@ impl Node {
         let spawned = self.spawn(own_program, line);
         let child = spawned.map_err(|why| format!("cannot start {}: {why}", line.program))?;
         let pid = child.id();
-        (self.child, self.last_pid) = (Some(child), pid);
+        self.child = Some(child);
+        self.last_pid = pid;
         Ok(pid)
     }
 
@@ -162,11 +171,6 @@ impl Node {
                 return Ok(status);
             }
             if Instant::now() >= deadline || status.state == ProcessState::Gone {
-                let word = |state| match state {
-                    ProcessState::Gone => "gone",
-                    ProcessState::Runs => "running",
-                    ProcessState::Stopped => "stopped",
-                };
                 let pid = status.pid;
                 let state = word(status.state);
                 let wanted = word(wanted);
@@ -256,8 +260,9 @@ impl Node {
         });
         match read {
             Ok(length) => {
-                let last_line = bytes.iter().rposition(|byte| *byte == b'\n');
-                if let Some(end) = last_line.filter(|_| length as u64 == MAX_LOG_PIECE) {
+                if length as u64 == MAX_LOG_PIECE
+                    && let Some(end) = bytes.iter().rposition(|byte| *byte == b'\n')
+                {
                     bytes.truncate(end + 1);
                 }
                 Ok((String::from_utf8_lossy(&bytes).into_owned(), begin + bytes.len() as u64))

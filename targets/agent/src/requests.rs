@@ -44,14 +44,17 @@ impl RequestHandler {
     /// # Errors
     /// Why the request failed.
     pub fn run(&mut self, request: AnyRequest) -> Result<AnyAnswer, String> {
-        let done = |()| AnyAnswer::Released(Answer::Done);
         match request {
             AnyRequest::Silence { peers } => {
                 let process = self.node.status();
                 let pid = self.node.check_pid(process.pid)?;
-                self.packets.silence(pid.cast_unsigned(), peers).map(done)
+                self.packets.silence(pid.cast_unsigned(), peers)?;
+                Ok(AnyAnswer::Released(Answer::Done))
             }
-            AnyRequest::EndSilence => self.packets.end_silence().map(done),
+            AnyRequest::EndSilence => {
+                self.packets.end_silence()?;
+                Ok(AnyAnswer::Released(Answer::Done))
+            }
             AnyRequest::LossyDisk(request) => self.faults.run_on_disk(request).map(AnyAnswer::LossyDisk),
             AnyRequest::Released(request) => self.run_released(request).map(AnyAnswer::Released),
         }
@@ -83,9 +86,11 @@ impl RequestHandler {
             Request::Paths { conditions, seed } => self.packets.set(&conditions, seed).map(|()| Answer::Done),
             Request::SendProbes { from, at, port } => {
                 let node_runs = self.node.status().state == ProcessState::Runs;
-                let right =
-                    port.map_or(Ok(()), |port| source_addresses::check_source(from, &at, port, node_runs));
-                Ok(right.map_or_else(Answer::WrongSource, |()| Answer::Done))
+                let Some(port) = port else { return Ok(Answer::Done) };
+                match source_addresses::check_source(from, &at, port, node_runs) {
+                    Ok(()) => Ok(Answer::Done),
+                    Err(why) => Ok(Answer::WrongSource(why)),
+                }
             }
             Request::Counts => self.packets.counts().map(Answer::Counts),
             Request::ChangeClock { pid, .. } => self.node.check_pid(pid).and_then(|_| self.fault(request)),

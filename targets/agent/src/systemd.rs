@@ -19,13 +19,17 @@ pub fn stop_starting_service(home: &Path) -> Result<(), String> {
     };
     // The name is missing if the node was killed before it could write it.
     if !service.is_empty() {
-        let failed = |why: &dyn std::fmt::Display| format!("cannot stop {service}: systemctl: {why}");
-        let mut stop = Command::new("systemctl");
-        stop.args(["stop", "--no-block", "--", &service]).stdin(Stdio::null());
-        let output = stop.output().map_err(|why| failed(&why))?;
-        if !output.status.success() {
-            return Err(failed(&String::from_utf8_lossy(&output.stderr).trim()));
-        }
+        stop(&service).map_err(|why| format!("cannot stop {service}: systemctl: {why}"))?;
     }
     fs::remove_file(&path).map_err(|why| format!("cannot remove {}: {why}", path.display()))
+}
+
+fn stop(service: &str) -> Result<(), String> {
+    let mut command = Command::new("systemctl");
+    command.args(["stop", "--no-block", "--", service]).stdin(Stdio::null());
+    let output = command.output().map_err(|why| why.to_string())?;
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).trim().to_owned());
+    }
+    Ok(())
 }

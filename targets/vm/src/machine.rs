@@ -106,12 +106,9 @@ impl VirtualMachine {
         let kernel = Kernel::find(spec.kernel, processor)?;
         let contents = contents::collect(spec, &kernel)?;
         size_limit::check(&contents.image.sizes())?;
-        let failed = |error: io::Error| {
-            let place = std::env::temp_dir();
-            HarnessError::new(format!("write the virtual machine's files to {}", place.display()), error)
-        };
-        let folder = TempDir::new().map_err(failed)?;
-        let task_digest = contents.task.write(&folder.path().join("task")).map_err(failed)?;
+
+        let folder = TempDir::new().map_err(write_error)?;
+        let task_digest = contents.task.write(&folder.path().join("task")).map_err(write_error)?;
         let image_digest = contents.image.digest();
         let image_digest = image_digest
             .map_err(|error| programs::copy_error(Path::new("the files of the system"), error))?;
@@ -119,9 +116,10 @@ impl VirtualMachine {
             let doing = format!("read the kernel {}", kernel.file.display());
             HarnessError::new(doing, error)
         })?;
+
         let name = digest_of(&[&qemu, &kernel_digest, &image_digest]);
         let saved = Snapshot::find(&name, stop, |directory| {
-            snapshot::boot(&kernel, (&contents.image, &image_digest), directory, stop)
+            snapshot::boot(&kernel, &contents.image, &image_digest, directory, stop)
         })?;
         let identity = Identity {
             qemu,
@@ -132,7 +130,7 @@ impl VirtualMachine {
         };
         let machine = VirtualMachine { kernel, contents, saved, folder, identity };
         match spec.branch {
-            Some(branch) => machine.branched(branch, &name, stop),
+            Some((at, seed)) => machine.branched(at, seed, &name, stop),
             None => Ok(machine),
         }
     }
@@ -141,7 +139,8 @@ impl VirtualMachine {
     /// `name` is that of the machine before the test.
     fn branched(
         mut self,
-        (at, seed): (Time, u64),
+        at: Time,
+        seed: u64,
         name: &str,
         stop: &AtomicBool,
     ) -> Result<VirtualMachine, HarnessError> {
@@ -173,7 +172,7 @@ impl VirtualMachine {
         command.args(["-chardev", "null,id=shell"]);
         let mut qemu = self.start(command, &console)?;
         let input = if on_interrupt == OnInterrupt::KeepHistory { Some(input) } else { None };
-        let followed = follow(&mut qemu, (&console, input), notify, stop, || false);
+        let followed = follow(&mut qemu, &console, input, notify, stop, || false);
         let _ = qemu.kill();
         followed?;
         self.take_results(&mut qemu, to, stop)
@@ -223,7 +222,7 @@ impl VirtualMachine {
         let qemu = self.start(command, &console)?;
         let mut machine = StoppedMachine { qemu, port, tools };
         let port = machine.port.try_clone().map_err(run_error)?;
-        follow(&mut machine.qemu, (&console, None), notify, stop, || shell::is_readable(&port))?;
+        follow(&mut machine.qemu, &console, None, notify, stop, || shell::is_readable(&port))?;
         if machine.has_stopped().map_err(run_error)? {
             self.unpack_results(to).map_err(run_error)?;
             return Ok(Some(machine));
@@ -260,6 +259,11 @@ impl VirtualMachine {
 /// Returns one digest for several texts.
 fn digest_of(texts: &[&str]) -> String {
     format!("{:032x}", xxh3_128(texts.join("\n").as_bytes()))
+}
+
+fn write_error(error: io::Error) -> HarnessError {
+    let place = std::env::temp_dir();
+    HarnessError::new(format!("write the virtual machine's files to {}", place.display()), error)
 }
 
 fn run_error(error: io::Error) -> HarnessError {

@@ -62,25 +62,25 @@ impl StoppedMachine {
     /// # Errors
     /// If the machine fails.
     pub fn run_shell(mut self, stop: &AtomicBool) -> Result<(), HarnessError> {
-        let failed = |error: io::Error| HarnessError::new("run a shell in the virtual machine", error);
-        self.start_shell().and_then(|is_terminal| self.relay(is_terminal, stop)).map_err(failed)
+        let ended = self.start_shell().and_then(|is_terminal| self.relay(is_terminal, stop));
+        ended.map_err(|error| HarnessError::new("run a shell in the virtual machine", error))
     }
 
     /// Sends the tools and starts the shell. Returns whether it is used from a terminal.
     fn start_shell(&mut self) -> io::Result<bool> {
         self.tools.write_to(&self.port)?;
-        let size = match stdin().is_terminal() && stdout().is_terminal() {
-            true => Some(terminal::size(stdout())?),
-            false => None,
-        };
-        let variable = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-        let env = vec![
-            variable("PATH", crate::image::programs::SEARCH_PATH),
-            variable("HOME", HOME),
-            variable("LANG", "C.UTF-8"),
-            variable("TERM", &std::env::var("TERM").unwrap_or_default()),
-            variable("PS1", "tribunal:\\w# "),
-        ];
+        let is_terminal = stdin().is_terminal() && stdout().is_terminal();
+        let size = if is_terminal { Some(terminal::size(stdout())?) } else { None };
+        let env = [
+            ("PATH", crate::image::programs::SEARCH_PATH),
+            ("HOME", HOME),
+            ("LANG", "C.UTF-8"),
+            ("TERM", &std::env::var("TERM").unwrap_or_default()),
+            ("PS1", "tribunal:\\w# "),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .to_vec();
+
         let request = ShellRequest { terminal: size.map(|size| (size.rows, size.columns)), env };
         shell_port::send(&mut self.port, Kind::Start, &serde_json::to_vec(&request)?)?;
         Ok(size.is_some())
@@ -119,12 +119,16 @@ impl StoppedMachine {
             } else if has_input {
                 let mut bytes = [0; CHUNK];
                 let count = input.read(&mut bytes)?;
-                let size_now = is_terminal.then(|| terminal::size(stdout())).transpose()?;
-                if let Some(new) = size_now.filter(|new| size.replace(*new) != Some(*new)) {
-                    shell_port::send(&mut self.port, Kind::Resize, &shell_port::encode_size(new))?;
+                if is_terminal {
+                    let new = terminal::size(stdout())?;
+                    if size != Some(new) {
+                        size = Some(new);
+                        shell_port::send(&mut self.port, Kind::Resize, &shell_port::encode_size(new))?;
+                    }
                 }
                 shell_port::send(&mut self.port, Kind::Input, &bytes[..count])?;
-                (may_send, is_open) = (false, count > 0);
+                may_send = false;
+                is_open = count > 0;
             }
         }
         Ok(())
@@ -138,7 +142,8 @@ impl StoppedMachine {
             PollFd::new(self.port.as_fd(), PollFlags::POLLIN),
             PollFd::new(input.as_fd(), PollFlags::POLLIN),
         ];
-        poll(&mut files[..1 + usize::from(with_input)], PollTimeout::from(POLL_MS))?;
+        let watched = if with_input { 2 } else { 1 };
+        poll(&mut files[..watched], PollTimeout::from(POLL_MS))?;
         let [output, input] = files.map(|file| file.any().unwrap_or_default());
         Ok((output, with_input && input))
     }

@@ -38,8 +38,8 @@ impl ProcessClocks {
         let old = first.shifts()?;
         first.change(wall, monotonic)?;
         let new = first.shifts()?;
-        for other in others.iter() {
-            unless_ended(follow(other, &new)).map(drop)?;
+        for other in others {
+            unless_ended(follow(other, &new))?;
         }
         Ok((old, new))
     }
@@ -50,16 +50,17 @@ impl ProcessClocks {
             self.skews.clear();
             self.skews.push(Skew::attach(pid)?);
         }
-        // Those that have ended, or execute another program by now.
-        let mut index = 0;
-        self.skews.retain(|skew| {
-            index += 1;
-            index == 1 || skew.shifts().is_ok()
-        });
+
+        // Forget the descendants that have ended, or execute another program by now.
+        let mut is_first = true;
+        self.skews.retain(|skew| std::mem::take(&mut is_first) || skew.shifts().is_ok());
+
         for process in process::tree(pid.cast_unsigned()).iter().skip(1) {
             let pid = process.pid.cast_signed();
-            if self.skews.iter().all(|skew| skew.pid() != pid) {
-                self.skews.extend(unless_ended(Skew::attach(pid))?);
+            if self.skews.iter().all(|skew| skew.pid() != pid)
+                && let Some(skew) = unless_ended(Skew::attach(pid))?
+            {
+                self.skews.push(skew);
             }
         }
         Ok(())
@@ -88,25 +89,31 @@ impl ProcessClocks {
         });
         let mut results = results.into_iter();
         let first = results.next()?;
-        let shift = |ahead_ns| Shift { ahead_ns, rate_ppm: 1_000_000 };
         Some(old.and_then(|old| {
             let ahead = match first? {
                 Restored::Wholly => 0,
                 Restored::Ahead(ahead) => ahead,
             };
             for other in results {
-                unless_ended(other).map(drop)?;
+                unless_ended(other)?;
             }
-            Ok((old, ClockShifts { wall: shift(0), monotonic: shift(ahead) }))
+            Ok((old, ClockShifts { wall: at_true_rate(0), monotonic: at_true_rate(ahead) }))
         }))
     }
+}
+
+fn at_true_rate(ahead_ns: i64) -> Shift {
+    Shift { ahead_ns, rate_ppm: 1_000_000 }
+}
+
+fn is_same(one: Shift, other: Shift) -> bool {
+    one.rate_ppm == other.rate_ppm && (one.ahead_ns - other.ahead_ns).abs() < SAME
 }
 
 /// Changes the clocks of a process to those of another, unless it shares them as its forked child.
 fn follow(process: &Skew, to: &ClockShifts) -> Result<(), ClockError> {
     let now = process.shifts()?;
-    let same = |a: Shift, b: Shift| a.rate_ppm == b.rate_ppm && (a.ahead_ns - b.ahead_ns).abs() < SAME;
-    if same(now.wall, to.wall) && same(now.monotonic, to.monotonic) {
+    if is_same(now.wall, to.wall) && is_same(now.monotonic, to.monotonic) {
         return Ok(());
     }
     let wall = ClockChange { jump: Jump::To(to.wall.ahead_ns), rate_ppm: to.wall.rate_ppm };

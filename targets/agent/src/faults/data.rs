@@ -72,7 +72,6 @@ impl DataDirectory {
 
     /// Corrupts the data without taking a snapshot first.
     fn edit(&self, damage: &FileCorruption, seed: u64) -> Result<String, String> {
-        let name = |path: &Path| path.strip_prefix(&self.0).unwrap_or(path).display().to_string();
         match damage {
             FileCorruption::FlipBit { file } => {
                 let path = match file {
@@ -80,7 +79,7 @@ impl DataDirectory {
                     None => any_byte(files(&self.0), seed)?,
                 };
                 let disk::FlippedBit { offset, bit } = disk::flip_bit(&path, seed).map_err(describe)?;
-                Ok(format!("bit {bit} of byte {offset} of {} is flipped", name(&path)))
+                Ok(format!("bit {bit} of byte {offset} of {} is flipped", self.name(&path)))
             }
             FileCorruption::Rot { file } => {
                 let path = match file {
@@ -91,14 +90,14 @@ impl DataDirectory {
                 if length < MIN_ROT_SIZE {
                     return Err(format!(
                         "{} has only {length} bytes, but rot needs {MIN_ROT_SIZE}, to keep the end intact",
-                        name(&path)
+                        self.name(&path)
                     ));
                 }
                 let flipped = disk::flip_bit_within(&path, length / 2, seed).map_err(describe)?;
                 let disk::FlippedBit { offset, bit } = flipped;
                 Ok(format!(
                     "bit {bit} of byte {offset} of {} is flipped; the file has {length} bytes",
-                    name(&path)
+                    self.name(&path)
                 ))
             }
             FileCorruption::Truncate { file, permille } => {
@@ -111,7 +110,7 @@ impl DataDirectory {
                 let cut = disk::truncate(&path, cut).map_err(describe)?;
                 Ok(format!(
                     "{} is {} bytes long, not {length}: the last {cut} are gone",
-                    name(&path),
+                    self.name(&path),
                     length - cut
                 ))
             }
@@ -127,6 +126,11 @@ impl DataDirectory {
                 ))
             }
         }
+    }
+
+    /// Returns the path of a file within the data directory, for messages.
+    fn name(&self, path: &Path) -> String {
+        path.strip_prefix(&self.0).unwrap_or(path).display().to_string()
     }
 
     /// Restores the data from before the last corruption. The node must not be running.
@@ -149,11 +153,10 @@ impl DataDirectory {
 
         let mut path = self.0.join(path);
         if named.contains('*') && !path.exists() {
-            let fits = |path: &Path| {
+            let mut fitting: Vec<_> = files(&self.0).into_iter().map(|file| file.path).collect();
+            fitting.retain(|path| {
                 path.strip_prefix(&self.0).is_ok_and(|name| matches_pattern(named, &name.to_string_lossy()))
-            };
-            let fitting: Vec<_> =
-                files(&self.0).into_iter().map(|file| file.path).filter(|path| fits(path)).collect();
+            });
             path = Rng::new(seed)
                 .split("file")
                 .pick(&fitting)
@@ -200,12 +203,13 @@ impl DataDirectory {
 fn any_byte(found: Vec<DataFile>, seed: u64) -> Result<PathBuf, String> {
     let bytes = found.iter().map(|file| file.length).sum();
     let mut at = if bytes > 0 { Rng::new(seed).below(bytes) } else { 0 };
-    let hit = found.into_iter().find(|file| {
-        let hit = at < file.length;
-        at = at.saturating_sub(file.length);
-        hit
-    });
-    hit.map(|file| file.path).ok_or_else(|| "the node has no data to corrupt".to_owned())
+    for file in found {
+        if at < file.length {
+            return Ok(file.path);
+        }
+        at -= file.length;
+    }
+    Err("the node has no data to corrupt".to_owned())
 }
 
 fn describe(error: DiskError) -> String {

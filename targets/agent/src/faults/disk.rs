@@ -42,7 +42,11 @@ impl Disk {
     /// If the disk is not a lossy one, or the data directory below it cannot be changed.
     pub fn cut_power(&self, tear: Option<u64>) -> Result<PowerCutLosses, String> {
         let disk = self.lossy()?;
-        tear.map_or_else(|| disk.lose_unsynced(), |seed| disk.tear(seed)).map_err(|why| why.to_string())
+        let losses = match tear {
+            Some(seed) => disk.tear(seed),
+            None => disk.lose_unsynced(),
+        };
+        losses.map_err(|why| why.to_string())
     }
 
     /// Executes a request to the lossy disk.
@@ -112,7 +116,10 @@ impl Disk {
 /// # Errors
 /// If one cannot be removed.
 pub fn unmount_leftovers(path: &Path) -> Result<(), String> {
-    let mut leftovers = disk::leftovers().map_err(|why| why.to_string())?;
-    leftovers.retain(|mount| mount.starts_with(path));
-    leftovers.iter().try_for_each(|mount| disk::unmount_leftover(mount)).map_err(|why| why.to_string())
+    for mount in disk::leftovers().map_err(|why| why.to_string())? {
+        if mount.starts_with(path) {
+            disk::unmount_leftover(&mount).map_err(|why| why.to_string())?;
+        }
+    }
+    Ok(())
 }

@@ -31,8 +31,7 @@ impl NodeFaults {
     /// # Errors
     /// Why it failed, or that it is about something else.
     pub fn run(&self, request: Request, data: &Path) -> Result<Answer, String> {
-        let done = |()| Answer::Done;
-        let directory = || DataDirectory::at(data.to_owned());
+        let directory = DataDirectory::at(data.to_owned());
         match request {
             Request::Wall => {
                 let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -57,15 +56,15 @@ impl NodeFaults {
                 self.with_disk(|disk| disk.set_faults(faults)).map(Answer::Disk)
             }
             Request::Disk => self.with_disk(Disk::counters).map(Answer::Disk),
-            Request::Copy => directory().take_snapshot().map(done),
+            Request::Copy => directory.take_snapshot().map(|()| Answer::Done),
             Request::Damage { damage, seed } => self
-                .with_disk(|disk| disk.without_faults(|| directory().corrupt(&damage, seed)))
+                .with_disk(|disk| disk.without_faults(|| directory.corrupt(&damage, seed)))
                 .map(Answer::Damaged),
             Request::RestoreData => {
-                self.with_disk(|disk| disk.without_faults(|| directory().restore())).map(done)
+                self.with_disk(|disk| disk.without_faults(|| directory.restore())).map(|()| Answer::Done)
             }
             Request::Pressure => locked(&self.limit).stats().map(Answer::Pressure),
-            Request::Release => locked(&self.limit).release().map(done),
+            Request::Release => locked(&self.limit).release().map(|()| Answer::Done),
             other => Err(format!("this is no fault of a node; please report this bug: {other:?}")),
         }
     }
@@ -98,7 +97,11 @@ impl NodeFaults {
     /// If it stays mounted; then it can be tried again.
     pub fn unmount(&self) -> Result<(), String> {
         let mut disk = self.disk.write().unwrap_or_else(PoisonError::into_inner);
-        disk.as_mut().map_or(Ok(()), Disk::unmount).map(|()| *disk = None)
+        if let Some(mounted) = disk.as_mut() {
+            mounted.unmount()?;
+        }
+        *disk = None;
+        Ok(())
     }
 
     /// Calls `action` with the lossy disk, or else with an ordinary one.

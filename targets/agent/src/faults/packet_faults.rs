@@ -33,8 +33,7 @@ impl PacketFaults {
     /// # Errors
     /// If one of the faults would affect the controller, or the kernel refuses.
     pub fn set(&mut self, conditions: &BTreeMap<IpAddr, SourceFaults>, seed: u64) -> Result<(), String> {
-        let harmed = |condition: &SourceFaults| *condition != SourceFaults::default();
-        let harmed = conditions.iter().filter(|(_, condition)| harmed(condition));
+        let harmed = conditions.iter().filter(|(_, condition)| **condition != SourceFaults::default());
         if let Some((ours, _)) = harmed.clone().find(|(source, _)| self.protected.contains(source)) {
             return Err(format!(
                 "{ours} is the address of the machine that runs the test, which is never cut off: remove it \
@@ -44,28 +43,14 @@ impl PacketFaults {
         if self.filter.is_none() && harmed.count() == 0 {
             return Ok(());
         }
-        let all = |which: &dyn Fn(&SourceFaults) -> bool| -> Vec<IpAddr> {
-            let these = conditions.iter().filter(|(_, condition)| which(condition));
-            these.map(|(address, _)| *address).collect()
-        };
-        let cut = all(&|condition| condition.cut);
-        let open = all(&|condition| !condition.cut);
-        let mut policies: Vec<Impairment> = Vec::new();
-        for condition in conditions.values() {
-            if !policies.contains(&condition.policy) {
-                policies.push(condition.policy);
+
+        let mut fresh = Vec::new();
+        for address in conditions.keys() {
+            if self.addresses.insert(*address) {
+                fresh.push(*address);
             }
         }
-        let fresh: Vec<IpAddr> =
-            all(&|_| true).into_iter().filter(|from| self.addresses.insert(*from)).collect();
-        let filter = self.filter()?;
-        let done =
-            filter.start_counting(&fresh).and_then(|()| filter.cut(&cut)).and_then(|()| filter.heal(&open));
-        let done = done.and_then(|()| {
-            let mut each = policies.into_iter();
-            each.try_for_each(|policy| filter.impair(&all(&|it| it.policy == policy), policy, seed))
-        });
-        done.map_err(|why| why.to_string())
+        apply(self.filter()?, conditions, &fresh, seed).map_err(|why| why.to_string())
     }
 
     /// Makes the node with the process `pid` as silent as a machine without power, towards `peers` and its
@@ -86,7 +71,8 @@ impl PacketFaults {
     /// # Errors
     /// If the kernel cannot destroy the connections. The silence ends all the same.
     pub fn end_silence(&mut self) -> Result<(), String> {
-        self.silence.take().map_or(Ok(()), Silence::end).map_err(|why| why.to_string())
+        let Some(silence) = self.silence.take() else { return Ok(()) };
+        silence.end().map_err(|why| why.to_string())
     }
 
     /// Removes every fault and the nftables tables.
@@ -114,6 +100,35 @@ impl PacketFaults {
         }
         Ok(self.filter.as_mut().expect("it was opened just now"))
     }
+}
+
+/// Sets these faults in the filter, and begins to count the packets from the `fresh` addresses.
+fn apply(
+    filter: &mut InputFilter,
+    conditions: &BTreeMap<IpAddr, SourceFaults>,
+    fresh: &[IpAddr],
+    seed: u64,
+) -> Result<(), NetError> {
+    filter.start_counting(fresh)?;
+    filter.cut(&sources(conditions, |condition| condition.cut))?;
+    filter.heal(&sources(conditions, |condition| !condition.cut))?;
+
+    let mut applied: Vec<Impairment> = Vec::new();
+    for &SourceFaults { policy, .. } in conditions.values() {
+        if !applied.contains(&policy) {
+            filter.impair(&sources(conditions, |condition| condition.policy == policy), policy, seed)?;
+            applied.push(policy);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the addresses with the wanted faults.
+fn sources(
+    conditions: &BTreeMap<IpAddr, SourceFaults>,
+    is_wanted: impl Fn(&SourceFaults) -> bool,
+) -> Vec<IpAddr> {
+    conditions.iter().filter(|(_, condition)| is_wanted(condition)).map(|(address, _)| *address).collect()
 }
 
 /// Checks whether packets can be dropped on this machine, with a datagram that this process sends to itself.

@@ -77,7 +77,9 @@ impl ResourceLimit {
     /// # Errors
     /// If the group cannot be removed; then it can be tried again.
     pub fn release(&mut self) -> Result<(), String> {
-        self.limit.as_mut().map_or(Ok(()), AppliedLimit::release).map_err(|why| why.to_string())?;
+        if let Some(limit) = &mut self.limit {
+            limit.release().map_err(|why| why.to_string())?;
+        }
         self.limit = None;
         Ok(())
     }
@@ -112,12 +114,15 @@ pub fn remove_leftover_groups() -> Result<(), String> {
 fn remove_group(group: &Path) -> Result<(), String> {
     let members = fs::read_to_string(group.join("cgroup.procs")).unwrap_or_default();
     cgroup::remove_group(group).map_err(|why| why.to_string())?;
-    let gone = |pid: &str| pid.parse().ok().and_then(Process::of).is_none();
     let deadline = Instant::now() + KILL_TIMEOUT;
-    while !members.lines().all(gone) && Instant::now() < deadline {
+    while members.lines().any(is_running) && Instant::now() < deadline {
         sleep(Duration::from_millis(2));
     }
     Ok(())
+}
+
+fn is_running(pid: &str) -> bool {
+    pid.parse().ok().and_then(Process::of).is_some()
 }
 
 /// Returns the name of a control group of this agent.
@@ -131,10 +136,9 @@ pub fn name(of: &str) -> Result<String, String> {
 fn is_leftover(group: &Path) -> bool {
     let name = group.file_name().and_then(|name| name.to_str());
     let Some(owner) = name.and_then(|name| name.strip_prefix(PREFIX)) else { return false };
-    let mut parts = owner.splitn(4, '-');
-    let mut number = || parts.next()?.parse::<u64>().ok();
-    let (Some(at), Some(pid), Some(birth)) = (number(), number(), number()) else { return false };
-    at == pid_namespace() && u32::try_from(pid).is_ok_and(|pid| Process { pid, birth }.is_gone())
+    let numbers: Option<Vec<u64>> = owner.split('-').take(3).map(|part| part.parse().ok()).collect();
+    let Some(&[namespace, pid, birth]) = numbers.as_deref() else { return false };
+    namespace == pid_namespace() && u32::try_from(pid).is_ok_and(|pid| Process { pid, birth }.is_gone())
 }
 
 /// Returns the pids of a node's process, its descendants and the process group that it leads, itself first.

@@ -81,12 +81,18 @@ fn source(
     open: &[Connection],
     preferred: impl Fn() -> Option<IpAddr>,
 ) -> Source {
-    let ours = || open.iter().filter(|(_, remote)| *remote == to).map(|(local, _)| local.ip());
-    match ours().find(|local| *local != from) {
-        Some(other) => Source::Wrong(other),
-        None if ours().next().is_some() => Source::Right,
+    let locals: Vec<IpAddr> =
+        open.iter().filter(|(_, remote)| *remote == to).map(|(local, _)| local.ip()).collect();
+    if let Some(other) = locals.iter().find(|local| **local != from) {
+        return Source::Wrong(*other);
+    }
+    if !locals.is_empty() {
+        return Source::Right;
+    }
+    match preferred() {
+        Some(other) if other != from => Source::Unknown(other),
         // Without a route to the peer nothing is sent.
-        None => preferred().filter(|other| *other != from).map_or(Source::Right, Source::Unknown),
+        _ => Source::Right,
     }
 }
 
@@ -111,19 +117,28 @@ fn connection(line: &str) -> Option<Connection> {
     let mut fields = line.split_whitespace().skip(1);
     let local = fields.next()?;
     let remote = fields.next()?;
-    IN_USE.contains(&fields.next()?).then_some((address(local)?, address(remote)?))
+    let state = fields.next()?;
+    if !IN_USE.contains(&state) {
+        return None;
+    }
+    Some((address(local)?, address(remote)?))
+}
+
+/// Returns the bytes of one of the words in an address, each of which has eight hexadecimal digits.
+fn word(words: &str, index: usize) -> Option<[u8; 4]> {
+    let digits = words.get(index * 8..index * 8 + 8)?;
+    Some(u32::from_str_radix(digits, 16).ok()?.to_ne_bytes())
 }
 
 /// Parses an address in the kernel's format: words of 32 bits in the byte order of the machine, and the port.
 fn address(text: &str) -> Option<SocketAddr> {
     let (words, port) = text.split_once(':')?;
-    let word = |at: usize| Some(u32::from_str_radix(words.get(at * 8..at * 8 + 8)?, 16).ok()?.to_ne_bytes());
     let address = match words.len() {
-        8 => IpAddr::from(word(0)?),
+        8 => IpAddr::from(word(words, 0)?),
         32 => {
             let mut bytes = [0; 16];
-            for (at, bytes) in bytes.chunks_exact_mut(4).enumerate() {
-                bytes.copy_from_slice(&word(at)?);
+            for (index, bytes) in bytes.chunks_exact_mut(4).enumerate() {
+                bytes.copy_from_slice(&word(words, index)?);
             }
             // IPv4 connections of sockets that support both protocols are listed like this.
             IpAddr::from(bytes).to_canonical()

@@ -90,9 +90,10 @@ impl PlannedStop {
     /// If this is no virtual machine.
     pub fn read() -> io::Result<PlannedStop> {
         let bytes = fs::read(STOP_TIME)?;
-        let time = |at| Some(Time(u64::from_le_bytes(*bytes.get(at..)?.first_chunk()?)));
-        let stop = time(1).zip(time(9)).map(|(shell, branch)| PlannedStop { shell, branch });
-        stop.ok_or_else(|| io::ErrorKind::InvalidData.into())
+        let Some(([shell, branch, ..], _)) = bytes.get(1..).map(<[u8]>::as_chunks::<8>) else {
+            return Err(io::ErrorKind::InvalidData.into());
+        };
+        Ok(PlannedStop { shell: Time(u64::from_le_bytes(*shell)), branch: Time(u64::from_le_bytes(*branch)) })
     }
 }
 
@@ -131,7 +132,7 @@ fn run_test() -> Result<(), HarnessError> {
     mount_all()?;
     create_device_links()?;
     load(&setup.modules)?;
-    // Not every kernel has control groups for all resources.
+    // Not every kernel has cgroups for all resources.
     let _ = mount(Some("none"), "/sys/fs/cgroup", Some("cgroup2"), MsFlags::empty(), None::<&str>);
     Links::here()
         .and_then(|mut links| links.up("lo"))
@@ -144,11 +145,14 @@ fn run_test() -> Result<(), HarnessError> {
     let test = Process::of(child.id());
     thread::spawn(move || interrupt_on_input(test));
     if is_stopped_before_exit(Pid::from_raw(child.id() as i32)) {
-        let failed = |error: io::Error| HarnessError::new("open a shell in the virtual machine", error);
-        // The nodes. This process is exempt.
-        kill(Pid::from_raw(-1), Signal::SIGSTOP).map_err(|error| failed(error.into()))?;
+        const DOING: &str = "open a shell in the virtual machine";
+        // This stops the nodes. The calling process is exempt.
+        kill(Pid::from_raw(-1), Signal::SIGSTOP)
+            .map_err(|error| HarnessError::new(DOING, io::Error::from(error)))?;
         connect_port(&setup, port.as_deref())?;
-        return only_run().and_then(|run| guest_shell::serve(&run)).map_err(failed);
+        return only_run()
+            .and_then(|run| guest_shell::serve(&run))
+            .map_err(|error| HarnessError::new(DOING, error));
     }
     connect_port(&setup, port.as_deref())?;
     send_run_directory().map_err(|error| HarnessError::new("send the run directory to the host", error))
@@ -162,8 +166,10 @@ fn interrupt_on_input(test: Option<Process>) {
     }
     let history = only_run().and_then(|run| fs::metadata(run.join("history.jsonl")));
     if history.is_ok_and(|history| history.len() > 0) {
-        // It may have ended meanwhile.
-        let _gone = test.map(|test| test.signal(STOP_SIGNAL));
+        if let Some(test) = test {
+            // It may have ended meanwhile.
+            let _gone = test.signal(STOP_SIGNAL);
+        }
     } else {
         let _refused = reboot(RebootMode::RB_POWER_OFF);
     }
@@ -218,14 +224,16 @@ fn mount_all() -> Result<(), HarnessError> {
         ("tmpfs", "/run"),
         ("tmpfs", STORE),
     ] {
-        let failed = |error: io::Error| HarnessError::new(format!("mount {place}"), error);
-        fs::create_dir_all(place).map_err(failed)?;
-        mount(Some("none"), place, Some(kind), MsFlags::empty(), None::<&str>)
-            .map_err(|error| failed(error.into()))?;
+        mount_new(kind, place).map_err(|error| HarnessError::new(format!("mount {place}"), error))?;
     }
     // Nothing is mounted there, since the machine may have files of the host in it.
     fs::set_permissions("/tmp", Permissions::from_mode(0o1777))
         .map_err(|error| HarnessError::new("let all users write to /tmp", error))
+}
+
+fn mount_new(kind: &str, place: &str) -> io::Result<()> {
+    fs::create_dir_all(place)?;
+    Ok(mount(Some("none"), place, Some(kind), MsFlags::empty(), None::<&str>)?)
 }
 
 fn create_device_links() -> Result<(), HarnessError> {
@@ -249,18 +257,22 @@ fn release_port() -> Result<Option<String>, HarnessError> {
 /// Makes the ports to the host appear. `released` is the result of [`release_port`].
 fn connect_port(setup: &GuestSetup, released: Option<&str>) -> Result<(), HarnessError> {
     load(&setup.port_modules)?;
-    let bound = released.map_or(Ok(()), |device| fs::write(Path::new(PORT_DRIVER).join("bind"), device));
-    bound.map_err(|error| HarnessError::new("connect the port to the host", error))
+    let Some(device) = released else { return Ok(()) };
+    fs::write(Path::new(PORT_DRIVER).join("bind"), device)
+        .map_err(|error| HarnessError::new("connect the port to the host", error))
 }
 
 fn load(modules: &[String]) -> Result<(), HarnessError> {
     for name in modules {
-        let failed = |error: io::Error| HarnessError::new(format!("load the kernel module {name}"), error);
-        let module = File::open(Path::new(MODULES).join(name)).map_err(failed)?;
-        nix::kmod::finit_module(&module, c"", nix::kmod::ModuleInitFlags::empty())
-            .map_err(|error| failed(error.into()))?;
+        load_module(name)
+            .map_err(|error| HarnessError::new(format!("load the kernel module {name}"), error))?;
     }
     Ok(())
+}
+
+fn load_module(name: &str) -> io::Result<()> {
+    let module = File::open(Path::new(MODULES).join(name))?;
+    Ok(nix::kmod::finit_module(&module, c"", nix::kmod::ModuleInitFlags::empty())?)
 }
 
 /// Waits for the test, and for all processes that lose their parents. Returns whether the test stopped itself
@@ -280,8 +292,8 @@ fn is_stopped_before_exit(test: Pid) -> bool {
 fn only_run() -> io::Result<PathBuf> {
     let mut path = PathBuf::from(STORE);
     for _ in 0..2 {
-        let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
-        let found = fs::read_dir(&path)?.flatten().find(is_directory);
+        let found =
+            fs::read_dir(&path)?.flatten().find(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
         path = found.ok_or_else(|| io::Error::other("the test created no run directory"))?.path();
     }
     Ok(path)
@@ -302,5 +314,6 @@ fn send_run_directory() -> io::Result<()> {
     let run = only_run()?;
     let mut writer = archive::CpioWriter::new(ZeroCompressor::new(open_port(RESULTS)?));
     archive::add_tree(&mut writer, &run, Path::new(""))?;
-    writer.finish().map(drop)
+    writer.finish()?;
+    Ok(())
 }

@@ -26,8 +26,8 @@ impl ContainerImage {
     /// If the engine does not have the image and cannot pull it.
     pub fn unpack(name: &str, engine: &DockerOptions) -> Result<ContainerImage, HarnessError> {
         let program = engine.program_file()?;
-        let failed = |error: io::Error| HarnessError::new(format!("unpack the image {name}"), error);
-        let files = TempDir::new().map_err(failed)?;
+        let files =
+            TempDir::new().map_err(|error| HarnessError::new(format!("unpack the image {name}"), error))?;
         let env = engine.unpack_image(name, files.path())?;
         Ok(ContainerImage { files, env, program })
     }

@@ -105,7 +105,7 @@ pub fn collect(spec: &MachineSpec<'_>, kernel: &Kernel) -> Result<Contents, Harn
         Some(container_image) => add_container_image(&mut image, container_image)?,
         None => add_base(&mut image, spec.program)?,
     }
-    for (name, path) in spec.files.iter() {
+    for (name, path) in &spec.files {
         task.add_copy(name, path);
     }
     let mut name = spec.name.to_owned();
@@ -124,18 +124,25 @@ pub fn collect(spec: &MachineSpec<'_>, kernel: &Kernel) -> Result<Contents, Harn
     let port_modules = add_modules(&mut image, kernel, PORT_MODULES)?;
     let port_modules = port_modules.into_iter().filter(|name| !modules.contains(name)).collect();
     add_json(&mut image, SETUP, &GuestSetup { modules, port_modules })?;
-    let variable = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-    let mut env = vec![variable("PATH", SEARCH_PATH), variable("HOME", HOME), variable("LANG", "C.UTF-8")];
-    match &container_image {
-        // Of two with the same name, the last one counts.
-        Some(container_image) => env.extend(container_image.env.clone()),
-        // Python reports these directories as its own, so they are in the machine.
-        None => env.extend(std::env::var("PYTHONPATH").ok().map(|paths| variable("PYTHONPATH", &paths))),
-    }
+
+    let env = environment(container_image.as_ref());
     let request = GuestTask { args: (spec.arguments)(name), env, directory: "/".to_owned(), seed: spec.seed };
     add_json(&mut task, REQUEST, &request)?;
     set_stop(&mut task, PlannedStop::NEVER);
     Ok(Contents { image, task, _container_image: container_image })
+}
+
+/// Returns the environment variables of the test. Of two with the same name, the last one counts.
+fn environment(container_image: Option<&ContainerImage>) -> Vec<(String, String)> {
+    let usual = [("PATH", SEARCH_PATH), ("HOME", HOME), ("LANG", "C.UTF-8")];
+    let mut env = usual.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+    if let Some(container_image) = container_image {
+        env.extend(container_image.env.clone());
+    } else if let Ok(paths) = std::env::var("PYTHONPATH") {
+        // Python reports these directories as its own, so they are in the machine.
+        env.push(("PYTHONPATH".to_owned(), paths));
+    }
+    env
 }
 
 fn add_json(image: &mut Initramfs, path: &str, value: &impl Serialize) -> Result<(), HarnessError> {
@@ -242,14 +249,12 @@ fn add_base(image: &mut Initramfs, program: &Path) -> Result<(), HarnessError> {
 }
 
 fn add_modules(image: &mut Initramfs, kernel: &Kernel, names: &[&str]) -> Result<Vec<String>, HarnessError> {
-    let modules = kernel.modules(names)?;
-    Ok(modules
-        .into_iter()
-        .map(|(name, content)| {
-            image.add_text(Path::new(MODULES).join(&name), content);
-            name
-        })
-        .collect())
+    let mut added = Vec::new();
+    for (name, content) in kernel.modules(names)? {
+        image.add_text(Path::new(MODULES).join(&name), content);
+        added.push(name);
+    }
+    Ok(added)
 }
 
 /// Adds the files of a definition to those of a container image. For the arguments and the result, see
@@ -262,7 +267,7 @@ fn add_definition_to_container(
 ) -> Result<String, HarnessError> {
     // The container may have a directory with the same path.
     let mut files = Initramfs::default();
-    for home in definition.home.iter() {
+    if let Some(home) = &definition.home {
         files.move_directory(home, Path::new(SYSTEM));
     }
     let in_machine = add_definition(&mut files, definition, system, project)?;

@@ -6,7 +6,7 @@ use crate::image::programs;
 use crate::image::shared_directories::is_shared;
 use crate::image::size_limit::{self, LIMIT};
 use cluster::HarnessError;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, DirEntry, File};
 use std::io;
@@ -41,16 +41,25 @@ impl ProjectFiles {
         follows_links: bool,
     ) -> Result<ProjectFiles, HarnessError> {
         let Some(home) = &definition.home else { return Ok(ProjectFiles::default()) };
-        let failed = |error: io::Error| programs::copy_error(home, error);
-        let find = |paths: &[PathBuf]| ProjectFiles::find(paths, store, follows_links);
         let named = if is_shared(home) { Some(named_paths(home, definition)) } else { None };
-        let found = find(named.as_deref().unwrap_or(std::slice::from_ref(home))).map_err(failed)?;
+        let paths = named.as_deref().unwrap_or(std::slice::from_ref(home));
+        let found = ProjectFiles::find(paths, store, follows_links)
+            .map_err(|error| programs::copy_error(home, error))?;
         if found.size <= LIMIT {
             return Ok(found);
         }
-        let parts = named.map_or_else(|| found.parts_of(home), Ok).map_err(failed)?;
-        let size = |part: PathBuf| (part.clone(), find(&[part]).map_or(0, |files| files.size));
-        Err(size_limit::error(&parts.into_iter().map(size).collect()))
+
+        // The error names the largest parts.
+        let parts = match named {
+            Some(named) => named,
+            None => found.parts_of(home).map_err(|error| programs::copy_error(home, error))?,
+        };
+        let mut sizes = BTreeMap::new();
+        for part in parts {
+            let files = ProjectFiles::find(std::slice::from_ref(&part), store, follows_links);
+            sizes.insert(part, files.map_or(0, |files| files.size));
+        }
+        Err(size_limit::error(&sizes))
     }
 
     /// Finds these files and directories with everything below them, or only a part if they do not fit into a
@@ -64,9 +73,10 @@ impl ProjectFiles {
         let mut found = ProjectFiles { store, linked_paths: paths.to_vec(), ..ProjectFiles::default() };
         for path in paths {
             let real = path.canonicalize()?;
-            match real.is_dir() {
-                true => found.read(&real)?,
-                false => found.size += size_limit::in_memory(real.metadata()?.len()),
+            if real.is_dir() {
+                found.read(&real)?;
+            } else {
+                found.size += size_limit::in_memory(real.metadata()?.len());
             }
         }
         if follows_links {
@@ -91,12 +101,13 @@ impl ProjectFiles {
     fn follow_links(&mut self) {
         let files: BTreeSet<&PathBuf> = self.files.iter().collect();
         let mut counted = BTreeSet::new();
-        let is_included = |real: &PathBuf| {
-            let is_recorded = real.ancestors().any(is_run);
-            real.is_file() && !files.contains(real) && !is_recorded && File::open(real).is_ok()
-        };
         for (link, _) in &self.links {
-            let Some(real) = link.canonicalize().ok().filter(is_included) else { continue };
+            let Ok(real) = link.canonicalize() else { continue };
+            let is_recorded = real.ancestors().any(is_run);
+            if !real.is_file() || files.contains(&real) || is_recorded || File::open(&real).is_err() {
+                continue;
+            }
+
             self.linked_paths.push(link.clone());
             let size = real.metadata().map_or(0, |file| file.len());
             if counted.insert(real) {
@@ -106,10 +117,9 @@ impl ProjectFiles {
     }
 
     fn read(&mut self, directory: &Path) -> io::Result<()> {
-        let named =
-            |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", directory.display()));
         let entries = fs::read_dir(directory).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
-        let entries = entries.map_err(named)?;
+        let entries = entries
+            .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", directory.display())))?;
         if entries.is_empty() {
             self.empty_directories.push(directory.to_owned());
         }
@@ -156,9 +166,7 @@ impl ProjectFiles {
 
     /// Returns the programs and shared libraries in machine code.
     pub fn programs(&self) -> impl Iterator<Item = &PathBuf> {
-        let is_library =
-            |file: &Path| file.file_name().and_then(OsStr::to_str).is_some_and(|name| name.contains(".so"));
-        let files = self.files.iter().filter(move |file| programs::is_executable(file) || is_library(file));
+        let files = self.files.iter().filter(|file| programs::is_executable(file) || is_library(file));
         files.filter(|file| programs::is_binary(file).unwrap_or(false))
     }
 
@@ -167,21 +175,32 @@ impl ProjectFiles {
     /// # Errors
     /// If a link has changed meanwhile.
     pub fn add_to(&self, image: &mut Initramfs) -> io::Result<()> {
-        for file in self.files.iter() {
+        for file in &self.files {
             image.add_copy(file, file);
         }
-        for (link, target) in self.links.iter() {
+        for (link, target) in &self.links {
             image.add_link(link, target);
         }
         // Programs may write into them.
-        for directory in self.empty_directories.iter() {
+        for directory in &self.empty_directories {
             image.add_directory(directory, 0o755);
         }
-        for link in self.linked_paths.iter() {
-            image.add_path(link).map(drop)?;
+        for link in &self.linked_paths {
+            image.add_path(link)?;
         }
         Ok(())
     }
+}
+
+fn is_library(file: &Path) -> bool {
+    file.file_name().and_then(OsStr::to_str).is_some_and(|name| name.contains(".so"))
+}
+
+/// Returns whether a path in `home` exists, and leads neither to `home` or above it, nor to a shared
+/// directory.
+fn is_part_of(home: &Path, path: &Path) -> bool {
+    path.starts_with(home)
+        && path.canonicalize().is_ok_and(|real| !home.starts_with(&real) && !is_shared(&real))
 }
 
 /// Returns the files and directories in the directory `home` that the commands and environment variables of a
@@ -197,12 +216,10 @@ fn named_paths(home: &Path, definition: &Definition) -> Vec<PathBuf> {
     }
     texts.extend(definition.processes.iter().flat_map(|process| process.env.values().cloned()));
     let texts: Vec<String> = texts.iter().map(|text| fill_in(text, definition)).collect();
-    let is_named = |path: &PathBuf| {
-        let is_part = |real: &Path| !home.starts_with(real) && !is_shared(real);
-        path.starts_with(home) && path.canonicalize().is_ok_and(|real| is_part(&real))
-    };
+
     let paths = texts.iter().flat_map(|text| words(text)).map(|word| home.join(word));
-    paths.filter(is_named).collect::<BTreeSet<PathBuf>>().into_iter().collect()
+    let named: BTreeSet<PathBuf> = paths.filter(|path| is_part_of(home, path)).collect();
+    named.into_iter().collect()
 }
 
 /// Returns the files, links and empty directories beside a definition that another machine needs: those that

@@ -64,28 +64,36 @@ fn add_command(
         let is_program = index == 0 && texts[0] == *word;
         // The machine has other directories above that of the definition.
         let leads_up = Path::new(word).iter().any(|part| part == "..");
-        let refused = |why: String, advice: &str| {
-            let doing = format!("copy the programs of {} into the virtual machine", definition.name);
-            Err(HarnessError::new(doing, why).advise(advice))
-        };
         match programs::find(&name) {
             Some(program) if is_program && (image.is_replaced(&program) || leads_up) => {
                 let why = format!("the machine would not find {} by this path", program.display());
-                return refused(why, "Put it into the directory of the definition.");
+                return Err(refusal(definition, why).advise("Put it into the directory of the definition."));
             }
             Some(program) => add_program(image, &program, packages, installations)?,
             None if is_program => {
                 let why = format!("there is no executable program {name} on this host");
-                return refused(why, "Install it, or correct the definition.");
+                return Err(refusal(definition, why).advise("Install it, or correct the definition."));
             }
             None => {}
         }
     }
-    for text in texts.iter() {
+    for text in &texts {
         packages.add_basic_programs(image, text)?;
         add_named_files(image, text, packages, installations)?;
     }
     Ok(())
+}
+
+fn refusal(definition: &Definition, why: String) -> HarnessError {
+    HarnessError::new(format!("copy the programs of {} into the virtual machine", definition.name), why)
+}
+
+/// Returns the program that a script starts as `$(dirname "$0")/NAME`. Shared directories do not count: in
+/// /usr/bin, the last name of any path may be that of a program.
+fn program_beside(script: &Path, name: &str) -> Option<PathBuf> {
+    let folder = script.parent().filter(|folder| !is_shared(folder))?;
+    let file = folder.join(Path::new(name).file_name()?);
+    if programs::is_executable(&file) { Some(file) } else { None }
 }
 
 /// Adds a program with its package or installation. The interpreter of a script and the programs that a shell
@@ -100,15 +108,10 @@ fn add_program(
     packages.add(image, &program)?;
     let script = shell_script(&program).unwrap_or_default();
     packages.add_basic_programs(image, &script)?;
-    // `$(dirname "$0")/NAME`. In /usr/bin, the last name of any path may be that of a program.
-    let beside = |name: &str| {
-        let folder = program.parent().filter(|folder| !is_shared(folder))?;
-        Some(folder.join(Path::new(name).file_name()?)).filter(|file| programs::is_executable(file))
-    };
+
     let started = started_programs(&script).into_iter();
-    let started = started.filter_map(|name| programs::find(name).or_else(|| beside(name)));
-    let mut others = programs::interpreters(&program)?.into_iter().chain(started);
-    for program in others {
+    let started = started.filter_map(|name| programs::find(name).or_else(|| program_beside(&program, name)));
+    for program in programs::interpreters(&program)?.into_iter().chain(started) {
         add_program(image, &program, packages, installations)?;
     }
     Ok(())

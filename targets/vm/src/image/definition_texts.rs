@@ -12,9 +12,11 @@ pub fn commands(definition: &Definition) -> Vec<Vec<String>> {
     let mut scripts = BTreeSet::new();
     let mut next = 0;
     while let Some(command) = commands.get(next) {
-        let named = named_scripts(command, definition);
-        let new = named.into_iter().filter(|(path, _)| scripts.insert(path.clone()));
-        commands.extend(new.map(|(_, text)| vec!["sh".to_owned(), text]));
+        for (path, text) in named_scripts(command, definition) {
+            if scripts.insert(path) {
+                commands.push(vec!["sh".to_owned(), text]);
+            }
+        }
         next += 1;
     }
     commands
@@ -33,22 +35,23 @@ fn named_scripts(command: &[String], definition: &Definition) -> Vec<(PathBuf, S
 /// Other variables have another value on each node: in their place is a zero byte, with which [`words`]
 /// leaves out the rest of a path.
 pub fn fill_in(template: &str, definition: &Definition) -> String {
-    let value = |variable: &str| match variable.strip_prefix("settings.") {
-        Some(name) => {
-            let setting = definition.settings.get(name)?;
-            Some(setting.as_str().map_or_else(|| setting.to_string(), str::to_owned))
-        }
-        None if variable == "home" => definition.home.as_ref().map(|home| home.display().to_string()),
-        None => None,
-    };
     // A name, or a command of a script, may begin or end at such a tag.
-    let text = replace_tags(template, ("{%", "%}"), |_| Some("\n".to_owned()));
-    replace_tags(&text, ("{{", "}}"), value)
+    let text = replace_tags(template, "{%", "%}", |_| Some("\n".to_owned()));
+    replace_tags(&text, "{{", "}}", |variable| value_of(variable, definition))
+}
+
+/// Returns the value of a variable, if all nodes have the same.
+fn value_of(variable: &str, definition: &Definition) -> Option<String> {
+    if variable == "home" {
+        return Some(definition.home.as_ref()?.display().to_string());
+    }
+    let setting = definition.settings.get(variable.strip_prefix("settings.")?)?;
+    Some(setting.as_str().map_or_else(|| setting.to_string(), str::to_owned))
 }
 
 /// Returns a text with the values of its tags, such as `{{ home }}`, in their place, and a zero byte for
 /// those without a value.
-fn replace_tags(text: &str, (begin, end): (&str, &str), value: impl Fn(&str) -> Option<String>) -> String {
+fn replace_tags(text: &str, begin: &str, end: &str, value: impl Fn(&str) -> Option<String>) -> String {
     let mut parts = text.split(begin);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |all, part| {
@@ -60,10 +63,13 @@ fn replace_tags(text: &str, (begin, end): (&str, &str), value: impl Fn(&str) -> 
     })
 }
 
+fn is_separator(character: char) -> bool {
+    !(character.is_alphanumeric() || "_-+./\0".contains(character))
+}
+
 /// Returns the parts of a text that may be names of programs or files. The first one is the whole text, if it
 /// has one line.
 pub fn words(text: &str) -> impl Iterator<Item = &str> {
-    let is_separator = |c: char| !(c.is_alphanumeric() || "_-+./\0".contains(c));
     // A name with other characters, such as spaces.
     let whole = Some(text).filter(|text| text.contains(is_separator) && !text.contains(['\0', '\n']));
     let known = text.split(is_separator).filter_map(|word| word.split('\0').next());

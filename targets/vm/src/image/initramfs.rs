@@ -134,14 +134,15 @@ impl Initramfs {
     /// # Errors
     /// If it does not exist.
     pub fn add_path(&mut self, path: &Path) -> io::Result<PathBuf> {
-        let names = |path: &Path| path.components().map(|part| part.as_os_str().to_owned()).collect();
         let mut real = PathBuf::from("/");
-        let mut rest: VecDeque<OsString> = names(path);
+        let mut rest = names(path);
         let mut links = 0;
         while let Some(name) = rest.pop_front() {
             match Path::new(&name).components().next() {
                 Some(Component::RootDir) => real = PathBuf::from("/"),
-                Some(Component::ParentDir) => drop(real.pop()),
+                Some(Component::ParentDir) => {
+                    real.pop();
+                }
                 Some(Component::Normal(_)) => {
                     let next = real.join(&name);
                     if self.is_replaced(&next) {
@@ -174,9 +175,9 @@ impl Initramfs {
 
     /// Returns whether the machine has its own files in place of those in this directory of the host.
     pub fn is_replaced(&self, path: &Path) -> bool {
-        let is_apart = |(from, _): &(PathBuf, PathBuf)| !from.starts_with(path) && !path.starts_with(from);
-        RUNNING_SYSTEM.iter().any(|directory| path.starts_with(directory))
-            && self.moved.as_ref().is_none_or(is_apart)
+        let concerns_moved =
+            self.moved.as_ref().is_some_and(|(from, _)| from.starts_with(path) || path.starts_with(from));
+        RUNNING_SYSTEM.iter().any(|directory| path.starts_with(directory)) && !concerns_moved
     }
 
     /// Marks the libraries of a program as added, so that each program is handled once. Returns false if they
@@ -286,6 +287,11 @@ impl Initramfs {
         }
         archive.finish()?.into_inner().map_err(io::IntoInnerError::into_error)
     }
+}
+
+/// Returns the components of a path.
+fn names(path: &Path) -> VecDeque<OsString> {
+    path.components().map(|part| part.as_os_str().to_owned()).collect()
 }
 
 /// Returns the 128-bit XXH3 hash of a file in hexadecimal, by which a change of the file is recognised.

@@ -63,7 +63,7 @@ impl Installations {
     /// `is_complete` is true if it has all of them.
     pub fn count_project(&mut self, home: &Path, size: u64, is_complete: bool) {
         self.sizes.insert(home.to_owned(), size);
-        self.project = is_complete.then(|| home.to_owned());
+        self.project = if is_complete { Some(home.to_owned()) } else { None };
     }
 
     /// Returns whether the machine has all files of a directory, because it is in that of the definition.
@@ -92,8 +92,10 @@ impl Installations {
             Some(python) => Some(python.executable.clone()),
             None => shim_target(program, directory),
         };
-        let is_other = |started: &PathBuf| started.canonicalize().ok() != program.canonicalize().ok();
-        let started = started.filter(is_other).unwrap_or_else(|| program.to_owned());
+        let started = match started {
+            Some(other) if other.canonicalize().ok() != program.canonicalize().ok() => other,
+            _ => program.to_owned(),
+        };
         if started != program {
             self.launchers.insert(program.to_owned(), started.clone());
         }
@@ -269,13 +271,18 @@ fn shared_installation(prefix: &Path, name: &str) -> Vec<PathBuf> {
     if name.starts_with("python") {
         return Vec::new();
     }
-    let folders = ["lib", "share"].map(|folder| fs::read_dir(prefix.join(folder)));
-    let entries = folders.into_iter().flatten().flatten().flatten().map(|entry| entry.path());
-    let is_own = |path: &PathBuf| {
-        let file = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
-        file.starts_with(name) || name == "node" && file == "node_modules"
-    };
-    entries.filter(is_own).collect()
+    let mut found = Vec::new();
+    for folder in ["lib", "share"] {
+        let Ok(entries) = fs::read_dir(prefix.join(folder)) else { continue };
+        for entry in entries.flatten() {
+            let file = entry.file_name();
+            let file = file.to_str().unwrap_or_default();
+            if file.starts_with(name) || (name == "node" && file == "node_modules") {
+                found.push(entry.path());
+            }
+        }
+    }
+    found
 }
 
 /// Returns whether a directory has files of one program only, as far as its path shows.
@@ -290,7 +297,7 @@ fn is_unused(prefix: &Path, path: &Path) -> bool {
     name == "__pycache__"
         || is_unused_anywhere(path)
         || path.strip_prefix(prefix).is_ok_and(|path| UNUSED.iter().any(|unused| path == Path::new(unused)))
-        || (name.starts_with("python") || name.starts_with("pypy")) && path == prefix.join("lib").join(name)
+        || ((name.starts_with("python") || name.starts_with("pypy")) && path == prefix.join("lib").join(name))
 }
 
 /// Returns whether Python does not need this file or directory of the directory `modules`. Installed packages
@@ -300,7 +307,7 @@ fn is_unused_by_python(modules: &Path, path: &Path) -> bool {
         || path.ends_with("site-packages")
         || path.ends_with("dist-packages")
         // The tests of the standard library.
-        || path == modules.join("test") && modules.join("os.py").exists()
+|| (path == modules.join("test") && modules.join("os.py").exists())
 }
 
 fn is_unused_anywhere(path: &Path) -> bool {
@@ -310,7 +317,9 @@ fn is_unused_anywhere(path: &Path) -> bool {
 /// Returns the program that a shim of pyenv, rbenv, nodenv or asdf starts in this directory; `None` if it is
 /// no shim.
 fn shim_target(program: &Path, directory: &Path) -> Option<PathBuf> {
-    program.parent().filter(|folder| folder.ends_with("shims"))?;
+    if !program.parent()?.ends_with("shims") {
+        return None;
+    }
     let text = fs::read_to_string(program).ok()?;
     // `exec "PREFIX/libexec/pyenv" exec "$program" "$@"`
     let line = text.lines().find_map(|line| line.trim().strip_prefix("exec "))?;

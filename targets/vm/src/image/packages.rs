@@ -61,7 +61,7 @@ impl Packages {
         let files = basic.flat_map(|package| &package.files).filter(|file| file.contains("bin/"));
         let programs = files.filter_map(|file| Path::new(file).canonicalize().ok());
         let programs: BTreeSet<PathBuf> = programs.filter(|program| is_used(program)).collect();
-        for program in programs.iter() {
+        for program in &programs {
             packages.insert_program(program);
         }
         packages
@@ -120,7 +120,9 @@ impl Packages {
         for file in files {
             let real = image.add_path(file).map_err(|error| programs::copy_error(file, error))?;
             if programs::is_executable(&real) {
-                scripts.extend(shell_script(&real));
+                if let Some(script) = shell_script(&real) {
+                    scripts.push(script);
+                }
                 executables.push(real);
             }
         }
@@ -147,10 +149,10 @@ impl Packages {
     /// Returns the path of the program with this name, if it is in a basic package. The user's `PATH` does
     /// not matter: on the host, a script may find another one.
     fn find_basic_program(&self, name: &str) -> Option<PathBuf> {
-        let is_basic = |path: &PathBuf| {
+        let mut paths = SEARCH_PATH.split(':').map(|folder| Path::new(folder).join(name));
+        paths.find(|path| {
             path.canonicalize().is_ok_and(|real| self.installed.contains_key(&*real.to_string_lossy()))
-        };
-        SEARCH_PATH.split(':').map(|folder| Path::new(folder).join(name)).find(is_basic)
+        })
     }
 
     /// Returns the files of the packages that own this file or directory, and of the packages that those
@@ -178,10 +180,14 @@ impl Packages {
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let path = path.to_string_lossy();
         let other = path.strip_prefix("/usr").map_or_else(|| format!("/usr{path}"), str::to_owned);
-        let is_owner = |package: &Package| package.files.iter().any(|file| *file == path || *file == other);
-        self.installed.iter().filter(|(_, package)| is_owner(package)).map(|(name, _)| name).collect()
+        let owners = self
+            .installed
+            .iter()
+            .filter(|(_, package)| package.files.iter().any(|file| *file == path || *file == other));
+        owners.map(|(name, _)| name).collect()
     }
 
+    /// Returns these packages with all that they need, except for basic ones.
     fn closure(&self, mut rest: Vec<String>) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
         while let Some(name) = rest.pop() {
@@ -208,10 +214,16 @@ fn is_used(file: &Path) -> bool {
 /// Returns whether every user can read a file, or reach a directory. This does not depend on the user who
 /// runs this program, so that all get the same machine.
 fn is_readable_by_all(path: &Path) -> bool {
-    let mode = |path: &Path| path.metadata().map_or(0, |file| file.permissions().mode());
-    let is_reachable = |path: &Path| path.ancestors().skip(1).all(|directory| mode(directory) & 0o001 != 0);
     let Ok(real) = path.canonicalize() else { return false };
-    is_reachable(path) && is_reachable(&real) && (real.is_dir() || mode(&real) & 0o004 != 0)
+    is_reachable_by_all(path) && is_reachable_by_all(&real) && (real.is_dir() || mode(&real) & 0o004 != 0)
+}
+
+fn is_reachable_by_all(path: &Path) -> bool {
+    path.ancestors().skip(1).all(|directory| mode(directory) & 0o001 != 0)
+}
+
+fn mode(path: &Path) -> u32 {
+    path.metadata().map_or(0, |file| file.permissions().mode())
 }
 
 /// Returns the name in `name (>= 1.0)` or `name:amd64`.

@@ -23,26 +23,27 @@ pub fn is_executable(path: &Path) -> bool {
 /// Returns the executable file that a shell would run for this name in every directory; `None` if there is
 /// none.
 pub fn find(name: &str) -> Option<PathBuf> {
+    let candidates = if name.contains('/') {
+        vec![PathBuf::from(name)]
+    } else {
+        let of_user = std::env::var("PATH").unwrap_or_default();
+        // Users often lack the directories of system programs, such as /usr/sbin.
+        of_user.split(':').chain(SEARCH_PATH.split(':')).map(|folder| Path::new(folder).join(name)).collect()
+    };
     // `PATH` may contain relative paths.
-    let runs = |path: &PathBuf| path.is_absolute() && is_executable(path);
-    if name.contains('/') {
-        return Some(PathBuf::from(name)).filter(runs);
-    }
-    let own = std::env::var("PATH").unwrap_or_default();
-    // Users often lack the directories of system programs, such as /usr/sbin.
-    own.split(':').chain(SEARCH_PATH.split(':')).map(|folder| Path::new(folder).join(name)).find(runs)
+    candidates.into_iter().find(|path| path.is_absolute() && is_executable(path))
 }
 
 /// Returns the error for a file or directory of the host that cannot be copied into the virtual machine.
 pub fn copy_error(file: &Path, error: io::Error) -> HarnessError {
     let is_unreadable = error.kind() == io::ErrorKind::PermissionDenied;
     let failed = HarnessError::new(format!("copy {} into the virtual machine", file.display()), error);
-    match is_unreadable {
-        true => failed.advise(
-            "Make it readable for this user. If the system does not need it, put the definition into a directory without it.",
-        ),
-        false => failed,
+    if !is_unreadable {
+        return failed;
     }
+    failed.advise(
+"Make it readable for this user. If the system does not need it, put the definition into a directory without it.",
+)
 }
 
 /// Adds a program of the host to the image with what it needs, so that the virtual machine finds it by its
@@ -84,8 +85,8 @@ pub fn add_dependencies(image: &mut Initramfs, programs: &[PathBuf]) -> Result<(
         if is_binary(program).map_err(|error| copy_error(program, error))? {
             binaries.push(program.clone());
         } else {
-            for program in interpreters(program)?.iter() {
-                add(image, program)?;
+            for interpreter in interpreters(program)? {
+                add(image, &interpreter)?;
             }
         }
     }

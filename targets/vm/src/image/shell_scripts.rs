@@ -15,16 +15,23 @@ const QUOTES: [char; 2] = ['"', '\''];
 /// Returns the text of a shell script without its comments; `None` for other files.
 pub fn shell_script(path: &Path) -> Option<String> {
     // Other files may block.
-    let interpreters = path.is_file().then(|| programs::interpreters(path).ok())??;
-    let is_shell = match interpreters.is_empty() {
-        // Scripts that others include may not name one.
-        true => {
-            path.extension().is_some_and(|extension| extension == "sh")
-                || programs::is_executable(path) && !programs::is_binary(path).ok()?
-        }
-        false => interpreters.iter().any(|program| program.to_str().is_some_and(|path| path.ends_with("sh"))),
+    if !path.is_file() {
+        return None;
+    }
+
+    let interpreters = programs::interpreters(path).ok()?;
+    let is_shell = if interpreters.is_empty() {
+        // Scripts that others include may not name an interpreter.
+        path.extension().is_some_and(|extension| extension == "sh")
+            || (programs::is_executable(path) && !programs::is_binary(path).ok()?)
+    } else {
+        interpreters.iter().any(|program| program.to_str().is_some_and(|path| path.ends_with("sh")))
     };
-    let text = is_shell.then(|| fs::read_to_string(path).ok())??;
+    if !is_shell {
+        return None;
+    }
+
+    let text = fs::read_to_string(path).ok()?;
     let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     Some(lines.collect::<Vec<_>>().join("\n"))
 }
@@ -39,22 +46,29 @@ pub fn started_programs(script: &str) -> BTreeSet<&str> {
             add_started(command, &mut found);
         }
         // The text of a here-document is no code.
-        let is_separator = |c: char| !c.is_alphanumeric() && c != '_';
-        let after = line.split_once("<<").map(|(_, after)| after);
-        let end = after.and_then(|after| after.split(is_separator).find(|word| !word.is_empty()));
         let mut rest = lines.clone();
-        if end.is_some_and(|end| rest.any(|line| line.trim() == end)) {
+        if let Some(end) = end_of_here_document(line)
+            && rest.any(|line| line.trim() == end)
+        {
             lines = rest;
         }
     }
     found
 }
 
+/// Returns the word that ends the here-document which begins in this line.
+fn end_of_here_document(line: &str) -> Option<&str> {
+    let (_, after) = line.split_once("<<")?;
+    after.split(|c: char| !c.is_alphanumeric() && c != '_').find(|word| !word.is_empty())
+}
+
 /// Adds what [`started_programs`] returns for one command.
 fn add_started<'a>(command: &'a str, found: &mut BTreeSet<&'a str>) {
-    // `timeout 5 java`
-    let is_option = |word: &&str| word.starts_with(|c: char| c == '-' || c.is_ascii_digit());
-    for word in command.split_whitespace().filter(|word| !is_option(word)) {
+    for word in command.split_whitespace() {
+        // Options and numbers may precede a program, as in `timeout 5 java`.
+        if word.starts_with(|c: char| c == '-' || c.is_ascii_digit()) {
+            continue;
+        }
         let value = word.split_once('=').map(|(_, value)| value);
         // `MESSAGE="starting java"`
         if value.is_some_and(|value| value.matches(QUOTES).count() == 1) {

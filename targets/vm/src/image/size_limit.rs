@@ -3,7 +3,7 @@
 use cluster::HarnessError;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// How many bytes the files of a machine may have. While it boots, its 3 GiB of memory contain them twice:
 /// packed, and in the root file system, which Linux limits to half of the memory that the packed files leave.
@@ -34,13 +34,15 @@ pub fn check(sizes: &BTreeMap<PathBuf, u64>) -> Result<(), HarnessError> {
 pub fn error(sizes: &BTreeMap<PathBuf, u64>) -> HarnessError {
     let mut largest: Vec<_> = sizes.iter().collect();
     largest.sort_by_key(|(_, size)| Reverse(**size));
-    let describe = |(path, size): &(&PathBuf, &u64)| {
-        let more = if **size > LIMIT { "more than " } else { "" };
-        format!("{} ({more}{} MiB)", path.display(), (**size).min(LIMIT).div_ceil(1 << 20))
-    };
-    let largest: Vec<String> = largest.iter().take(NAMED).map(describe).collect();
+    let largest: Vec<String> =
+        largest.into_iter().take(NAMED).map(|(path, size)| describe(path, *size)).collect();
     let why = format!("its files may have {} MiB, and have more: {}", LIMIT >> 20, largest.join(", "));
     HarnessError::new("copy the system into the virtual machine", why).advise(ADVICE)
+}
+
+fn describe(path: &Path, size: u64) -> String {
+    let more = if size > LIMIT { "more than " } else { "" };
+    format!("{} ({more}{} MiB)", path.display(), size.min(LIMIT).div_ceil(1 << 20))
 }
 
 #[cfg(test)]

@@ -55,16 +55,16 @@ pub fn read_arm64(mut file: File) -> io::Result<Option<KernelImage>> {
     Ok(release.map(|release| KernelImage { release, unpacked }))
 }
 
-/// Returns the kernel in a program for EFI. Its header has the place and the size of the compressed data, and
-/// the name of the format.
+/// Returns the compressed data in a program for EFI, whose header has the place and the size of that data.
+fn packed_kernel(program: &[u8]) -> Option<&[u8]> {
+    let begin = u32::from_le_bytes(*program.get(8..)?.first_chunk()?);
+    let size = u32::from_le_bytes(*program.get(12..)?.first_chunk()?);
+    program.get(usize::try_from(begin).ok()?..)?.get(..usize::try_from(size).ok()?)
+}
+
+/// Returns the kernel in a program for EFI. Its header names the format of the compression.
 fn unpack_efi_program(program: &[u8]) -> io::Result<Vec<u8>> {
-    let broken = || io::Error::other("its header is damaged");
-    let number = |at: usize| {
-        let bytes = program.get(at..)?.first_chunk()?;
-        usize::try_from(u32::from_le_bytes(*bytes)).ok()
-    };
-    let (begin, size) = number(8).zip(number(12)).ok_or_else(broken)?;
-    let packed = program.get(begin..).and_then(|rest| rest.get(..size)).ok_or_else(broken)?;
+    let packed = packed_kernel(program).ok_or_else(|| io::Error::other("its header is damaged"))?;
     let format = program.get(24..56).and_then(|text| text.split(|byte| *byte == 0).next());
     let unpacker = match format {
         Some(b"gzip") => "gzip",
@@ -86,10 +86,10 @@ pub fn unpack(program: &str, file: File) -> io::Result<Vec<u8>> {
     let output = Command::new(program).arg("-dc").stdin(Stdio::from(file)).output();
     let output =
         output.map_err(|error| io::Error::other(format!("{program} is needed to unpack it: {error}")))?;
-    match output.status.success() {
-        true => Ok(output.stdout),
-        false => Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
+    if !output.status.success() {
+        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
     }
+    Ok(output.stdout)
 }
 
 #[cfg(test)]

@@ -37,6 +37,10 @@ fn how_to_get(processor: &Processor) -> String {
     )
 }
 
+fn unusable(file: &Path, processor: &Processor, why: String) -> HarnessError {
+    HarnessError::new(format!("use the kernel {}", file.display()), why).advise(how_to_get(processor))
+}
+
 impl Kernel {
     /// Finds the kernel to boot on this processor: `given`, or else the file that the environment variable
     /// `TRIBUNAL_KERNEL` names, or else the file in `/boot` that was changed last.
@@ -44,9 +48,6 @@ impl Kernel {
     /// # Errors
     /// If this kernel or its modules are missing or unreadable. The error says how to get a kernel.
     pub fn find(given: Option<&Path>, processor: &'static Processor) -> Result<Kernel, HarnessError> {
-        let failed = |file: &Path, why: String| {
-            HarnessError::new(format!("use the kernel {}", file.display()), why).advise(how_to_get(processor))
-        };
         let named = std::env::var_os("TRIBUNAL_KERNEL").filter(|file| !file.is_empty()).map(PathBuf::from);
         let file = match given.map(Path::to_owned).or(named) {
             Some(file) => file,
@@ -55,15 +56,21 @@ impl Kernel {
                 HarnessError::new("start a virtual machine", why).advise(how_to_get(processor))
             })?,
         };
+
         let image = File::open(&file).and_then(processor.read_kernel);
-        let image = image.map_err(|error| failed(&file, error.to_string()))?;
-        let KernelImage { release, unpacked } = image
-            .ok_or_else(|| failed(&file, format!("it is not a kernel for {} processors", processor.name)))?;
-        let folder = modules_of(&file, &release).ok_or_else(|| {
-            failed(&file, format!("its modules, lib/modules/{release}, are not beside its folder or in /"))
-        })?;
+        let image = image.map_err(|error| unusable(&file, processor, error.to_string()))?;
+        let Some(KernelImage { release, unpacked }) = image else {
+            let why = format!("it is not a kernel for {} processors", processor.name);
+            return Err(unusable(&file, processor, why));
+        };
+
+        let Some(folder) = modules_of(&file, &release) else {
+            let why = format!("its modules, lib/modules/{release}, are not beside its folder or in /");
+            return Err(unusable(&file, processor, why));
+        };
         let mut modules = BTreeMap::new();
-        list_modules(&folder, &mut modules).map_err(|error| failed(&file, error.to_string()))?;
+        list_modules(&folder, &mut modules).map_err(|error| unusable(&file, processor, error.to_string()))?;
+
         let unpacked = unpacked.map(|contents| write_unpacked(&contents)).transpose()?;
         let file = unpacked.as_ref().map_or(file, |unpacked| unpacked.path().to_owned());
         Ok(Kernel { processor, file, release, modules, _unpacked: unpacked })
@@ -77,7 +84,7 @@ impl Kernel {
     pub fn modules(&self, names: &[&str]) -> Result<Vec<(String, Vec<u8>)>, HarnessError> {
         let mut seen = BTreeSet::new();
         let mut ordered = Vec::new();
-        for name in names.iter() {
+        for name in names {
             self.collect(name, &mut seen, &mut ordered)?;
         }
         Ok(ordered)
@@ -90,7 +97,11 @@ impl Kernel {
         ordered: &mut Vec<(String, Vec<u8>)>,
     ) -> Result<(), HarnessError> {
         let name = name.replace('-', "_");
-        let Some(path) = self.modules.get(&name).filter(|_| seen.insert(name.clone())) else { return Ok(()) };
+        let Some(path) = self.modules.get(&name) else { return Ok(()) };
+        if !seen.insert(name.clone()) {
+            return Ok(());
+        }
+
         let content = read_module(path).map_err(|error| {
             HarnessError::new(format!("read the kernel module {}", path.display()), error)
         })?;
@@ -162,8 +173,8 @@ fn read_module(path: &Path) -> io::Result<Vec<u8>> {
 /// Returns the values of a field of a module: its section `.modinfo` has texts such as `depends=a,b`.
 fn field(module: &[u8], name: &str) -> Vec<String> {
     let key = format!("\0{name}=");
-    let value = |place: usize| module[place + key.len()..].split(|byte| *byte == 0).next();
-    let values = memchr::memmem::find_iter(module, key.as_bytes()).filter_map(value);
+    let places = memchr::memmem::find_iter(module, key.as_bytes());
+    let values = places.filter_map(|place| module[place + key.len()..].split(|byte| *byte == 0).next());
     values.map(|text| String::from_utf8_lossy(text).into_owned()).collect()
 }
 

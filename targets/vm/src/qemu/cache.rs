@@ -102,7 +102,9 @@ impl Entry {
         File::create(self.path.join(COMPLETE))?;
         self.lock.set_modified(SystemTime::now())?;
         self.lock.lock_shared()?;
-        let _ = self.path.parent().map(|cache| remove(cache, KEPT));
+        if let Some(cache) = self.path.parent() {
+            let _removed = remove(cache, KEPT);
+        }
         Ok(())
     }
 
@@ -119,6 +121,10 @@ impl Drop for Entry {
     }
 }
 
+fn last_use(entry: &Path) -> Option<SystemTime> {
+    fs::metadata(entry.join(LOCK)).and_then(|lock| lock.modified()).ok()
+}
+
 /// Removes all entries that no process uses, except for the `kept` ones that were used last. Returns how many
 /// were removed.
 ///
@@ -129,7 +135,6 @@ pub fn remove(cache: &Path, kept: usize) -> io::Result<usize> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
         entries => entries?,
     };
-    let last_use = |path: &Path| fs::metadata(path.join(LOCK)).and_then(|lock| lock.modified()).ok();
     let mut entries: Vec<_> =
         entries.flatten().map(|entry| (last_use(&entry.path()), entry.path())).collect();
     entries.sort();

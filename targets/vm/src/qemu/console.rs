@@ -87,20 +87,20 @@ impl ConsoleInput {
 /// If the console cannot be used, the machine hangs, or `stop` becomes true and there is no `input`.
 pub fn follow(
     qemu: &mut Child,
-    (console, mut input): (&Path, Option<ConsoleInput>),
+    console: &Path,
+    mut input: Option<ConsoleInput>,
     notify: &mut dyn FnMut(Notice<'_>),
     stop: &AtomicBool,
     is_done: impl Fn() -> bool,
 ) -> Result<(), HarnessError> {
-    let failed = |error: io::Error| HarnessError::new("use the console of the virtual machine", error);
-    let mut file = File::open(console).map_err(failed)?;
+    let mut file = File::open(console).map_err(console_error)?;
     let mut screen = ConsoleFilter { line: Vec::new(), in_message: false };
     let mut watchdog = Watchdog::new(console);
     loop {
         // Checked before reading, so that the last output is read.
-        let ended = is_done() || qemu.try_wait().map_err(failed)?.is_some();
+        let ended = is_done() || qemu.try_wait().map_err(console_error)?.is_some();
         let mut new = Vec::new();
-        file.read_to_end(&mut new).map_err(failed)?;
+        file.read_to_end(&mut new).map_err(console_error)?;
         screen.add(&new, notify);
         if ended {
             notify(Notice::Progress(""));
@@ -111,7 +111,7 @@ pub fn follow(
                 notify(Notice::Progress(""));
                 return Err(interruption());
             };
-            input.interrupt_test(notify).map_err(failed)?;
+            input.interrupt_test(notify).map_err(console_error)?;
         }
         sleep(POLL_INTERVAL);
         watchdog.waited(POLL_INTERVAL).map_err(|error| {
@@ -120,6 +120,10 @@ pub fn follow(
             HarnessError::new("run the virtual machine", why).advise(TRY_OTHERS)
         })?;
     }
+}
+
+fn console_error(error: io::Error) -> HarnessError {
+    HarnessError::new("use the console of the virtual machine", error)
 }
 
 /// Returns the error for a machine that has ended without sending its files, because of a signal.
@@ -150,7 +154,7 @@ impl ConsoleFilter {
 
     fn show(&mut self, line: &str, notify: &mut dyn FnMut(Notice<'_>)) {
         // Messages have further lines, such as the end of a log. Lines of the kernel begin with the time.
-        self.in_message = line.contains(MESSAGE) || self.in_message && !line.starts_with(['\x1b', '[']);
+        self.in_message = line.contains(MESSAGE) || (self.in_message && !line.starts_with(['\x1b', '[']));
         if let Some(at) = line.find(MESSAGE) {
             notify(Notice::Progress(""));
             notify(Notice::Output(&line[at..]));

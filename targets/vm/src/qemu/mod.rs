@@ -124,16 +124,19 @@ pub fn escaped(path: &Path) -> String {
 /// If it is not installed, with the command that installs it.
 pub fn version(processor: &Processor) -> Result<String, HarnessError> {
     let program = processor.qemu;
-    let package = processor.qemu_package;
-    let failed = |why: String| {
-        HarnessError::new("start a virtual machine", why)
-            .advise(format!("Install QEMU, on Debian and Ubuntu with: apt install {package}"))
-    };
     let output = Command::new(program).arg("--version").output();
-    let output = output.map_err(|error| failed(format!("{program}: {error}")))?;
+    let output = output.map_err(|error| not_installed(processor, format!("{program}: {error}")))?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let version = text.lines().next().and_then(|line| line.split("version ").nth(1));
-    version.map(str::to_owned).ok_or_else(|| failed(format!("{program} --version printed {text:?}")))
+    match text.lines().next().and_then(|line| line.split("version ").nth(1)) {
+        Some(version) => Ok(version.to_owned()),
+        None => Err(not_installed(processor, format!("{program} --version printed {text:?}"))),
+    }
+}
+
+fn not_installed(processor: &Processor, why: String) -> HarnessError {
+    let package = processor.qemu_package;
+    HarnessError::new("start a virtual machine", why)
+        .advise(format!("Install QEMU, on Debian and Ubuntu with: apt install {package}"))
 }
 
 #[cfg(test)]

@@ -60,7 +60,19 @@ pub struct Snapshot {
     /// A digest of the whole machine. Machines that were booted from the same files have the same.
     pub digest: String,
     /// Keeps the directory.
-    _entry: Result<Entry, TempDir>,
+    _storage: Storage,
+}
+
+/// Where a saved machine is.
+#[derive(Debug)]
+enum Storage {
+    Cache(Entry),
+    /// Without a cache, the machine is used once.
+    Temporary(TempDir),
+}
+
+fn save_error(error: io::Error) -> HarnessError {
+    HarnessError::new("save the virtual machine", error)
 }
 
 impl Snapshot {
@@ -74,27 +86,29 @@ impl Snapshot {
         stop: &AtomicBool,
         create: impl FnOnce(&Path) -> Result<(), HarnessError>,
     ) -> Result<Snapshot, HarnessError> {
-        let failed = |error: io::Error| HarnessError::new("save the virtual machine", error);
-        let entry = match cache::directory().map(|cache| cache::find(&cache, name, stop)) {
-            Some(Ok(Found::Complete(entry))) => Ok(entry),
-            Some(Ok(Found::New(entry))) => match create(&entry.path) {
-                Ok(()) => entry.complete().map(|()| Ok(entry)).map_err(failed)?,
-                Err(error) => {
+        let storage = match cache::directory().map(|cache| cache::find(&cache, name, stop)) {
+            Some(Ok(Found::Complete(entry))) => Storage::Cache(entry),
+            Some(Ok(Found::New(entry))) => {
+                if let Err(error) = create(&entry.path) {
                     entry.abandon();
                     return Err(error);
                 }
-            },
-            // Without a cache, the machine is used once.
+                entry.complete().map_err(save_error)?;
+                Storage::Cache(entry)
+            }
             Some(Err(_)) | None => {
-                let directory = TempDir::new().map_err(failed)?;
+                let directory = TempDir::new().map_err(save_error)?;
                 create(directory.path())?;
-                Err(directory)
+                Storage::Temporary(directory)
             }
         };
-        let directory =
-            entry.as_ref().map_or_else(|directory| directory.path(), |entry| &entry.path).to_owned();
-        let digest = fs::read_to_string(directory.join(DIGEST)).map_err(failed)?;
-        Ok(Snapshot { directory, digest, _entry: entry })
+
+        let directory = match &storage {
+            Storage::Cache(entry) => entry.path.clone(),
+            Storage::Temporary(directory) => directory.path().to_owned(),
+        };
+        let digest = fs::read_to_string(directory.join(DIGEST)).map_err(save_error)?;
+        Ok(Snapshot { directory, digest, _storage: storage })
     }
 
     /// Returns the file with the memory of the machine.
@@ -118,13 +132,13 @@ impl Snapshot {
 /// If it does not boot, or `stop` becomes true.
 pub fn boot(
     kernel: &Kernel,
-    (image, digest): (&Initramfs, &str),
+    image: &Initramfs,
+    digest: &str,
     directory: &Path,
     stop: &AtomicBool,
 ) -> Result<(), HarnessError> {
-    let failed = |error: io::Error| HarnessError::new(BOOTING, error);
     let initramfs = directory.join("image");
-    if image.write(&initramfs).map_err(failed)? != digest {
+    if image.write(&initramfs).map_err(|error| HarnessError::new(BOOTING, error))? != digest {
         let advice = "Start the test again when nothing writes to the system's programs and the directory of its definition.";
         return Err(HarnessError::new(BOOTING, "its files changed while they were read").advise(advice));
     }
@@ -139,7 +153,7 @@ pub fn boot(
         .arg("-initrd")
         .arg(&initramfs);
     save_when_paused(command, None, directory, stop)?;
-    fs::remove_file(initramfs).map_err(failed)
+    fs::remove_file(initramfs).map_err(|error| HarnessError::new(BOOTING, error))
 }
 
 /// Copies the saved machine `start`, and continues the copy with the test in the file `task` until the test
@@ -171,17 +185,18 @@ fn save_when_paused(
     stop: &AtomicBool,
 ) -> Result<(), HarnessError> {
     let doing = if devices.is_some() { ADVANCING } else { BOOTING };
-    let failed = |error: io::Error| HarnessError::new(doing, error);
     let console = directory.join(CONSOLE);
-    let (stream, remote) = UnixStream::pair().map_err(failed)?;
-    stream.set_read_timeout(Some(READ_TIMEOUT)).map_err(failed)?;
+    let (stream, remote) = UnixStream::pair().map_err(|error| HarnessError::new(doing, error))?;
+    stream.set_read_timeout(Some(READ_TIMEOUT)).map_err(|error| HarnessError::new(doing, error))?;
     command
         .args(["-serial", &format!("file:{}", console.display())])
         .args(["-chardev", "null,id=shell", "-chardev", "socket,id=monitor,fd=1"])
         // Without `-no-shutdown`, the machine would be switched off instead of paused.
         .args(["-mon", "chardev=monitor,mode=control", "-no-shutdown"])
         .stdout(OwnedFd::from(remote));
-    let mut qemu = qemu::start(command, devices, &console).map_err(failed)?;
+
+    let mut qemu =
+        qemu::start(command, devices, &console).map_err(|error| HarnessError::new(doing, error))?;
     let mut monitor = Monitor { stream, received: Vec::new(), stop, watchdog: Watchdog::new(&console) };
     let saved = monitor.save_paused_machine(devices.is_none(), &directory.join(DEVICES));
     let _ = qemu.kill();
@@ -277,11 +292,17 @@ fn finish(directory: &Path) -> io::Result<()> {
     fs::write(directory.join(DIGEST), format!("{:032x}", digest.digest128()))
 }
 
+fn find(state: &[u8], text: &[u8]) -> Option<usize> {
+    state.windows(text.len()).position(|window| window == text)
+}
+
+fn number(state: &[u8], at: usize) -> Option<u64> {
+    Some(u64::from_be_bytes(*state.get(at..)?.first_chunk()?))
+}
+
 /// Sets the clock of a saved machine to the time at which it was paused. Before QEMU pauses, it may skip idle
 /// time, and it saves times of the host. Returns `None` if there is no such clock.
 fn remove_host_times(state: &mut [u8]) -> Option<()> {
-    let find = |state: &[u8], text: &[u8]| state.windows(text.len()).position(|window| window == text);
-    let number = |state: &[u8], at: usize| Some(u64::from_be_bytes(*state.get(at..)?.first_chunk()?));
     let clock = find(state, CLOCK)?;
     let paused = number(state, find(state, &PAUSE_MARK.to_be_bytes())? + 8)? + PAUSE_NS;
     // The subsection has a version, the skipped time, and the number of executed instructions.
@@ -300,7 +321,7 @@ fn remove_host_times(state: &mut [u8]) -> Option<()> {
 /// threads ran. Nothing uses the recording. Only the digest of the machine needs this, so other versions of
 /// the section stay as they are.
 fn remove_recorded_events(state: &mut [u8], executed: u64) {
-    let Some(place) = state.windows(RECORDING.len()).position(|window| window == RECORDING) else { return };
+    let Some(place) = find(state, RECORDING) else { return };
     let version = place + RECORDING.len();
     // Two clocks, the instructions up to the last event, two numbers, a flag, and the position in the file.
     let instructions = version + 1 + 16;

@@ -37,12 +37,15 @@ impl Watchdog {
         let length = fs::metadata(&self.console).map_or(0, |file| file.len());
         self.silence = if length == self.length { self.silence + time } else { Duration::ZERO };
         self.length = length;
-        let has_failed = || qemu::messages(&self.console).lines().any(is_error);
-        if self.silence >= SILENCE || self.silence >= SILENCE_AFTER_ERROR && has_failed() {
+        if self.silence >= SILENCE || (self.silence >= SILENCE_AFTER_ERROR && self.has_qemu_failed()) {
             let why = format!("the machine has printed nothing for {} s", self.silence.as_secs());
             return Err(io::Error::new(io::ErrorKind::TimedOut, why));
         }
         Ok(())
+    }
+
+    fn has_qemu_failed(&self) -> bool {
+        qemu::messages(&self.console).lines().any(is_error)
     }
 }
 

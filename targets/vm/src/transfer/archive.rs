@@ -10,6 +10,10 @@ use std::path::{Component, Path, PathBuf};
 const MAGIC: &[u8; 6] = b"070701";
 const HEADER: usize = 110;
 const END: &str = "TRAILER!!!";
+/// The numbers of the fields in a header that are read.
+const MODE_FIELD: usize = 1;
+const SIZE_FIELD: usize = 6;
+const NAME_LENGTH_FIELD: usize = 11;
 /// The kind of file in a mode.
 const KIND: u32 = 0o170_000;
 const DIRECTORY: u32 = 0o040_000;
@@ -116,20 +120,17 @@ pub fn add_tree<W: Write>(archive: &mut CpioWriter<W>, directory: &Path, name: &
 /// # Errors
 /// If the archive is incomplete or names files outside of the directory, or a file cannot be written.
 pub fn unpack(mut from: impl Read, directory: &Path) -> io::Result<()> {
-    let damaged = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
     loop {
         let mut header = [0; HEADER];
         from.read_exact(&mut header)?;
-        let field = |index: usize| {
-            let text = std::str::from_utf8(&header[6 + 8 * index..14 + 8 * index]).ok()?;
-            u32::from_str_radix(text, 16).ok()
-        };
-        let (Some(mode), Some(size), Some(length)) = (field(1), field(6), field(11)) else {
+        let fields = [MODE_FIELD, SIZE_FIELD, NAME_LENGTH_FIELD].map(|index| field(&header, index));
+        let [Some(mode), Some(size), Some(length)] = fields else {
             return Err(damaged("an entry is malformed"));
         };
         if !header.starts_with(MAGIC) || !(2..=4096).contains(&length) {
             return Err(damaged("an entry is malformed"));
         }
+
         let mut name = vec![0; length as usize];
         from.read_exact(&mut name)?;
         name.pop();
@@ -138,6 +139,7 @@ pub fn unpack(mut from: impl Read, directory: &Path) -> io::Result<()> {
         if name == END {
             return Ok(());
         }
+
         let name = PathBuf::from(name);
         if name.components().any(|part| !matches!(part, Component::Normal(_))) {
             return Err(damaged("a name leads out of the directory"));
@@ -147,11 +149,23 @@ pub fn unpack(mut from: impl Read, directory: &Path) -> io::Result<()> {
         if !parent.starts_with(directory.canonicalize()?) {
             return Err(damaged("a link leads out of the directory"));
         }
+
         let mut content = from.by_ref().take(size.into());
         unpack_entry(&path, mode, &mut content)?;
         io::copy(&mut content, &mut io::sink())?;
         skip_padding(&mut from, size.into())?;
     }
+}
+
+fn damaged(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
+}
+
+/// Reads a field of a header. Each has eight hexadecimal digits.
+fn field(header: &[u8; HEADER], index: usize) -> Option<u32> {
+    let start = MAGIC.len() + 8 * index;
+    let digits = std::str::from_utf8(&header[start..start + 8]).ok()?;
+    u32::from_str_radix(digits, 16).ok()
 }
 
 fn skip_padding(from: &mut impl Read, length: u64) -> io::Result<()> {
