@@ -51,10 +51,7 @@ impl MainCalls for Transfers {
             let from = inputs.rng.below(ACCOUNTS);
             let other = (from + inputs.rng.between(1, ACCOUNTS - 1)) % ACCOUNTS;
             let to = if inputs.edge(40) { from } else { other };
-            let amount = match inputs.rng.permille(20) {
-                true => 0,
-                false => inputs.rng.between(1, MOST) as i64,
-            };
+            let amount = if inputs.rng.permille(20) { 0 } else { inputs.rng.between(1, MOST) as i64 };
             let amount = if inputs.edge(40) { -amount } else { amount };
             Call::Transfer { from: Key(from), to: Key(to), amount }
         };

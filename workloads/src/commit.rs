@@ -35,9 +35,10 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
         }
         let atomicity =
             Atomicity { nonblocking: level.starts_with(NONBLOCKING), grace: GRACE, ..Atomicity::default() };
-        match level.ends_with(MAY_ABORT) {
-            true => vec![Box::new(AtomicityWithAborts(atomicity)), Box::new(TornCommit)],
-            false => vec![Box::new(atomicity), Box::new(TornCommit)],
+        if level.ends_with(MAY_ABORT) {
+            vec![Box::new(AtomicityWithAborts(atomicity)), Box::new(TornCommit)]
+        } else {
+            vec![Box::new(atomicity), Box::new(TornCommit)]
         }
     },
 };
@@ -84,7 +85,9 @@ impl MainCalls for DistributedWrites {
         let wanted = inputs.rng.between(2, 3);
         let mut keys = BTreeSet::new();
         for _ in 0..wanted {
-            keys.extend(inputs.key_except(&keys));
+            if let Some(key) = inputs.key_except(&keys) {
+                keys.insert(key);
+            }
         }
         let value = inputs.value();
         let mut keys: Vec<Key> = keys.into_iter().collect();

@@ -38,9 +38,10 @@ impl MainCalls for Proposals {
     /// As many proposals as reads.
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
         let key = inputs.key();
-        let call = match inputs.rng.coin(0.5) {
-            true => Call::Cas { key, expected: None, new: inputs.value() },
-            false => Call::Read { key: inputs.key_to_read(key) },
+        let call = if inputs.rng.coin(0.5) {
+            Call::Cas { key, expected: None, new: inputs.value() }
+        } else {
+            Call::Read { key: inputs.key_to_read(key) }
         };
         Some((inputs.free_process(), call))
     }

@@ -70,10 +70,10 @@ impl CallInputs<'_> {
     /// Returns an element to add to a set: usually a new one, sometimes one that was recently added to this
     /// or another set.
     pub(crate) fn element(&mut self) -> Value {
-        match self.edge(80) {
-            true => Value((*self.last_value - self.rng.below(RECENT) as i64).max(1)),
-            false => self.value(),
+        if !self.edge(80) {
+            return self.value();
         }
+        Value((*self.last_value - self.rng.below(RECENT) as i64).max(1))
     }
 
     /// Returns a random free process.

@@ -9,14 +9,23 @@ pub(crate) type WeightedCall = (u64, fn(Key, &mut CallInputs<'_>) -> Call);
 /// Generates random calls of these kinds, as often as their weights say.
 pub(crate) struct Mix(pub(crate) &'static [WeightedCall]);
 
+impl Mix {
+    fn choose(&self, inputs: &mut CallInputs<'_>) -> Option<&WeightedCall> {
+        let mut left = inputs.rng.below(self.0.iter().map(|(weight, _)| weight).sum());
+        for kind in self.0 {
+            let (weight, _) = kind;
+            if left < *weight {
+                return Some(kind);
+            }
+            left -= weight;
+        }
+        None
+    }
+}
+
 impl MainCalls for Mix {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
-        let mut left = inputs.rng.below(self.0.iter().map(|(share, _)| share).sum());
-        let (_, make) = self.0.iter().find(|(share, _)| {
-            let hit = left < *share;
-            left = left.saturating_sub(*share);
-            hit
-        })?;
+        let (_, make) = self.choose(inputs)?;
         let key = inputs.key();
         let call = match make(key, inputs) {
             call if call.is_read() => make(inputs.key_to_read(key), inputs),

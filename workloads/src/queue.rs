@@ -71,6 +71,17 @@ impl DrainAll {
         self.progress = false;
         until_ok(self.keys.difference(&self.empty).map(|key| Call::Dequeue { key: *key }))
     }
+
+    /// Notes that a queue is empty, or schedules the dequeue of its next element.
+    fn dequeued(&mut self, key: Key, outcome: &Outcome) {
+        if *outcome == Outcome::Ok(Reply::Read(None)) {
+            self.empty.insert(key);
+        } else if outcome.is_ok()
+            && let Some(round) = &mut self.round
+        {
+            round.add(Call::Dequeue { key });
+        }
+    }
 }
 
 impl Generator for DrainAll {
@@ -90,21 +101,19 @@ impl Generator for DrainAll {
 
     fn observe(&mut self, event: &Event) {
         match event {
-            Event::Invoke { process, call, .. } => {
-                let key = call.key();
-                if self.round.is_none() {
-                    self.keys.extend(key);
-                } else if let Some(key) = key {
+            Event::Invoke { process, call, .. } => match call.key() {
+                Some(key) if self.round.is_none() => {
+                    self.keys.insert(key);
+                }
+                Some(key) => {
                     self.open.insert(*process, key);
                 }
-            }
+                None => {}
+            },
             Event::Complete { process, outcome } => {
-                let key = self.open.remove(process);
                 self.progress |= outcome.is_ok();
-                if *outcome == Outcome::Ok(Reply::Read(None)) {
-                    self.empty.extend(key);
-                } else if let (true, Some(key), Some(round)) = (outcome.is_ok(), key, &mut self.round) {
-                    round.add(Call::Dequeue { key });
+                if let Some(key) = self.open.remove(process) {
+                    self.dequeued(key, outcome);
                 }
             }
             _ => {}

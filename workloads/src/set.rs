@@ -3,11 +3,11 @@
 use crate::catalog::{Generators, SINGLE_LEVEL, SupportedSettings, WorkloadInfo};
 use crate::final_phase::read_until_agreed;
 use crate::keys::{KeyUse, Keys};
-use crate::main_phase::main_phase;
+use crate::main_phase::{CallInputs, main_phase};
 use crate::mix::{Mix, WeightedCall};
 use crate::{Edge, Settings};
 use checkers::{BoundedLoss, FinalSet};
-use history::{Call, CallKind, Rng};
+use history::{Call, CallKind, Key, Rng};
 use std::time::Duration;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -29,19 +29,19 @@ const LOSSES: [(&str, u64); 4] = [("loses-1s", 1), ("loses-3s", 3), ("loses-10s"
 
 const KEYS: KeyUse = KeyUse { calls: 1000, unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
-const MIX: [WeightedCall; 1] = [(1, |key, inputs| Call::Add { key, value: inputs.element() })];
+const MIX: [WeightedCall; 1] = [(1, add)];
 
 /// Reads show which faults an element has survived. Only those of a single node do, because a replica may
 /// lag.
-const WITH_READS: [WeightedCall; 2] = [
-    MIX[0],
-    (
-        1,
-        |key, inputs| {
-            if inputs.context.nodes.len() == 1 { Call::Elements { key } } else { MIX[0].1(key, inputs) }
-        },
-    ),
-];
+const WITH_READS: [WeightedCall; 2] = [(1, add), (1, read_or_add)];
+
+fn add(key: Key, inputs: &mut CallInputs<'_>) -> Call {
+    Call::Add { key, value: inputs.element() }
+}
+
+fn read_or_add(key: Key, inputs: &mut CallInputs<'_>) -> Call {
+    if inputs.context.nodes.len() == 1 { Call::Elements { key } } else { add(key, inputs) }
+}
 
 fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
     let mix = if LOSSES.iter().any(|(name, _)| *name == level) { Mix(&WITH_READS) } else { Mix(&MIX) };

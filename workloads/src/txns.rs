@@ -10,8 +10,9 @@ use history::{Call, Key, Mop, ProcessId, Value};
 /// Each workload defines how the others change a key.
 pub(crate) struct Transactions {
     change: fn(Key, Value) -> Mop,
-    /// The minimum and maximum number of micro-operations.
-    length: (u32, u32),
+    /// The bounds of the number of micro-operations.
+    min_length: u32,
+    max_length: u32,
 }
 
 impl Transactions {
@@ -19,25 +20,26 @@ impl Transactions {
     /// Transactions have one to four micro-operations, unless the settings say otherwise.
     pub(crate) fn new(change: fn(Key, Value) -> Mop, settings: &Settings) -> Transactions {
         let (least, most) = settings.txn_length.unwrap_or((1, 4));
-        Transactions { change, length: (least.max(1), most.max(least).max(1)) }
+        Transactions { change, min_length: least.max(1), max_length: most.max(least).max(1) }
     }
 }
 
 impl MainCalls for Transactions {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
-        let (least, most) = self.length;
-        let length = match inputs.edge(10) {
-            true => 0,
-            false => inputs.rng.between(least.into(), most.into()),
+        let length = if inputs.edge(10) {
+            0
+        } else {
+            inputs.rng.between(self.min_length.into(), self.max_length.into())
         };
-        let mops = (0..length).map(|_| {
+        let mut mops = Vec::with_capacity(length as usize);
+        for _ in 0..length {
             let key = inputs.key();
-            match inputs.rng.coin(0.5) {
-                true => Mop::Read { key: inputs.key_to_read(key) },
-                false => (self.change)(key, inputs.value()),
+            if inputs.rng.coin(0.5) {
+                mops.push(Mop::Read { key: inputs.key_to_read(key) });
+            } else {
+                mops.push((self.change)(key, inputs.value()));
             }
-        });
-        let mops = mops.collect();
+        }
         Some((inputs.free_process(), Call::Txn { mops }))
     }
 }

@@ -31,18 +31,31 @@ fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
 #[derive(Default)]
 struct Pairs {
     next: u64,
-    /// The second transaction of a pair, if the first was the last call.
-    second: Option<(Key, Key)>,
+    /// The keys of the second transaction of a pair, if the first was the last call.
+    second: Option<Pair>,
+}
+
+/// A transaction reads both keys, and writes one of them.
+struct Pair {
+    written: Key,
+    other: Key,
+}
+
+impl Pairs {
+    fn next_pair(&mut self) -> Pair {
+        if let Some(second) = self.second.take() {
+            return second;
+        }
+        let first = Pair { written: Key(self.next), other: Key(self.next + 1) };
+        self.next += 2;
+        self.second = Some(Pair { written: first.other, other: first.written });
+        first
+    }
 }
 
 impl MainCalls for Pairs {
     fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
-        let (written, other) = self.second.take().unwrap_or_else(|| {
-            let pair = (Key(self.next), Key(self.next + 1));
-            self.next += 2;
-            self.second = Some((pair.1, pair.0));
-            pair
-        });
+        let Pair { written, other } = self.next_pair();
         let value = inputs.value();
         let mops =
             vec![Mop::Read { key: written }, Mop::Read { key: other }, Mop::Write { key: written, value }];

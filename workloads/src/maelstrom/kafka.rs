@@ -72,14 +72,9 @@ impl Script for ReadAll {
         match last {
             Some((_, outcome @ Outcome::Ok(_))) if !is_empty_poll(outcome) => Some(poll()),
             Some((Call::Txn { .. }, Outcome::Fail(_))) => Some(poll()),
-            // After an unknown outcome the worker is another process.
-            _ => {
-                if !keys.is_empty() {
-                    Some(Call::Assign { keys, shared: false })
-                } else {
-                    None
-                }
-            }
+            _ if keys.is_empty() => None,
+            // After an unknown outcome the worker is another process, which needs the assignment again.
+            _ => Some(Call::Assign { keys, shared: false }),
         }
     }
 

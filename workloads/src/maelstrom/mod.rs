@@ -28,21 +28,21 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "maelstrom-txn-list-append",
         edges: &[],
-        make: |it, _, rng| txns(|key, value| Mop::Append { key, value }, it, &rng),
+        make: |settings, _, rng| txns(|key, value| Mop::Append { key, value }, settings, &rng),
         ..append::INFO
     },
     WorkloadInfo {
         name: "maelstrom-txn-rw-register",
         edges: &[],
-        make: |it, _, rng| txns(|key, value| Mop::Write { key, value }, it, &rng),
+        make: |settings, _, rng| txns(|key, value| Mop::Write { key, value }, settings, &rng),
         ..rw::INFO
     },
     WorkloadInfo {
         name: "maelstrom-echo",
         about: "texts that a node must send back",
         calls: &[],
-        make: |it, _, rng| {
-            single(&[(1, |_, inputs| echo(inputs.value()))], (Duration::ZERO, echo(Value(0))), it, &rng)
+        make: |settings, _, rng| {
+            single(&[(1, |_, inputs| echo(inputs.value()))], Duration::ZERO, echo(Value(0)), settings, &rng)
         },
         checkers: |_| vec![Box::new(rules::Echo)],
         ..SET
@@ -51,7 +51,9 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         name: "maelstrom-unique-ids",
         about: "requests for ids of any form",
         calls: &[],
-        make: |it, _, rng| single(&[(1, |_, _| generate())], (Duration::ZERO, generate()), it, &rng),
+        make: |settings, _, rng| {
+            single(&[(1, |_, _| generate())], Duration::ZERO, generate(), settings, &rng)
+        },
         checkers: |_| vec![Box::new(rules::DistinctIds)],
         ..SET
     },
@@ -60,13 +62,10 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "maelstrom-g-counter",
         about: "a counter that only grows",
-        make: |it, _, rng| {
-            single(
-                &[COUNT, (1, |key, inputs| Call::Increment { key, by: inputs.rng.below(5) as i64 })],
-                LAST_COUNT,
-                it,
-                &rng,
-            )
+        make: |settings, _, rng| {
+            const INCREMENT: WeightedCall =
+                (1, |key, inputs| Call::Increment { key, by: inputs.rng.below(5) as i64 });
+            single(&[COUNT, INCREMENT], SETTLING, LAST_COUNT, settings, &rng)
         },
         ..COUNTER
     },
@@ -77,7 +76,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
 /// The one set or counter of a cluster.
 const ONLY: Key = Key(0);
 const COUNT: WeightedCall = (1, |key, _| Call::Count { key });
-const LAST_COUNT: (Duration, Call) = (SETTLING, Call::Count { key: ONLY });
+const LAST_COUNT: Call = Call::Count { key: ONLY };
 
 const SET: WorkloadInfo = WorkloadInfo {
     name: "maelstrom-g-set",
@@ -91,7 +90,7 @@ const SET: WorkloadInfo = WorkloadInfo {
             (1, |key, inputs| Call::Add { key, value: inputs.value() }),
             (1, |key, _| Call::Elements { key }),
         ];
-        single(&MIX, (SETTLING, Call::Elements { key: ONLY }), settings, &rng)
+        single(&MIX, SETTLING, Call::Elements { key: ONLY }, settings, &rng)
     },
     checkers: |_| vec![converged(), Box::new(rules::SettledSet)],
 };
@@ -100,13 +99,10 @@ const COUNTER: WorkloadInfo = WorkloadInfo {
     name: "maelstrom-pn-counter",
     about: "a counter that grows and shrinks",
     calls: &[CallKind::Increment, CallKind::Count],
-    make: |it, _, rng| {
-        single(
-            &[COUNT, (1, |key, inputs| Call::Increment { key, by: inputs.rng.below(10) as i64 - 5 })],
-            LAST_COUNT,
-            it,
-            &rng,
-        )
+    make: |settings, _, rng| {
+        const CHANGE: WeightedCall =
+            (1, |key, inputs| Call::Increment { key, by: inputs.rng.below(10) as i64 - 5 });
+        single(&[COUNT, CHANGE], SETTLING, LAST_COUNT, settings, &rng)
     },
     checkers: |_| vec![converged()],
     ..SET
@@ -119,8 +115,12 @@ const COUNTER: WorkloadInfo = WorkloadInfo {
 pub fn lookup(name: &str) -> Result<&'static WorkloadInfo, String> {
     let name = history::typed::name(name);
     let name = name.strip_prefix(PREFIX).unwrap_or(&name);
-    let own = [("register", "lin-kv"), ("append", "txn-list-append"), ("rw", "txn-rw-register")];
-    let name = own.into_iter().find(|(own, _)| *own == name).map_or(name, |(_, theirs)| theirs);
+    let name = match name {
+        "register" => "lin-kv",
+        "append" => "txn-list-append",
+        "rw" => "txn-rw-register",
+        other => other,
+    };
     WORKLOADS.iter().find(|workload| workload.name[PREFIX.len()..] == *name).ok_or_else(|| {
         let names: Vec<&str> = WORKLOADS.iter().map(|workload| &workload.name[PREFIX.len()..]).collect();
         format!("Maelstrom's protocol has no such workload: use one of {}", names.join(", "))
@@ -142,7 +142,8 @@ fn generate() -> Call {
 /// Makes calls on the only object. In the end each worker makes the `last` one, after a pause.
 fn single(
     mix: &'static [WeightedCall],
-    (pause, last): (Duration, Call),
+    pause: Duration,
+    last: Call,
     settings: &Settings,
     rng: &Rng,
 ) -> Generators {
