@@ -106,7 +106,7 @@ pub enum Request {
     /// Restore the node's data from before the last corruption. The node must not be running.
     #[serde(rename = "put_back")]
     RestoreData,
-    /// Limit the processor time or memory of the node's processes, or freeze them, in a control group of
+    /// Limit the CPU time or memory of the node's processes, or freeze them, in a cgroup of
     /// their own.
     #[serde(rename = "press")]
     LimitResources {
@@ -115,7 +115,7 @@ pub enum Request {
         /// The limit, in place of an earlier one.
         limit: Limit,
     },
-    /// Return the kernel's statistics of the control group that [`Request::LimitResources`] has created.
+    /// Return the kernel's statistics of the cgroup that [`Request::LimitResources`] has created.
     Pressure,
     /// Remove the limit that [`Request::LimitResources`] has set on the node's processes.
     Release,
@@ -125,7 +125,7 @@ pub enum Request {
     Probe,
     /// Remove the node's limit, lossy disk and directory. The node must not be running.
     Wipe,
-    /// Remove what earlier runs have left: control groups on the agent's machine, and lossy disks and run
+    /// Remove what earlier runs have left: cgroups on the agent's machine, and lossy disks and run
     /// directories in the agent's directory. Other files there stay.
     RemoveRuns,
 }
@@ -218,7 +218,7 @@ pub enum Answer {
     Disk(DiskCounters),
     /// A description of how the node's data was corrupted.
     Damaged(String),
-    /// The kernel's statistics of the node's control group.
+    /// The kernel's statistics of the node's cgroup.
     Pressure(cgroup::CgroupStats),
     /// A piece of the node's log.
     Log {

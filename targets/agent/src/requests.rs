@@ -73,7 +73,7 @@ impl RequestHandler {
             Request::Kill => {
                 // A frozen process cannot be killed.
                 let thawed = self.faults.thaw();
-                // If only the removal of the control group failed, the node can be killed.
+                // If only the removal of the cgroup failed, the node can be killed.
                 self.node.kill().map(Answer::Process).map_err(|why| thawed.err().unwrap_or(why))
             }
             Request::Terminate => {
@@ -145,7 +145,7 @@ impl RequestHandler {
     /// the others are still tried.
     ///
     /// # Errors
-    /// If the node cannot be killed, or its disk or control group cannot be removed.
+    /// If the node cannot be killed, or its disk or cgroup cannot be removed.
     pub fn repair(&mut self) -> Result<(), String> {
         self.packets.remove_all();
         // A frozen process cannot be killed.

@@ -78,8 +78,9 @@ impl Rule {
     /// Returns whether a request might count if its headers could be read.
     pub(super) fn cannot_read(&self, request: &Request) -> bool {
         let Filter { method, path, .. } = &self.filter;
-        request.protocol == Protocol::Http2
-            && (method.is_some() && request.verb.is_empty() || path.is_some() && request.subject.is_empty())
+        let lacks_method = method.is_some() && request.verb.is_empty();
+        let lacks_path = path.is_some() && request.subject.is_empty();
+        request.protocol == Protocol::Http2 && (lacks_method || lacks_path)
     }
 
     /// Returns whether a request counts. `sent` is how many bytes its connection has carried with it.

@@ -36,14 +36,15 @@ impl Followed {
 
     pub fn read(&mut self, segment: Segment<'_>) -> News {
         let Followed { of_caller, of_server, conversation } = self;
-        let (own, other) =
+        let (sending, other) =
             if segment.is_for_server { (of_caller, of_server) } else { (of_server, of_caller) };
-        let (position, data) = own.take(segment.position, segment.data);
+        let (position, data) = sending.take(segment.position, segment.data);
 
         // This may answer data that has passed unseen, so nothing is known about the connection any more.
         let is_restarted = other.has_gap() && !data.is_empty() && !conversation.is_multiplexed();
         if is_restarted {
-            (*other, *conversation) = (Stream::default(), Conversation::new(true));
+            *other = Stream::default();
+            *conversation = Conversation::new(true);
         }
         let found =
             if data.is_empty() { Vec::new() } else { conversation.read(&data, segment.is_for_server) };

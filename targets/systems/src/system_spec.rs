@@ -51,10 +51,6 @@ impl SystemSpec {
     /// If an option is not written as `KEY=VALUE`, the system has no setting with this name, or it has no
     /// definition.
     pub fn with_options(self, settings: &[String], client: &[String]) -> Result<SystemSpec, HarnessError> {
-        // Without the value, which may be a password.
-        let refused = |option: &str, why: String| {
-            HarnessError::new(format!("set {}", option.split('=').next().unwrap_or_default()), why)
-        };
         let mut definition = match (self, settings.iter().chain(client).next()) {
             (system, None) => return Ok(system),
             (SystemSpec::Protocol(info), Some(option)) => {
@@ -97,14 +93,21 @@ impl SystemSpec {
     }
 }
 
+/// Returns the error for an option that cannot be set. It leaves out the value, which may be a password.
+fn refused(option: &str, why: String) -> HarnessError {
+    HarnessError::new(format!("set {}", option.split('=').next().unwrap_or_default()), why)
+}
+
 /// Changes one setting, which is written as `KEY=VALUE`.
 fn with_setting(mut definition: Description, setting: &str) -> Result<Description, String> {
     let (key, value) = option(setting)?;
 
-    let sizes = definition.application().roles.iter().map(|(role, _)| format!("{NODES_OF}{role}"));
-    let own = definition.settings.keys().filter(|name| !name.starts_with(NODES_OF));
-    let of_scenarios = definition.scenarios.first().map(|_| scenario::SETTING.to_owned());
-    let known: Vec<String> = own.cloned().chain(sizes).chain(of_scenarios).collect();
+    let mut known: Vec<String> =
+        definition.settings.keys().filter(|name| !name.starts_with(NODES_OF)).cloned().collect();
+    known.extend(definition.application().roles.iter().map(|(role, _)| format!("{NODES_OF}{role}")));
+    if !definition.scenarios.is_empty() {
+        known.push(scenario::SETTING.to_owned());
+    }
     if !known.iter().any(|name| name == key) {
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         return Err(format!("{} has no setting {key:?}; its settings: {known}", definition.name));

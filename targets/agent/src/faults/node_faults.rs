@@ -78,7 +78,7 @@ impl NodeFaults {
         self.with_disk(|disk| disk.run(request))
     }
 
-    /// Executes [`Request::LimitResources`] in this control group.
+    /// Executes [`Request::LimitResources`] in this cgroup.
     ///
     /// # Errors
     /// If the kernel refuses. Then there is no limit.

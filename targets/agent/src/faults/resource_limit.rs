@@ -1,7 +1,7 @@
-//! Limits on the processor time and memory of the node's processes, in a control group of their own.
+//! Limits on the CPU time and memory of the node's processes, in a cgroup of their own.
 //!
 //! The group's name identifies the agent: its PID namespace, its pid and its start time. So a group is known
-//! to be a leftover when its agent has ended, and hosts that share a hierarchy of control groups, as
+//! to be a leftover when its agent has ended, and hosts that share a hierarchy of cgroups, as
 //! containers do, do not remove each other's groups.
 
 use linux::cgroup::{self, AppliedLimit, CgroupError, CgroupStats, Limit, SavedSettings};
@@ -17,7 +17,7 @@ const PREFIX: &str = "tribunal-agent-";
 /// How long a thawed process may take to end if it was killed while it was frozen.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The control group in which a limit is set.
+/// The cgroup in which a limit is set.
 pub enum Group<'a> {
     /// A new one with this name.
     New(String),
@@ -26,8 +26,8 @@ pub enum Group<'a> {
     Existing(&'a dyn Fn(&SavedSettings) -> Result<(), CgroupError>),
 }
 
-/// The current limit on the processor time or memory of the node's processes, or their freeze: none at first,
-/// and at most one at a time. It is removed with its control group when this is dropped.
+/// The current limit on the CPU time or memory of the node's processes, or their freeze: none at first,
+/// and at most one at a time. It is removed with its cgroup when this is dropped.
 #[derive(Debug, Default)]
 pub struct ResourceLimit {
     limit: Option<AppliedLimit>,
@@ -35,7 +35,7 @@ pub struct ResourceLimit {
 
 impl ResourceLimit {
     /// Applies this limit to the process `pid` and its process group, in place of an earlier limit of any
-    /// resource. Returns the kernel's statistics of the control group, with which later ones are compared to
+    /// resource. Returns the kernel's statistics of the cgroup, with which later ones are compared to
     /// see the effect.
     ///
     /// # Errors
@@ -54,7 +54,7 @@ impl ResourceLimit {
         Ok(stats)
     }
 
-    /// Returns the kernel's current statistics of the control group.
+    /// Returns the kernel's current statistics of the cgroup.
     ///
     /// # Errors
     /// If there is no limit.
@@ -66,13 +66,13 @@ impl ResourceLimit {
     /// Thaws the node's processes if they are frozen, so that they can be killed. Other limits stay.
     ///
     /// # Errors
-    /// If the control group of the frozen processes cannot be removed.
+    /// If the cgroup of the frozen processes cannot be removed.
     pub fn thaw(&mut self) -> Result<(), String> {
         let frozen = self.limit.as_ref().is_some_and(|limit| limit.limit() == Limit::Freeze);
         if frozen { self.release() } else { Ok(()) }
     }
 
-    /// Removes the limit and the control group; does nothing if there is no limit.
+    /// Removes the limit and the cgroup; does nothing if there is no limit.
     ///
     /// # Errors
     /// If the group cannot be removed; then it can be tried again.
@@ -85,7 +85,7 @@ impl ResourceLimit {
     }
 }
 
-/// Checks whether limits on processor time and memory, and freezes, work on this machine. Each is tried on a
+/// Checks whether limits on CPU time and memory, and freezes, work on this machine. Each is tried on a
 /// process that is started for this purpose.
 ///
 /// # Errors
@@ -99,7 +99,7 @@ pub fn check_support() -> Result<(), String> {
     Ok(())
 }
 
-/// Removes the control groups of agents of this host that were killed. Their nodes were killed with them, but
+/// Removes the cgroups of agents of this host that were killed. Their nodes were killed with them, but
 /// frozen processes end only when they are thawed, and this waits up to 2 s for them.
 ///
 /// # Errors
@@ -125,14 +125,14 @@ fn is_running(pid: &str) -> bool {
     pid.parse().ok().and_then(Process::of).is_some()
 }
 
-/// Returns the name of a control group of this agent.
+/// Returns the name of a cgroup of this agent.
 pub fn name(of: &str) -> Result<String, String> {
     let process = Process::of(std::process::id());
     let Process { pid, birth } = process.ok_or("/proc does not show when this process was started")?;
     Ok(format!("{PREFIX}{}-{pid}-{birth}-{of}", pid_namespace()))
 }
 
-/// Returns whether this is the control group of an agent of this PID namespace that has ended.
+/// Returns whether this is the cgroup of an agent of this PID namespace that has ended.
 fn is_leftover(group: &Path) -> bool {
     let name = group.file_name().and_then(|name| name.to_str());
     let Some(owner) = name.and_then(|name| name.strip_prefix(PREFIX)) else { return false };

@@ -35,7 +35,9 @@ impl Table {
                     headers.push(header);
                 }
                 // The table gets another size.
-                0x20.. => _ = take_number(&mut block, 5)?,
+                0x20.. => {
+                    take_number(&mut block, 5)?;
+                }
                 _ => headers.push(self.literal(&mut block, 4)?),
             }
         }
@@ -44,7 +46,12 @@ impl Table {
 
     fn literal(&self, block: &mut &[u8], bits: u8) -> Option<Header> {
         let index = take_number(block, bits)?;
-        let name = if index == 0 { take_text(block)? } else { self.entry(index).0 };
+        let name = if index == 0 {
+            take_text(block)?
+        } else {
+            let (name, _) = self.entry(index);
+            name
+        };
         Some((name, take_text(block)?))
     }
 
@@ -54,13 +61,10 @@ impl Table {
             4 | 5 => (":path", ["/", "/index.html"][index - 4]),
             8..=14 => (":status", ["200", "204", "206", "304", "400", "404", "500"][index - 8]),
             31 => ("content-type", ""),
-            FIRST_DYNAMIC.. => {
-                return self
-                    .0
-                    .get(index - FIRST_DYNAMIC)
-                    .cloned()
-                    .unwrap_or_else(|| (UNSEEN.to_owned(), String::new()));
-            }
+            FIRST_DYNAMIC.. => match self.0.get(index - FIRST_DYNAMIC) {
+                Some(header) => return header.clone(),
+                None => (UNSEEN, ""),
+            },
             _ => ("", ""),
         };
         (name.to_owned(), value.to_owned())
@@ -74,11 +78,15 @@ fn take_number(block: &mut &[u8], bits: u8) -> Option<usize> {
     if number < full {
         return Some(number);
     }
-    [0, 7, 14, 21].into_iter().find_map(|shift| {
+    // Up to four further bytes have seven bits each. The last one lacks the highest bit.
+    for shift in [0, 7, 14, 21] {
         let byte = *block.split_off_first()?;
         number += usize::from(byte & 0x7f) << shift;
-        if byte < 0x80 { Some(number) } else { None }
-    })
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
 }
 
 fn take_text(block: &mut &[u8]) -> Option<String> {
@@ -87,7 +95,8 @@ fn take_text(block: &mut &[u8]) -> Option<String> {
     let bytes = block.split_off(..length)?;
     let mut unpacked = Vec::new();
     let bytes = if is_packed {
-        decode(bytes, &mut unpacked, DecoderSpeed::FourBits).ok().map(|()| &unpacked[..])?
+        decode(bytes, &mut unpacked, DecoderSpeed::FourBits).ok()?;
+        &unpacked[..]
     } else {
         bytes
     };

@@ -36,10 +36,10 @@ fn parse_object(text: &str) -> Option<Object> {
 /// Returns the outcome of reading a register or counter. `rows` has one row with its number, or none if it
 /// does not exist. `reply` creates the reply from the number; it receives `None` if there is no row.
 pub fn register_outcome(rows: &Rows, reply: impl Fn(Option<Value>) -> Reply) -> Outcome {
-    match rows.values.first().map(|text| (text, text.parse())) {
-        None => Outcome::Ok(reply(None)),
-        Some((_, Ok(value))) => Outcome::Ok(reply(Some(Value(value)))),
-        Some((text, Err(_))) => Outcome::Unknown(UnknownReason::Other(format!("{text:?} is not a number"))),
+    let Some(text) = rows.values.first() else { return Outcome::Ok(reply(None)) };
+    match text.parse() {
+        Ok(value) => Outcome::Ok(reply(Some(Value(value)))),
+        Err(_) => Outcome::Unknown(UnknownReason::Other(format!("{text:?} is not a number"))),
     }
 }
 
@@ -76,11 +76,11 @@ pub fn elements_outcome(rows: &Rows) -> Outcome {
 /// # Errors
 /// If the value is neither a number nor a list.
 pub fn read_in_transaction(rows: &Rows) -> Result<MopResult, FailReason> {
-    match rows.values.first().map(|text| (text, parse_object(text))) {
-        None => Ok(MopResult::Value(None)),
-        Some((_, Some(Object::Register(value)))) => Ok(MopResult::Value(Some(value))),
-        Some((_, Some(Object::List(values)))) => Ok(MopResult::List(values)),
-        Some((text, None)) => Err(FailReason::Other(format!("{text:?} is neither a number nor a list"))),
+    let Some(text) = rows.values.first() else { return Ok(MopResult::Value(None)) };
+    match parse_object(text) {
+        Some(Object::Register(value)) => Ok(MopResult::Value(Some(value))),
+        Some(Object::List(values)) => Ok(MopResult::List(values)),
+        None => Err(FailReason::Other(format!("{text:?} is neither a number nor a list"))),
     }
 }
 

@@ -61,7 +61,9 @@ impl Findings {
     pub fn warnings(&self, definition: &Description, has_disk_faults: bool) -> Vec<String> {
         let mut files: Vec<OutsideFile> =
             self.earlier.keys().flat_map(|node| self.of_node(*node)).cloned().collect();
-        files.extend(self.snapshot.iter().flat_map(Snapshot::changed_files));
+        if let Some(snapshot) = &self.snapshot {
+            files.extend(snapshot.changed_files());
+        }
         files.retain(|file| has_disk_faults || !file.path.starts_with(NODE_LABEL));
         if files.is_empty() {
             return Vec::new();

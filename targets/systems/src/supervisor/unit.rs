@@ -100,7 +100,7 @@ impl SystemdUnit {
             let [loaded, active] =
                 SystemdUnit(trigger.to_owned()).properties(["LoadState", "ActiveState"])?;
             let starts = started_with_it.split_whitespace().any(|unit| unit == trigger);
-            if !has_ended(&active) || starts && loaded != "masked" {
+            if !has_ended(&active) || (starts && loaded != "masked") {
                 return Err(format!(
                     "{trigger} would start {name} again after a kill. Until the next boot, this prevents it: systemctl mask \
                      --runtime --now {trigger}"
@@ -177,7 +177,9 @@ impl SystemdUnit {
         }
         sleep(END_DELAY);
         // The log ends with the service.
-        log.finish().map(drop).unwrap_or_else(|why| eprintln!("{why}"));
+        if let Err(why) = log.finish() {
+            eprintln!("{why}");
+        }
         ended?;
         let [kind, status] = self.properties(["ExecMainCode", "ExecMainStatus"])?;
         let status: u8 = status
@@ -245,7 +247,7 @@ fn systemctl(args: &[&str]) -> Result<String, String> {
     Err(format!("systemctl {}: {}", args.join(" "), String::from_utf8_lossy(&output.stderr).trim()))
 }
 
-/// Returns the path of a slice's control group. Dashes in its name separate the slices that contain it.
+/// Returns the path of a slice's cgroup. Dashes in its name separate the slices that contain it.
 fn slice_path(slice: &str) -> String {
     let name = slice.strip_suffix(".slice").unwrap_or(slice);
     if name == "-" {

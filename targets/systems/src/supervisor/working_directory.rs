@@ -41,7 +41,7 @@ fn is_program(word: &str, path: &Path) -> bool {
     let Ok(file) = path.metadata() else { return false };
     let is_script = path.extension().is_some_and(|ending| SCRIPTS.iter().any(|known| ending == *known));
     let is_executable = file.permissions().mode() & 0o111 != 0;
-    file.is_file() && (is_script || is_executable && word.contains('/'))
+    file.is_file() && (is_script || (is_executable && word.contains('/')))
 }
 
 /// Returns the advice for a command that has failed outside `home`. It names a file there that the command

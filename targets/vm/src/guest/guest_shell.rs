@@ -114,8 +114,13 @@ impl Session {
                     _ => {}
                 }
             }
-            let is_busy = self.receive_input()? | self.pass_input_on()? | self.send_output()?;
-            last_outputs += u32::from(is_busy && has_ended);
+            let has_received = self.receive_input()?;
+            let has_passed_on = self.pass_input_on()?;
+            let has_sent = self.send_output()?;
+            let is_busy = has_received || has_passed_on || has_sent;
+            if is_busy && has_ended {
+                last_outputs += 1;
+            }
             if is_busy && last_outputs < LAST_OUTPUTS {
                 continue;
             }
@@ -159,7 +164,9 @@ impl Session {
                 return Ok(false);
             }
             match input.write(&self.pending) {
-                Ok(count) => drop(self.pending.drain(..count)),
+                Ok(count) => {
+                    self.pending.drain(..count);
+                }
                 // The shell ended.
                 Err(_) => self.input = None,
             }

@@ -72,13 +72,13 @@ pub fn take_bytecode(files: &mut Vec<PathBuf>) -> Vec<PathBuf> {
     let modules = files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "py"));
     let modules = modules.count();
     let mut compiled = Vec::new();
-    files.retain(|file| {
-        let source = source(file);
-        if source.as_ref().is_some_and(|source| is_valid(file, source)) {
-            compiled.push(file.clone());
+    for file in std::mem::take(files) {
+        match source(&file) {
+            None => files.push(file),
+            Some(source) if is_valid(&file, &source) => compiled.push(file),
+            Some(_) => {}
         }
-        source.is_none()
-    });
+    }
     if modules < FEWEST_MODULES || compiled.len() < modules - modules / 20 {
         compiled.clear();
     }

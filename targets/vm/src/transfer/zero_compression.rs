@@ -16,7 +16,10 @@ impl Blocks {
     fn add(&mut self, bytes: &[u8], finished: impl FnOnce(&[u8]) -> io::Result<()>) -> io::Result<usize> {
         let count = bytes.len().min(BLOCK - self.0.len());
         self.0.extend_from_slice(&bytes[..count]);
-        if self.0.len() == BLOCK { self.end(finished).map(|()| count) } else { Ok(count) }
+        if self.0.len() == BLOCK {
+            self.end(finished)?;
+        }
+        Ok(count)
     }
 
     fn end(&mut self, finished: impl FnOnce(&[u8]) -> io::Result<()>) -> io::Result<()> {
@@ -67,34 +70,37 @@ impl<W: Write> Write for ZeroCompressor<W> {
 /// Reads data that [`ZeroCompressor`] wrote, with all blocks of zeros restored.
 pub struct ZeroDecompressor<R> {
     from: R,
-    /// The bytes that remain of the current block, and whether they are zeros.
-    rest: (usize, bool),
+    /// The number of bytes that remain of the current block.
+    remaining: usize,
+    /// Whether the current block has only zeros, and so was left out.
+    is_zeros: bool,
 }
 
 impl<R: Read> ZeroDecompressor<R> {
     /// Creates a reader of the shortened data in `from`.
     pub fn new(from: R) -> ZeroDecompressor<R> {
-        ZeroDecompressor { from, rest: (0, false) }
+        ZeroDecompressor { from, remaining: 0, is_zeros: false }
     }
 }
 
 impl<R: Read> Read for ZeroDecompressor<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.rest.0 == 0 {
+        if self.remaining == 0 {
             let mut length = [0; 4];
             self.from.read_exact(&mut length)?;
             let length = u32::from_le_bytes(length);
-            self.rest = ((length & !ZEROS) as usize, length & ZEROS != 0);
+            self.remaining = (length & !ZEROS) as usize;
+            self.is_zeros = length & ZEROS != 0;
         }
-        let count = buffer.len().min(self.rest.0);
-        let count = match self.rest.1 {
-            true => {
-                buffer[..count].fill(0);
-                count
-            }
-            false => self.from.read(&mut buffer[..count])?,
+
+        let wanted = buffer.len().min(self.remaining);
+        let count = if self.is_zeros {
+            buffer[..wanted].fill(0);
+            wanted
+        } else {
+            self.from.read(&mut buffer[..wanted])?
         };
-        self.rest.0 -= count;
+        self.remaining -= count;
         Ok(count)
     }
 }
@@ -117,10 +123,11 @@ impl<'f> SparseWriter<'f> {
 }
 
 fn write_sparse(mut to: &File, block: &[u8]) -> io::Result<()> {
-    match is_zero(block) {
-        true => to.seek(SeekFrom::Current(block.len() as i64)).map(drop),
-        false => to.write_all(block),
+    if !is_zero(block) {
+        return to.write_all(block);
     }
+    to.seek(SeekFrom::Current(block.len() as i64))?;
+    Ok(())
 }
 
 impl Write for SparseWriter<'_> {

@@ -20,6 +20,9 @@ const MAX_PACKET: usize = 0xff_ffff;
 /// The largest number of columns in a result.
 const MAX_COLUMNS: u64 = 4096;
 
+/// The command that executes a statement.
+const COM_QUERY: u8 = 3;
+
 /// The method by which passwords are sent.
 const METHOD: &[u8] = b"mysql_native_password\0";
 
@@ -114,7 +117,7 @@ impl Session {
     /// If the server refuses it, or the connection breaks.
     pub async fn query(&mut self, sql: &str) -> Result<Rows, Error> {
         self.sequence = 0;
-        self.send(&[&[3], sql.as_bytes()].concat()).await?;
+        self.send(&[&[COM_QUERY], sql.as_bytes()].concat()).await?;
         let first = self.receive().await?;
         check_error(&first)?;
         let mut rest = &first[1..];
@@ -141,7 +144,9 @@ impl Session {
             for _ in 0..columns {
                 last = field(&mut rest)?;
             }
-            rows.values.extend(last);
+            if let Some(value) = last {
+                rows.values.push(value);
+            }
         }
     }
 
