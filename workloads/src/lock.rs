@@ -134,7 +134,8 @@ impl MainCalls for Holders {
         }
         match (call, outcome) {
             (Call::Acquire { key, .. }, Outcome::Ok(Reply::Held(token))) => {
-let RequestedLock { until, paused_until } = requested.unwrap_or(RequestedLock { until: Time::NEVER, paused_until: None });
+                let RequestedLock { until, paused_until } =
+                    requested.unwrap_or(RequestedLock { until: Time::NEVER, paused_until: None });
                 let held = HeldLock { key: *key, token: token.unwrap_or(0), until, paused_until };
                 self.held.insert(process, held);
             }

@@ -307,7 +307,7 @@ fn is_unused_by_python(modules: &Path, path: &Path) -> bool {
         || path.ends_with("site-packages")
         || path.ends_with("dist-packages")
         // The tests of the standard library.
-|| (path == modules.join("test") && modules.join("os.py").exists())
+        || (path == modules.join("test") && modules.join("os.py").exists())
 }
 
 fn is_unused_anywhere(path: &Path) -> bool {

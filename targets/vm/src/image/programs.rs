@@ -42,8 +42,8 @@ pub fn copy_error(file: &Path, error: io::Error) -> HarnessError {
         return failed;
     }
     failed.advise(
-"Make it readable for this user. If the system does not need it, put the definition into a directory without it.",
-)
+        "Make it readable for this user. If the system does not need it, put the definition into a directory without it.",
+    )
 }
 
 /// Adds a program of the host to the image with what it needs, so that the virtual machine finds it by its
