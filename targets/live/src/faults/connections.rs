@@ -10,7 +10,7 @@ use crate::node::ProcessState;
 use crate::platform::PORTS;
 use history::internal::{End, FaultResult, OpenFault};
 use history::{NodeId, fact};
-use linux::net::internal::Tampering;
+use linux::net::internal::{Status, Tampering};
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::net::IpAddr;
@@ -25,44 +25,128 @@ pub const CONNECTIONS: Mechanism = Mechanism {
 
 const KIND: &str = "connection";
 
+/// What a fault does to connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Variant {
+    /// Connections with other nodes are reset.
+    Reset,
+    /// Connections with clients are reset.
+    ResetClients,
+    /// New connections are refused, while open ones go on.
+    Refuse,
+    /// Connections are opened, but carry no data.
+    Stall,
+    /// The server forgets its connections, and its callers get no reset.
+    HalfOpen,
+}
+
+impl Variant {
+    /// Parses the variant of a fault. The error names an unknown word.
+    fn parse(word: Option<&str>) -> Result<Variant, String> {
+        match word {
+            None | Some("reset") => Ok(Variant::Reset),
+            Some("reset-clients") => Ok(Variant::ResetClients),
+            Some("refuse") => Ok(Variant::Refuse),
+            Some("stall") => Ok(Variant::Stall),
+            Some("half-open") => Ok(Variant::HalfOpen),
+            Some(unknown) => Err(format!("connections have no fault {unknown}")),
+        }
+    }
+
+    /// Returns whether the kernel must pass the packets of the connections to this process.
+    fn needs_queue(self) -> bool {
+        match self {
+            Variant::Reset | Variant::ResetClients => false,
+            Variant::Refuse | Variant::Stall | Variant::HalfOpen => true,
+        }
+    }
+}
+
+/// Whose connections with a server are reset.
+#[derive(Clone, Copy)]
+enum Peers {
+    Clients,
+    OtherNodes,
+    /// All callers in the scope of the fault.
+    Callers,
+}
+
+impl Peers {
+    fn contains(self, end: End) -> bool {
+        match self {
+            Peers::Clients => end == End::Clients,
+            Peers::OtherNodes => end != End::Clients,
+            Peers::Callers => true,
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Peers::Clients => "clients",
+            Peers::OtherNodes => "other nodes",
+            Peers::Callers => "its callers",
+        }
+    }
+}
+
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
-    let reset = || reset_all(&injector.cluster, &fault).map(at_once);
-    let needs_queue =
-        ["refuse", "stall", "half-open"].contains(&fault.variant.as_deref().unwrap_or_default());
-    if let Err(why) = tampering::check_queue(
-        needs_queue
-            && injector.cluster.hosts.starts_children()
-            && injector.cluster.hosts.simulation().is_none(),
-    ) {
+    let variant = match Variant::parse(fault.variant.as_deref()) {
+        Ok(variant) => variant,
+        Err(why) => return at_once(FaultResult::Skipped(why)),
+    };
+
+    let hosts = &injector.cluster.hosts;
+    let needs_local_queue = variant.needs_queue() && hosts.starts_children() && hosts.simulation().is_none();
+    if let Err(why) = tampering::check_queue(needs_local_queue) {
         return at_once(FaultResult::Skipped(why));
     }
 
-    let result = match fault.variant.as_deref() {
-        Some("refuse") => requests::begin(injector, &fault, Tampering::Refuse),
-        Some("stall") => requests::begin(injector, &fault, Tampering::Stall),
-        Some("half-open") => requests::begin(injector, &fault, Tampering::DropResets).and_then(|_| reset()),
-        _ => reset(),
-    };
-    result.unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
+    begin(injector, &fault, variant).unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
 }
 
-fn reset_all(cluster: &ClusterState, fault: &OpenFault) -> Result<FaultResult, Box<dyn Error>> {
+fn begin(
+    injector: &Arc<Injector>,
+    fault: &OpenFault,
+    variant: Variant,
+) -> Result<PendingResult, Box<dyn Error>> {
+    match variant {
+        Variant::Reset | Variant::ResetClients => reset_all(&injector.cluster, fault, variant).map(at_once),
+        Variant::Refuse => requests::begin(injector, fault, Tampering::Refuse, Status::default()),
+        Variant::Stall => requests::begin(injector, fault, Tampering::Stall, Status::default()),
+        Variant::HalfOpen => {
+            // The resets are dropped from now on. The fault's evidence is the destroyed sockets, not these
+            // drops.
+            drop(requests::begin(injector, fault, Tampering::DropResets, Status::default())?);
+            reset_all(&injector.cluster, fault, variant).map(at_once)
+        }
+    }
+}
+
+/// Resets the connections of each node of a fault.
+fn reset_all(
+    cluster: &ClusterState,
+    fault: &OpenFault,
+    variant: Variant,
+) -> Result<FaultResult, Box<dyn Error>> {
     let scope = Scope::of(cluster, fault)?;
-    let variant = fault.variant.as_deref().unwrap_or_default();
-    let is_half_open = variant == "half-open";
-    let (others, is_other): (_, fn(&End) -> bool) = match variant {
-        "reset-clients" => ("clients", |end| *end == End::Clients),
-        _ if is_half_open || scope.is_narrowed => ("its callers", |_| true),
-        _ => ("other nodes", |end| *end != End::Clients),
+    let is_half_open = variant == Variant::HalfOpen;
+    let accepted_only = is_half_open || scope.is_narrowed;
+    let peers = if variant == Variant::ResetClients {
+        Peers::Clients
+    } else if accepted_only {
+        Peers::Callers
+    } else {
+        Peers::OtherNodes
     };
+    let others = peers.name();
 
     let mut seen = Vec::new();
     let mut idle = Vec::new();
     let mut doubts = Vec::new();
     for (node, callers) in &scope.callers {
         let node = *node;
-        let ends: Vec<_> = callers.iter().copied().filter(is_other).collect();
-        match reset(cluster, &scope, (node, &ends), is_half_open || scope.is_narrowed) {
+        let ends: Vec<_> = callers.iter().copied().filter(|end| peers.contains(*end)).collect();
+        match reset(cluster, &scope, node, &ends, accepted_only) {
             Ok(None) => idle.push(format!("{node} is down")),
             Ok(Some(0)) => idle.push(format!("{node} has no connection with {others}")),
             Ok(Some(count)) => {
@@ -91,24 +175,51 @@ fn reset_all(cluster: &ClusterState, fault: &OpenFault) -> Result<FaultResult, B
 fn reset(
     cluster: &ClusterState,
     scope: &Scope,
-    (node, others): (NodeId, &[End]),
+    node: NodeId,
+    others: &[End],
     accepted_only: bool,
 ) -> Result<Option<usize>, Box<dyn Error>> {
     if let Some(simulation) = cluster.hosts.simulation() {
         let runs = cluster.nodes.get(&node).is_some_and(|node| node.state(ProcessState::runs));
-        return Ok(runs
-            .then(|| simulation.reset_connections(node, others, accepted_only.then_some(scope.port)))
-            .transpose()?);
+        if !runs {
+            return Ok(None);
+        }
+        let accepted_at = if accepted_only { Some(scope.port) } else { None };
+        return Ok(Some(simulation.reset_connections(node, others, accepted_at)?));
     }
 
     let Some(network) = view(cluster, node)? else { return Ok(None) };
     let mut peers: BTreeSet<IpAddr> = scope.addresses(others).into_iter().map(IpAddr::from).collect();
-    // A scope has no addresses of IPv6, whose resets are not dropped.
-    for other in others.iter().filter_map(|end| end.node()).filter(|_| !accepted_only) {
-        peers.extend(view(cluster, other)?.into_iter().flat_map(|network| network.addresses));
+    // A scope has no IPv6 addresses, whose resets are not dropped.
+    if !accepted_only {
+        for other in others.iter().filter_map(|end| end.node()) {
+            if let Some(network) = view(cluster, other)? {
+                peers.extend(network.addresses);
+            }
+        }
     }
 
     // The harness reads the status of the node over one port, and no fault affects that.
     let ports = if accepted_only { Some(scope.ports(&network)) } else { None };
     Ok(in_namespaces(cluster, NamespaceRequest::Reset { node, peers, ports, spared: PORTS.control })?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_variant_is_parsed_and_the_default_is_a_reset() {
+        assert_eq!(Variant::parse(None), Ok(Variant::Reset));
+        assert_eq!(Variant::parse(Some("reset")), Ok(Variant::Reset));
+        assert_eq!(Variant::parse(Some("reset-clients")), Ok(Variant::ResetClients));
+        assert_eq!(Variant::parse(Some("refuse")), Ok(Variant::Refuse));
+        assert_eq!(Variant::parse(Some("stall")), Ok(Variant::Stall));
+        assert_eq!(Variant::parse(Some("half-open")), Ok(Variant::HalfOpen));
+    }
+
+    #[test]
+    fn a_misspelt_variant_is_named_and_resets_nothing() {
+        assert_eq!(Variant::parse(Some("stal")), Err("connections have no fault stal".to_owned()));
+    }
 }

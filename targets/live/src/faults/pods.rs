@@ -5,6 +5,7 @@ use crate::node::ProcessState;
 use crate::platform::{Disruption, Orchestrator};
 use history::internal::{Evidence, FaultResult, OpenFault};
 use history::{NodeId, fact};
+use nix::unistd::Pid;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -37,20 +38,29 @@ pub fn too_early(injector: &Injector) -> Option<PendingResult> {
     }
 }
 
+/// Parses the variant of a fault. The error names an unknown word.
+fn parse_variant(word: Option<&str>) -> Result<Disruption, String> {
+    match word {
+        None | Some("delete") => Ok(Disruption::Delete),
+        Some("force") => Ok(Disruption::Force),
+        Some("evict") => Ok(Disruption::Evict),
+        Some("rollout") => Ok(Disruption::Rollout),
+        Some("scale") => Ok(Disruption::Scale),
+        Some(unknown) => Err(format!("pods have no fault {unknown}")),
+    }
+}
+
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
-    let kind = match fault.variant.as_deref().unwrap_or("delete") {
-        "delete" => Disruption::Delete,
-        "force" => Disruption::Force,
-        "evict" => Disruption::Evict,
-        "rollout" => Disruption::Rollout,
-        "scale" => Disruption::Scale,
-        other => return at_once(FaultResult::Skipped(format!("pods have no fault {other}"))),
+    let kind = match parse_variant(fault.variant.as_deref()) {
+        Ok(kind) => kind,
+        Err(why) => return at_once(FaultResult::Skipped(why)),
     };
 
     if let Some(skipped) = too_early(injector) {
         return skipped;
     }
-    let (injector, turn) = (Arc::clone(injector), take_turn(injector));
+    let turn = take_turn(injector);
+    let injector = Arc::clone(injector);
     Box::pin(async move {
         let _turn = turn.await;
         let result = on_thread(&injector, move |pods| pods.disrupt(kind, &fault.nodes)).await;
@@ -60,7 +70,8 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
 
 fn repair(injector: &Arc<Injector>) -> PendingResult {
     let settling = Arc::clone(&injector.pod_turns.settling);
-    let (injector, turn) = (Arc::clone(injector), take_turn(injector));
+    let turn = take_turn(injector);
+    let injector = Arc::clone(injector);
 
     Box::pin(async move {
         let _held = (turn.await, settling);
@@ -72,7 +83,8 @@ fn repair(injector: &Arc<Injector>) -> PendingResult {
             Ok(seen) => {
                 // A killed node is the business of its own repair.
                 let nodes = injector.cluster.members_where(|state| !state.killed);
-                conclusion(seen, await_serving(&injector, &nodes).await.1)
+                let (_serving, doubts) = await_serving(&injector, &nodes).await;
+                conclusion(seen, doubts)
             }
         }
     })
@@ -116,15 +128,12 @@ async fn await_serving(injector: &Injector, nodes: &[NodeId]) -> (Vec<Evidence>,
     let deadline = Instant::now() + patience;
     let mut seen = Vec::new();
     let mut doubts = Vec::new();
-    let serving = |state: &ProcessState| {
-        state.serving.as_ref().filter(|_| state.runs()).and(state.process.as_ref()).map(|it| it.pid)
-    };
 
     for (node, process) in nodes.iter().filter_map(|id| injector.cluster.nodes.get_key_value(id)) {
-        while process.state(serving).is_none() && Instant::now() < deadline {
+        while process.state(serving_pid).is_none() && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
         }
-        match process.state(serving).map(|pid| pid.as_raw()) {
+        match process.state(serving_pid).map(|pid| pid.as_raw()) {
             Some(pid) => seen.push(fact!(
                 "started",
                 "Kubernetes has restarted {node}, and process {pid} is ready",
@@ -135,4 +144,29 @@ async fn await_serving(injector: &Injector, nodes: &[NodeId]) -> (Vec<Evidence>,
         }
     }
     (seen, doubts)
+}
+
+/// Returns the process of a node that runs and serves clients.
+fn serving_pid(state: &ProcessState) -> Option<Pid> {
+    if state.serving.is_some() { state.running_pid() } else { None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_variant_is_parsed_and_the_default_is_a_deletion() {
+        assert_eq!(parse_variant(None), Ok(Disruption::Delete));
+        assert_eq!(parse_variant(Some("delete")), Ok(Disruption::Delete));
+        assert_eq!(parse_variant(Some("force")), Ok(Disruption::Force));
+        assert_eq!(parse_variant(Some("evict")), Ok(Disruption::Evict));
+        assert_eq!(parse_variant(Some("rollout")), Ok(Disruption::Rollout));
+        assert_eq!(parse_variant(Some("scale")), Ok(Disruption::Scale));
+    }
+
+    #[test]
+    fn a_misspelt_variant_is_named_and_deletes_no_pod() {
+        assert_eq!(parse_variant(Some("evikt")), Err("pods have no fault evikt".to_owned()));
+    }
 }

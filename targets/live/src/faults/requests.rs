@@ -5,10 +5,11 @@ use super::tampering::{self, Scope, number};
 use super::{Injector, Mechanism, PendingResult, at_once};
 use crate::platform::Platform;
 use cluster::internal::{GRPC_FAILURES, grpc_code, http_headers};
-use history::fact;
-use history::internal::{End, Evidence, FaultResult, OpenFault};
+use history::{NodeId, fact};
+use history::internal::{Evidence, FaultResult, OpenFault};
 use linux::net::internal::{Doubt, Filter, Hit, Outcome, Rule, Status, Tampering};
 use std::error::Error;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -22,17 +23,23 @@ pub const WHAT_IS_HIT: &str = "requests or connections";
 const KIND: &str = "request";
 /// How long the copy of a request waits for its reply.
 const COPY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The HTTP status of a fault that names none.
+const SERVICE_UNAVAILABLE: u16 = 503;
 
 fn check(platform: &dyn Platform) -> Result<(), String> {
     tampering::check(platform)?;
     tampering::check_queue(platform.is_local() && !platform.is_simulated())
 }
 
-/// Returns what a fault does to a request that it hits; `None` for an unknown variant.
+/// Returns what a fault does to a request that it hits; `None` for an unknown variant or gRPC status.
 pub fn failure_of(fault: &OpenFault) -> Option<(Tampering, Status)> {
-    let code = number(fault, "code").unwrap_or(503);
-    let text = |name: &str| fault.parameters.get(name)?.as_str();
-    let tampering = match fault.variant.as_deref()? {
+    parse_failure(fault).ok()
+}
+
+/// Parses what a fault does to a request that it hits. The error names an unknown word.
+fn parse_failure(fault: &OpenFault) -> Result<(Tampering, Status), String> {
+    let code = number(fault, "code").unwrap_or(SERVICE_UNAVAILABLE);
+    let tampering = match fault.variant.as_deref().unwrap_or_default() {
         "list" => Tampering::List,
         "lose" => Tampering::LoseRequest,
         "status" if number(fault, "executed") == Some(1) => Tampering::LateStatus(code),
@@ -41,27 +48,30 @@ pub fn failure_of(fault: &OpenFault) -> Option<(Tampering, Status)> {
         "lose-reply" => Tampering::LoseReply,
         "cut-reply" => Tampering::CutReply,
         "delay-reply" => Tampering::DelayReply(number(fault, "delay").map(Duration::from_millis)),
-        _ => return None,
+        unknown => return Err(format!("requests have no fault {unknown}")),
     };
-    let headers = text("headers").and_then(http_headers).unwrap_or_default();
-    Some((
-        tampering,
-        Status {
-            grpc: text("grpc").and_then(grpc_code),
-            headers,
-            body: text("body").unwrap_or_default().to_owned(),
-        },
-    ))
+
+    let grpc = match text(fault, "grpc") {
+        Some(name) => Some(grpc_code(name).ok_or_else(|| format!("gRPC has no failure {name:?}"))?),
+        None => None,
+    };
+    let headers = text(fault, "headers").and_then(http_headers).unwrap_or_default();
+    let body = text(fault, "body").unwrap_or_default().to_owned();
+    Ok((tampering, Status { grpc, headers, body }))
+}
+
+/// Returns a parameter of a fault that is a text.
+fn text<'f>(fault: &'f OpenFault, name: &str) -> Option<&'f str> {
+    fault.parameters.get(name)?.as_str()
 }
 
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
-    let Some((tampering, _)) = failure_of(&fault) else {
-        return at_once(FaultResult::Skipped(format!(
-            "requests have no fault {}",
-            fault.variant.unwrap_or_default()
-        )));
+    let (tampering, status) = match parse_failure(&fault) {
+        Ok(failure) => failure,
+        Err(why) => return at_once(FaultResult::Skipped(why)),
     };
-    begin(injector, &fault, tampering).unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
+    begin(injector, &fault, tampering, status)
+        .unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
 }
 
 /// Puts a fault into force until its repair. Its result is known at its first certain hit, or at that repair.
@@ -69,32 +79,32 @@ pub fn begin(
     injector: &Arc<Injector>,
     fault: &OpenFault,
     tampering: Tampering,
+    status: Status,
 ) -> Result<PendingResult, Box<dyn Error>> {
     let scope = Scope::of(&injector.cluster, fault)?;
-    let number = tampering::install(&injector.cluster, &scope, rule(fault, &scope, tampering))?;
-    Ok(lasting::begin(injector, fault, (), |hits| follow(Arc::clone(injector), (number, scope), hits)))
+    let number = tampering::install(&injector.cluster, &scope, rule(fault, &scope, tampering, status))?;
+    Ok(lasting::begin(injector, fault, (), |hits| follow(Arc::clone(injector), number, scope, hits)))
 }
 
-fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering) -> Rule {
-    let text = |name: &str| Some(fault.parameters.get(name)?.as_str()?.to_owned());
+fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering, status: Status) -> Rule {
     let filter = Filter {
-        method: text("method"),
-        path: text("path"),
-        command: text("command"),
+        method: text(fault, "method").map(str::to_owned),
+        path: text(fault, "path").map(str::to_owned),
+        command: text(fault, "command").map(str::to_owned),
         only_writes: number(fault, "writes") == Some(1),
         after_bytes: number(fault, "bytes").unwrap_or(0),
     };
 
     let nth = number(fault, "nth").unwrap_or(1);
-    let share = number(fault, "share");
-    let times = number(fault, "times").unwrap_or(if share.is_some() { u32::MAX } else { 1 });
-    let share = (share.unwrap_or(1000), number(fault, "seed").unwrap_or(0));
-    let status = failure_of(fault).map(|it| it.1).unwrap_or_default();
+    let permille = number(fault, "share");
+    let times = number(fault, "times").unwrap_or(if permille.is_some() { u32::MAX } else { 1 });
+    let seed = number(fault, "seed").unwrap_or(0);
+    let share = (permille.unwrap_or(1000), seed);
     Rule { tampering, status, flows: scope.flows(), port: scope.port, filter, nth, share, times }
 }
 
 /// Records the hits of a fault, and ends it at its repair.
-async fn follow(injector: Arc<Injector>, (number, scope): (u64, Scope), mut hits: Hits) -> Hits {
+async fn follow(injector: Arc<Injector>, number: u64, scope: Scope, mut hits: Hits) -> Hits {
     let mut is_over = false;
     while !is_over {
         is_over = hits.is_over().await;
@@ -102,7 +112,7 @@ async fn follow(injector: Arc<Injector>, (number, scope): (u64, Scope), mut hits
             if hit.tampering == Tampering::Copy {
                 // A copy that does not arrive is no hit.
                 let Some(is_answered) = send_copy(&injector, &hit).await else { continue };
-                hit.doubt = (!is_answered).then_some(Doubt::NoReply);
+                hit.doubt = if is_answered { None } else { Some(Doubt::NoReply) };
             }
             let record = match (hit.spared, hit.doubt) {
                 (Some(_), _) => Hits::record_spared,
@@ -126,23 +136,36 @@ async fn send_copy(injector: &Injector, hit: &Hit) -> Option<bool> {
     Some(matches!(timeout(COPY_TIMEOUT, stream.read(&mut [0; 4096])).await, Ok(Ok(1..))))
 }
 
-fn evidence(injector: &Injector, scope: &Scope, hit: Hit) -> Evidence {
-    let node = |address| scope.ends.get(address).copied().and_then(End::node);
-    let name = |address| {
-        node(address).map_or_else(|| "clients".to_owned(), |node| injector.cluster.system.node_name(node))
-    };
-    let connection = format!(
-        "{}:{} → {}:{}",
-        name(hit.caller.ip()),
-        hit.caller.port(),
-        name(hit.server.ip()),
-        hit.server.port()
-    );
+/// Returns the node that has this address; `None` for the clients.
+fn node_at(scope: &Scope, address: &Ipv4Addr) -> Option<NodeId> {
+    scope.ends.get(address)?.node()
+}
 
-    let request = hit.request.as_ref().map(ToString::to_string).unwrap_or_default();
-    let caller = node(hit.caller.ip());
-    let server = node(hit.server.ip());
+/// Returns the name of a node, or for `None` that of the clients.
+fn name_of(injector: &Injector, node: Option<NodeId>) -> String {
+    match node {
+        Some(node) => injector.cluster.system.node_name(node),
+        None => "clients".to_owned(),
+    }
+}
+
+/// Returns the name of the gRPC status that a request got, or else its HTTP status.
+fn status_name(grpc: Option<u8>, http: u16) -> String {
+    // The list begins with the code 1, because 0 is no failure.
+    match grpc.and_then(|code| GRPC_FAILURES.split(' ').nth(usize::from(code) - 1)) {
+        Some(name) => name.to_owned(),
+        None => http.to_string(),
+    }
+}
+
+fn evidence(injector: &Injector, scope: &Scope, hit: Hit) -> Evidence {
+    let caller = node_at(scope, hit.caller.ip());
+    let server = node_at(scope, hit.server.ip());
     let port = hit.server.port();
+    let connection =
+        format!("{}:{} → {}:{port}", name_of(injector, caller), hit.caller.port(), name_of(injector, server));
+    let request = hit.request.as_ref().map(ToString::to_string).unwrap_or_default();
+
     if let Some(outcome) = hit.spared {
         let why = match outcome {
             Outcome::Refused => "the server has refused it",
@@ -160,13 +183,13 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit) -> Evidence {
         );
     }
 
-    let of_grpc = hit.grpc.and_then(|code| GRPC_FAILURES.split(' ').nth(usize::from(code) - 1));
-    let status = |code: u16| of_grpc.map_or(code.to_string(), str::to_owned);
     let what = match hit.tampering {
         Tampering::List => request,
         Tampering::LoseRequest => format!("{request} was lost"),
-        Tampering::Status(code) => format!("{request} got the status {}", status(code)),
-        Tampering::LateStatus(code) => format!("the reply to {request} became the status {}", status(code)),
+        Tampering::Status(code) => format!("{request} got the status {}", status_name(hit.grpc, code)),
+        Tampering::LateStatus(code) => {
+            format!("the reply to {request} became the status {}", status_name(hit.grpc, code))
+        }
         Tampering::Copy => format!("{request} was delivered twice"),
         Tampering::LoseReply => format!("the reply to {request} was lost"),
         Tampering::CutReply => format!("the reply to {request} was cut"),
@@ -183,4 +206,49 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit) -> Evidence {
         .with("what", &what)
         .with("seen_ns", &(jiff::Timestamp::now().as_nanosecond() as i64))
         .with("listed", &(hit.tampering == Tampering::List))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::internal::Kind;
+
+    fn fault(variant: &str, grpc: Option<&str>) -> OpenFault {
+        let parameters = grpc.into_iter().map(|name| ("grpc".to_owned(), name.into())).collect();
+        OpenFault {
+            kind: Kind::built_in(KIND),
+            variant: Some(variant.to_owned()),
+            nodes: Vec::new(),
+            parameters,
+        }
+    }
+
+    #[test]
+    fn each_variant_is_parsed() {
+        let variants = [
+            ("lose-reply", Tampering::LoseReply),
+            ("delay-reply", Tampering::DelayReply(None)),
+            ("cut-reply", Tampering::CutReply),
+            ("lose", Tampering::LoseRequest),
+            ("status", Tampering::Status(503)),
+            ("twice", Tampering::Copy),
+            ("list", Tampering::List),
+        ];
+        for (word, expected) in variants {
+            let (tampering, _) = parse_failure(&fault(word, None)).unwrap();
+            assert_eq!(tampering, expected);
+        }
+    }
+
+    #[test]
+    fn a_misspelt_variant_or_grpc_status_is_named() {
+        assert_eq!(parse_failure(&fault("loose", None)).unwrap_err(), "requests have no fault loose");
+        assert_eq!(
+            parse_failure(&fault("status", Some("abortd"))).unwrap_err(),
+            "gRPC has no failure \"abortd\""
+        );
+
+        let (_, status) = parse_failure(&fault("status", Some("aborted"))).unwrap();
+        assert_eq!(status.grpc, Some(10));
+    }
 }

@@ -66,6 +66,14 @@ impl ProcessState {
         self.process.is_some() && !self.killed
     }
 
+    /// Returns the PID of the node's process; `None` if there is none, or this program has killed it.
+    pub fn running_pid(&self) -> Option<Pid> {
+        if self.killed {
+            return None;
+        }
+        self.process.as_ref().map(|process| process.pid)
+    }
+
     /// Whether the node's process has this PID.
     pub fn is(&self, pid: Pid) -> bool {
         self.process.as_ref().is_some_and(|process| process.pid == pid)
@@ -81,13 +89,18 @@ impl ProcessState {
         mark: impl FnOnce(&mut ProcessState) -> bool,
         send: impl FnOnce(Pid) -> io::Result<()>,
     ) -> io::Result<Option<NodeProcess>> {
-        let before = (self.killed, self.terminated, self.paused);
-        let process = self.process.clone();
-        let Some(process) = process.filter(|_| mark(self)) else { return Ok(None) };
+        let ProcessState { killed, terminated, paused, .. } = *self;
+        let Some(process) = self.process.clone() else { return Ok(None) };
+        if !mark(self) {
+            return Ok(None);
+        }
+
         match send(process.pid) {
             Ok(()) => Ok(Some(process)),
             Err(error) => {
-                (self.killed, self.terminated, self.paused) = before;
+                self.killed = killed;
+                self.terminated = terminated;
+                self.paused = paused;
                 Err(error)
             }
         }

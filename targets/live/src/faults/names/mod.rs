@@ -32,13 +32,20 @@ enum Lookups {
     Served(Weak<Mutex<NameServer>>),
 }
 
+/// Parses the variant of a fault. `delay_ms` is its parameter `delay`. The error names an unknown word.
+fn parse_variant(word: Option<&str>, delay_ms: Option<u64>) -> Result<NameFault, String> {
+    match word {
+        None | Some("fail") => Ok(NameFault::Fail),
+        Some("unknown") => Ok(NameFault::Unknown),
+        Some("late") => Ok(NameFault::Delay(delay_ms.map_or(USUAL_DELAY, Duration::from_millis))),
+        Some(misspelt) => Err(format!("lookups have no fault {misspelt}")),
+    }
+}
+
 fn inject(injector: &Arc<Injector>, open: OpenFault) -> PendingResult {
-    let fault = match open.variant.as_deref() {
-        Some("unknown") => NameFault::Unknown,
-        Some("late") => {
-            NameFault::Delay(tampering::number(&open, "delay").map_or(USUAL_DELAY, Duration::from_millis))
-        }
-        _ => NameFault::Fail,
+    let fault = match parse_variant(open.variant.as_deref(), tampering::number(&open, "delay")) {
+        Ok(fault) => fault,
+        Err(why) => return at_once(FaultResult::Skipped(why)),
     };
 
     let cluster = &injector.cluster;
@@ -51,15 +58,15 @@ fn inject(injector: &Arc<Injector>, open: OpenFault) -> PendingResult {
         server.map(|server| (Lookups::Served(Arc::downgrade(&server)), Some(server)))
     };
     match lookups {
-        Ok((lookups, server)) => lasting::begin(injector, &open, server, |hits| {
-            follow(Arc::clone(injector), (lookups, fault), hits)
-        }),
+        Ok((lookups, server)) => {
+            lasting::begin(injector, &open, server, |hits| follow(Arc::clone(injector), lookups, fault, hits))
+        }
         Err(why) => at_once(FaultResult::Skipped(why)),
     }
 }
 
 /// Records the hits of a fault, and ends it at its repair.
-async fn follow(injector: Arc<Injector>, (lookups, fault): (Lookups, NameFault), mut hits: Hits) -> Hits {
+async fn follow(injector: Arc<Injector>, lookups: Lookups, fault: NameFault, mut hits: Hits) -> Hits {
     let mut is_over = false;
     while !is_over {
         is_over = hits.is_over().await;
@@ -87,4 +94,23 @@ fn evidence(injector: &Injector, node: NodeId, name: &str, fault: NameFault) -> 
     };
     let caller = injector.cluster.system.node_name(node);
     fact!("lookup", "{caller}: the lookup of {name} {what}", node, name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_variant_is_parsed_and_the_default_is_a_failure() {
+        assert_eq!(parse_variant(None, None), Ok(NameFault::Fail));
+        assert_eq!(parse_variant(Some("fail"), None), Ok(NameFault::Fail));
+        assert_eq!(parse_variant(Some("unknown"), None), Ok(NameFault::Unknown));
+        assert_eq!(parse_variant(Some("late"), None), Ok(NameFault::Delay(USUAL_DELAY)));
+        assert_eq!(parse_variant(Some("late"), Some(20)), Ok(NameFault::Delay(Duration::from_millis(20))));
+    }
+
+    #[test]
+    fn a_misspelt_variant_is_named_and_fails_no_lookup() {
+        assert_eq!(parse_variant(Some("lat"), None), Err("lookups have no fault lat".to_owned()));
+    }
 }
