@@ -51,9 +51,10 @@ impl Network for AllLinks<'_> {
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
         let mut links = self.0.cluster.hosts.network().links_where(which);
-        links.extend(
-            self.cut().iter().filter(|_| which(LinkCondition { cut: true, ..LinkCondition::default() })),
-        );
+        let cut = LinkCondition { cut: true, ..LinkCondition::default() };
+        if which(cut) {
+            links.extend(self.cut().iter());
+        }
         links
     }
 
@@ -70,8 +71,15 @@ impl Network for AllLinks<'_> {
                 cut.insert(*link);
             }
         }
+
+        // Each filter is replaced even after a failure. The first error is returned.
         let nodes: BTreeSet<NodeId> = of_clients.iter().filter_map(node_of).collect();
-        nodes.into_iter().map(|node| self.refresh(node)).fold(Ok(()), Result::and)
+        let mut result = Ok(());
+        for node in nodes {
+            let refreshed = self.refresh(node);
+            result = result.and(refreshed);
+        }
+        result
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
@@ -79,13 +87,20 @@ impl Network for AllLinks<'_> {
             return self.0.cluster.hosts.network().counts(links);
         }
 
-        let others: Vec<Link> = links.iter().copied().filter(|link| node_of(link).is_none()).collect();
-        let mut others = self.0.cluster.hosts.network().counts(&others)?.into_iter();
-        let count = |link: &Link| {
-            let Some(node) = node_of(link) else { return Ok(others.next().unwrap_or_default()) };
-            let dropped: [u64; 2] = in_namespaces(&self.0.cluster, NamespaceRequest::ClientDrops(node))?;
-            Ok(LinkCounts { dropped: dropped[usize::from(link.from == node)], ..LinkCounts::default() })
-        };
-        links.iter().map(count).collect()
+        let between_nodes: Vec<Link> = links.iter().copied().filter(|link| node_of(link).is_none()).collect();
+        let mut counts_between_nodes = self.0.cluster.hosts.network().counts(&between_nodes)?.into_iter();
+
+        let mut counts = Vec::new();
+        for link in links {
+            let Some(node) = node_of(link) else {
+                counts.push(counts_between_nodes.next().unwrap_or_default());
+                continue;
+            };
+            let [requests, replies]: [u64; 2] =
+                in_namespaces(&self.0.cluster, NamespaceRequest::ClientDrops(node))?;
+            let dropped = if link.from == node { replies } else { requests };
+            counts.push(LinkCounts { dropped, ..LinkCounts::default() });
+        }
+        Ok(counts)
     }
 }

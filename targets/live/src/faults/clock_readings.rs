@@ -74,7 +74,7 @@ impl ClockReadings {
     pub fn result(&self) -> Result<Evidence, String> {
         let id = self.node;
         let AppliedClockChange { old, new } = self.change;
-        let Some((last, origin)) = self.samples.last().zip(self.origin) else {
+        let (Some(last), Some(origin)) = (self.samples.last(), self.origin) else {
             return Err(format!("{id} does not report its clocks"));
         };
         if !self.is_changed {
@@ -96,9 +96,9 @@ impl ClockReadings {
             && let Some((first, last)) = self.rate_samples(RATE_WINDOW / 2)
         {
             let span = middle(last) - middle(first);
-            let ran = |from: i64, to: i64| (to - from) as f64 / span.as_nanos() as f64;
-            let wall = ran(first.clock.wall_ns, last.clock.wall_ns);
-            let monotonic = ran(first.clock.monotonic_ns, last.clock.monotonic_ns);
+            let span_ns = span.as_nanos() as f64;
+            let wall = (last.clock.wall_ns - first.clock.wall_ns) as f64 / span_ns;
+            let monotonic = (last.clock.monotonic_ns - first.clock.monotonic_ns) as f64 / span_ns;
             let rates = fact!(
                 "clock-rates",
                 "its clocks run at {wall:.3} (wall) and {monotonic:.3} (monotonic) times the true rate, over {over_ms} ms",
@@ -169,11 +169,10 @@ impl MonotonicOrigin {
     fn of(sample: &ClockSample, offsets: &ClockOffsets) -> MonotonicOrigin {
         let epoch = sample.from;
         let uncertainty_ns = offsets.uncertainty_ns();
-        let at = |then| nanos_between(epoch, then) + offsets.monotonic_at(then) - sample.clock.monotonic_ns;
-        MonotonicOrigin {
-            epoch,
-            at: Range { min: at(sample.from) - uncertainty_ns, max: at(sample.to) + uncertainty_ns },
-        }
+        let shown = sample.clock.monotonic_ns;
+        let earliest = offsets.monotonic_at(sample.from) - shown;
+        let latest = nanos_between(epoch, sample.to) + offsets.monotonic_at(sample.to) - shown;
+        MonotonicOrigin { epoch, at: Range { min: earliest - uncertainty_ns, max: latest + uncertainty_ns } }
     }
 }
 
@@ -206,9 +205,8 @@ fn matches(sample: &ClockSample, origin: &MonotonicOrigin, offsets: &ClockOffset
 
 /// Whether two clock settings cannot be distinguished, neither at this time nor later.
 fn same(old: &ClockOffsets, new: &ClockOffsets, then: Instant) -> bool {
-    let near = |a: i64, b: i64| (a - b).abs() <= MEASUREMENT_ERROR;
-    near(old.wall_at(then), new.wall_at(then))
-        && near(old.monotonic_at(then), new.monotonic_at(then))
+    (old.wall_at(then) - new.wall_at(then)).abs() <= MEASUREMENT_ERROR
+        && (old.monotonic_at(then) - new.monotonic_at(then)).abs() <= MEASUREMENT_ERROR
         && old.wall.rate_ppm == new.wall.rate_ppm
         && old.monotonic.rate_ppm == new.monotonic.rate_ppm
 }

@@ -7,7 +7,7 @@
 use super::clock_readings::ClockReadings;
 use super::{Injector, PendingResult, at_once, conclusion, notes, nothing_to_do};
 use crate::control::node_control::NodeControl;
-use crate::node::{ClockSample, Node};
+use crate::node::{ClockSample, Node, ProcessState};
 use agent::ClocksBeforeAfter;
 use history::internal::{Evidence, FaultResult};
 use history::{NodeId, fact};
@@ -54,6 +54,7 @@ pub struct AppliedClockChange {
     pub new: ClockOffsets,
 }
 
+/// The rate of a clock that neither gains nor loses time, in parts per million.
 const TRUE_RATE: u32 = 1_000_000;
 
 /// The limits of clock faults that can make a verdict about a user's programs wrong.
@@ -84,19 +85,24 @@ impl ClockOffsets {
     /// Returns the largest possible error of an offset that is calculated from this, in nanoseconds. There is
     /// one because two clocks cannot be read at the same time.
     pub fn uncertainty_ns(&self) -> i64 {
-        let off = |shift: Shift| u128::from(shift.rate_ppm.abs_diff(TRUE_RATE)) * self.uncertainty.as_nanos();
-        let most = off(self.wall).max(off(self.monotonic)) / u128::from(TRUE_RATE);
+        let wall_drift_ppm = self.wall.rate_ppm.abs_diff(TRUE_RATE);
+        let monotonic_drift_ppm = self.monotonic.rate_ppm.abs_diff(TRUE_RATE);
+        let drift_ppm = u128::from(wall_drift_ppm.max(monotonic_drift_ppm));
+        let most = drift_ppm * self.uncertainty.as_nanos() / u128::from(TRUE_RATE);
         i64::try_from(most).unwrap_or(i64::MAX)
     }
 
     fn at(&self, shift: Shift, then: Instant) -> i64 {
-        let nanoseconds = |span: Duration| i128::try_from(span.as_nanos()).unwrap_or(i128::MAX);
         let since = nanoseconds(then.saturating_duration_since(self.since));
         let until = nanoseconds(self.since.saturating_duration_since(then));
         let surplus = i128::from(shift.rate_ppm) - i128::from(TRUE_RATE);
         let gained = (since - until) * surplus / i128::from(TRUE_RATE);
         shift.ahead_ns.saturating_add(i64::try_from(gained).unwrap_or(i64::MAX))
     }
+}
+
+fn nanoseconds(span: Duration) -> i128 {
+    i128::try_from(span.as_nanos()).unwrap_or(i128::MAX)
 }
 
 impl ClockFaults {
@@ -190,13 +196,14 @@ impl ClockFaults {
 /// The clocks were read at some time between `begin` and now.
 fn change(begin: Instant, (old, new): ClocksBeforeAfter) -> AppliedClockChange {
     let uncertainty = begin.elapsed() / 2;
-    let offsets = |ClockShifts { wall, monotonic }: ClockShifts| ClockOffsets {
-        since: begin + uncertainty,
+    let since = begin + uncertainty;
+    let [old, new] = [old, new].map(|ClockShifts { wall, monotonic }| ClockOffsets {
+        since,
         uncertainty,
         wall,
         monotonic,
-    };
-    AppliedClockChange { old: offsets(old), new: offsets(new) }
+    });
+    AppliedClockChange { old, new }
 }
 
 /// How long it may take until a change is observed.
@@ -239,10 +246,10 @@ pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate
         };
         let before = read_before_change(node, pid).await;
         let clocks = Arc::clone(&injector.clock_faults);
-        let apply = move || {
+        let changing = spawn_blocking(move || {
             clocks.change_clocks(id, pid, jump_ms.saturating_mul(1_000_000), rate_ppm, monotonic_rate_ppm)
-        };
-        match spawn_blocking(apply).await {
+        });
+        match changing.await {
             Ok(Ok(change)) => {
                 // A node that did not respond before would delay later faults a second time.
                 let after = if before.is_some() { node.read_clocks(pid).await } else { None };
@@ -319,17 +326,15 @@ pub async fn reapply(
         Ok(changed) => changed?,
         Err(panic) => Err(format!("{panic}; please report this bug")),
     };
-    let skewed = |change| SkewedNode::new(injector, node, pid, change);
-    Some(
-        changed
-            .map(skewed)
-            .map_err(|why| format!("{id} runs with true clocks, because they could not be changed: {why}")),
-    )
+    Some(match changed {
+        Ok(change) => Ok(SkewedNode::new(injector, node, pid, change)),
+        Err(why) => Err(format!("{id} runs with true clocks, because they could not be changed: {why}")),
+    })
 }
 
 /// Returns the process of a node, unless it is down.
 fn running(node: &Node) -> Option<Pid> {
-    node.state(|state| state.process.as_ref().filter(|_| state.runs()).map(|process| process.pid))
+    node.state(ProcessState::running_pid)
 }
 
 /// Observes all nodes at the same time.

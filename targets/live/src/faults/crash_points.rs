@@ -25,7 +25,7 @@ impl CrashPoints {
     pub fn set(&self, cluster: &ClusterState, triggers: &[MessageKind]) {
         let Some(simulation) = cluster.hosts.simulation() else { return };
         let mut awaited: Vec<CrashPoint> =
-            triggers.iter().filter_map(|it| cluster.system.crash_point(*it)).collect();
+            triggers.iter().filter_map(|trigger| cluster.system.crash_point(*trigger)).collect();
         awaited.dedup();
 
         if std::mem::replace(&mut self.state().awaited, awaited.clone()) != awaited {
@@ -36,19 +36,24 @@ impl CrashPoints {
     /// Returns the triggers that have happened since the last call, each with its node.
     pub fn take(&self, cluster: &ClusterState) -> Vec<(MessageKind, NodeId)> {
         let mut state = self.state();
-        let simulation = cluster.hosts.simulation().filter(|_| !state.awaited.is_empty());
-        let Some(reached) = simulation.map(|it| it.take_reached()).filter(|it| !it.is_empty()) else {
+        let Some(simulation) = cluster.hosts.simulation() else { return Vec::new() };
+        if state.awaited.is_empty() {
             return Vec::new();
-        };
+        }
+        let reached = simulation.take_reached();
+        if reached.is_empty() {
+            return Vec::new();
+        }
 
-        state.awaited.retain(|point| reached.iter().all(|reached| reached.name != point.name));
+        state.awaited.retain(|point| reached.iter().all(|call| call.name != point.name));
         state.reached = reached;
-        state.reached.iter().filter_map(|it| Some((it.name.parse().ok()?, NodeId(it.host)))).collect()
+        state.reached.iter().filter_map(|call| Some((call.name.parse().ok()?, NodeId(call.host)))).collect()
     }
 
     /// Returns a function that adds the call which has triggered the next fault, if one has, to its result.
     pub fn of_next_fault(&self, fault: &Fault) -> impl FnOnce(FaultResult) -> FaultResult + use<> {
-        let call = self.state().reached.pop().filter(|_| !matches!(fault, Fault::Repair(_))).map(evidence);
+        let reached = self.state().reached.pop();
+        let call = if matches!(fault, Fault::Repair(_)) { None } else { reached.map(evidence) };
         |result| match (result, call) {
             (FaultResult::Installed(effect), Some(call)) => FaultResult::Installed(call.and("; ", effect)),
             (result, _) => result,

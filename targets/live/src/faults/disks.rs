@@ -82,8 +82,7 @@ impl LossyDisks {
     pub fn set_model(&self, model: DiskModel) -> Result<(), HarnessError> {
         let lossy = self.mounted().lossy.clone();
         for node in lossy {
-            let set = self.request(node, DiskRequest::SetModel(model));
-            set.map(drop)
+            self.request(node, DiskRequest::SetModel(model))
                 .map_err(|why| HarnessError::new(format!("give {node} the disk model {model}"), why))?;
         }
         Ok(())
@@ -117,7 +116,7 @@ impl LossyDisks {
             // A host that does not answer is reported elsewhere.
             if let Ok(DiskAnswer::Failed(why)) = self.request(node, DiskRequest::Check) {
                 let error = HarnessError::new(format!("simulate the disk of {node}"), why);
-                self.mounted().failure.get_or_insert(error.advise(OWN_FAILURE));
+                self.mounted().failure.get_or_insert(error.advise(DISK_FAILURE_ADVICE));
             }
         }
         self.failure()
@@ -155,7 +154,7 @@ impl LossyDisks {
     ) -> Result<(Evidence, Option<PowerCut>), String> {
         let tear = PowerCut::draw_tear(unsynced, &mut self.mounted().rng);
         let torn = tear.is_some();
-        let how = if tear.is_some() { "torn: " } else { "" };
+        let how = if torn { "torn: " } else { "" };
         let since_start = self.mounted().started.map_or(Duration::MAX, |started| started.elapsed());
 
         // After a failure the run must end, before the node starts with what is left.
@@ -197,14 +196,15 @@ impl LossyDisks {
     /// whether each could be repaired.
     pub fn repair(&self) -> Vec<(NodeId, Result<(), String>)> {
         let faulty = self.mounted().faulty.clone();
-        let repair = |node| {
+        let mut results = Vec::new();
+        for node in faulty {
             let repaired = self.control.set_disk_faults(node, DiskFaults::default()).map(drop);
             if repaired.is_ok() {
                 self.mounted().faulty.remove(&node);
             }
-            (node, repaired)
-        };
-        faulty.into_iter().map(repair).collect()
+            results.push((node, repaired));
+        }
+        results
     }
 
     /// Records that the disks of these nodes were repaired, and returns all nodes for which that was ever so.
@@ -226,7 +226,7 @@ const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The advice if a disk itself has failed.
-const OWN_FAILURE: &str = "this is a failure of Tribunal, not of the system: free space where the nodes store their data, or \
+const DISK_FAILURE_ADVICE: &str = "this is a failure of Tribunal, not of the system: free space where the nodes store their data, or \
                            raise the limit of open files (`ulimit -Hn`)";
 
 /// The limit of a node whose calls cannot be intercepted.
@@ -262,14 +262,14 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
     // killed.
     let limits = super::silence::begin(&injector.cluster, &lossy);
     set_off(injector, lossy.clone(), true).await;
-    for id in lossy.iter() {
+    for id in &lossy {
         injector.resource_limits.thaw(*id);
     }
     let (killed, mut skipped) =
         processes::signal_nodes(&injector.cluster, &lossy, "already down", |node| node.kill());
     skipped.extend(ordinary.iter().map(|id| format!("{id} {ORDINARY}")));
-    let is_spared = |id: &NodeId| killed.iter().all(|(node, _)| node.id() != *id);
-    set_off(injector, lossy.iter().copied().filter(is_spared).collect(), false).await;
+    let spared = lossy.iter().copied().filter(|id| killed.iter().all(|(node, _)| node.id() != *id));
+    set_off(injector, spared.collect(), false).await;
     if killed.is_empty() {
         return at_once(FaultResult::skipped(&skipped));
     }
@@ -306,8 +306,12 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
 /// itself, which reports it.
 async fn set_off(injector: &Arc<Injector>, nodes: Vec<NodeId>, is_off: bool) {
     let shared = Arc::clone(injector);
-    let set = move |node| drop(shared.lossy_disks.request(node, DiskRequest::SetOff(is_off)));
-    let _reported_later = spawn_blocking(move || nodes.into_iter().for_each(set)).await;
+    let setting = spawn_blocking(move || {
+        for node in nodes {
+            let _reported_later = shared.lossy_disks.request(node, DiskRequest::SetOff(is_off));
+        }
+    });
+    let _reported_later = setting.await;
 }
 
 async fn power_cut(
@@ -378,9 +382,10 @@ pub async fn set_disk_faults(injector: &Arc<Injector>, nodes: &[NodeId], fault: 
             }
         }
         // One affected disk shows that the fault works; the other disks were just not used yet.
-        match seen.is_empty() {
-            true => conclusion(notes(skipped), doubts),
-            false => conclusion([seen, notes(doubts), notes(skipped)].concat(), Vec::new()),
+        if seen.is_empty() {
+            conclusion(notes(skipped), doubts)
+        } else {
+            conclusion([seen, notes(doubts), notes(skipped)].concat(), Vec::new())
         }
     })
 }
@@ -419,11 +424,12 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
         }
     }
     let names = repaired.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
-    let seen = match (names.is_empty(), doubts.is_empty()) {
-        (false, _) => vec![fact!("repaired", "the disks of {names} work again", nodes = &repaired)],
-        (true, true) => vec![fact!("nothing-to-do", "no disk had a fault")],
-        (true, false) => Vec::new(),
-    };
+    let mut seen = Vec::new();
+    if !repaired.is_empty() {
+        seen.push(fact!("repaired", "the disks of {names} work again", nodes = &repaired));
+    } else if doubts.is_empty() {
+        seen.push(fact!("nothing-to-do", "no disk had a fault"));
+    }
     let mut stopped = injector.cluster.members_where(|state| !state.runs() && !state.killed);
     // A node may exit because of an I/O error only after the repair of its disk. Then the next repair has to
     // start it.

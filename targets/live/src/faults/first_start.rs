@@ -37,15 +37,14 @@ impl FromStr for FirstStart {
     type Err = &'static str;
 
     fn from_str(name: &str) -> Result<FirstStart, &'static str> {
-        let all = [FirstStart::Synced, FirstStart::Unsynced, FirstStart::Untracked];
-        let killed = name
-            .strip_prefix("killed:")
-            .and_then(|it| it.parse().ok())
-            .filter(|it| *it > 0)
-            .map(FirstStart::Killed);
-        all.into_iter()
-            .find(|choice| choice.to_string() == name)
-            .or(killed)
-            .ok_or("use synced, unsynced or killed:N")
+        match name {
+            "synced" => Ok(FirstStart::Synced),
+            "unsynced" => Ok(FirstStart::Unsynced),
+            "untracked" => Ok(FirstStart::Untracked),
+            _ => match name.strip_prefix("killed:").map(str::parse) {
+                Some(Ok(call @ 1..)) => Ok(FirstStart::Killed(call)),
+                _ => Err("use synced, unsynced or killed:N"),
+            },
+        }
     }
 }

@@ -71,7 +71,9 @@ impl Hits {
 
     /// Reports the result of the fault, unless it has one.
     fn report(&mut self, result: FaultResult) {
-        let _unwanted = self.result.take().map(|sender| sender.send(result));
+        if let Some(sender) = self.result.take() {
+            let _unwanted = sender.send(result);
+        }
     }
 
     /// Reports the result of a fault that was never certain to have had its effect.
@@ -122,10 +124,11 @@ pub fn repair(injector: &Injector, kind: &str, what: &'static str) -> PendingRes
 pub fn repair_alone(injector: &Injector, fault: &OpenFault, what: &'static str) -> PendingResult {
     let mut all = injector.lasting.lock();
     let of_kind = all.entry(fault.kind.to_string()).or_default();
-    end(
-        Vec::from_iter(of_kind.iter().rposition(|it| it.fault == *fault).map(|place| of_kind.remove(place))),
-        what,
-    )
+    let mut repaired = Vec::new();
+    if let Some(index) = of_kind.iter().rposition(|lasting| lasting.fault == *fault) {
+        repaired.push(of_kind.remove(index));
+    }
+    end(repaired, what)
 }
 
 fn end(lasting: Vec<Lasting>, what: &'static str) -> PendingResult {
@@ -145,12 +148,16 @@ fn end(lasting: Vec<Lasting>, what: &'static str) -> PendingResult {
         hits.sort_by_cached_key(|hit| hit.facts.iter().any(|fact| serde_json::json!(fact)["listed"] == true));
         let count = hits.len();
         let mut all = fact!("repaired", "{what} that were hit: {count}", count);
-        for (place, hit) in hits.into_iter().take(MAX_FACTS).enumerate() {
-            match place < MAX_NAMED {
-                true => all = all.and("; ", hit),
-                false => all.facts.extend(hit.facts),
+        for (index, hit) in hits.into_iter().take(MAX_FACTS).enumerate() {
+            if index < MAX_NAMED {
+                all = all.and("; ", hit);
+            } else {
+                all.facts.extend(hit.facts);
             }
         }
-        FaultResult::Installed(spared.into_iter().fold(all, |all, why| all.and("; ", why)))
+        for why in spared {
+            all = all.and("; ", why);
+        }
+        FaultResult::Installed(all)
     })
 }

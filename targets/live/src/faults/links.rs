@@ -65,9 +65,8 @@ pub fn impair(injector: &Arc<Injector>, links: &[Link], impairment: LinkFault) -
         let why = format!("only --on sim can select messages of the kind {only}");
         return at_once(FaultResult::Skipped(why));
     }
-    let change_it = move |condition: &mut LinkCondition| condition.impairment = impairment;
     let expected = Expected { effect: |counts| counts.affected(), lasts: is_impaired };
-    change(injector, links, change_it, expected, impairment_result)
+    change(injector, links, |condition| condition.impairment = impairment, expected, impairment_result)
 }
 
 /// Returns the result of an impairment, given the traffic of its links since it began.
@@ -164,11 +163,14 @@ fn change(
     conclude: impl FnOnce(&[LinkCounts], TrafficUnit) -> FaultResult + Send + 'static,
 ) -> PendingResult {
     let network = AllLinks(injector);
-    let changed = network.counts(links).and_then(|before| network.change(links, &change).map(|()| before));
-    let before = match changed {
+    let before = match network.counts(links) {
         Ok(before) => before,
         Err(why) => return at_once(FaultResult::Doubtful(why)),
     };
+    if let Err(why) = network.change(links, &change) {
+        return at_once(FaultResult::Doubtful(why));
+    }
+
     let injector = Arc::clone(injector);
     let links = links.to_vec();
     Box::pin(async move {
@@ -177,6 +179,11 @@ fn change(
             Err(why) => FaultResult::Doubtful(why),
         }
     })
+}
+
+/// Returns whether one of these links is in a condition that `is_faulty` selects.
+fn has_fault(network: &AllLinks<'_>, links: &[Link], is_faulty: fn(LinkCondition) -> bool) -> bool {
+    network.links_where(&is_faulty).iter().any(|link| links.contains(link))
 }
 
 /// Waits until one of these links shows an effect, and a little longer; or until the fault has ended. Returns
@@ -190,10 +197,9 @@ async fn watch(
     let network = AllLinks(injector);
     let mut watched = Watched::default();
     let mut first_effect = None;
-    let has_fault = || network.links_where(&lasts).iter().any(|link| links.contains(link));
-    let least = if has_fault() { Duration::ZERO } else { REPAIR_TIMEOUT };
+    let least = if has_fault(&network, links, lasts) { Duration::ZERO } else { REPAIR_TIMEOUT };
     loop {
-        let is_over = watched.0 >= least && !has_fault();
+        let is_over = watched.0 >= least && !has_fault(&network, links, lasts);
         let now = network.counts(links)?;
         let since: Vec<LinkCounts> = now.into_iter().zip(before).map(|(now, before)| now - *before).collect();
         if first_effect.is_none() && since.iter().any(|counts| effect(*counts) > 0) {

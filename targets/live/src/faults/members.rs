@@ -24,8 +24,9 @@ const ADMINISTRATION_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Starts the change of members that `fault` describes. A change that is still in progress is abandoned.
 pub fn start_change(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
-    let (injector, fault, number) =
-        (Arc::clone(injector), fault.clone(), injector.cluster.members.start_change());
+    let injector = Arc::clone(injector);
+    let fault = fault.clone();
+    let number = injector.cluster.members.start_change();
     Box::pin(async move {
         let _in_progress = injector.cluster.members.in_progress.lock().await;
         let interface = match injector.cluster.system.membership_interface() {
@@ -112,8 +113,8 @@ impl ChangeInProgress {
             let _in_progress = cluster.members.in_progress.lock().await;
             if !self.is_superseded() && self.read_members().await {
                 // Exits of members were reported. The other nodes have left.
-                for daemon in exited.iter() {
-                    drop(daemon.set_transition(None));
+                for daemon in &exited {
+                    daemon.set_transition(None);
                 }
             }
         }
@@ -158,8 +159,9 @@ impl ChangeInProgress {
             self.problem = Some(format!("no node {role}"));
         }
         for daemon in administrators {
-            let request = |control| self.cluster.system.read_members(control);
-            match self.ask(daemon, "report the members", request).await {
+            let members =
+                self.ask(daemon, "report the members", |control| self.cluster.system.read_members(control));
+            match members.await {
                 Ok(current) => {
                     self.cluster.members.roster(|roster| roster.observe_latest(current));
                     self.settle_joined_nodes();
@@ -199,26 +201,33 @@ impl ChangeInProgress {
         action: &str,
         request: impl FnOnce(SocketAddr) -> BoxFuture<Result<T, String>>,
     ) -> Result<T, String> {
-        let failed = |why: &str| format!("{} did not {action}: {why}", daemon.id());
-        let control = daemon.control_address().ok_or_else(|| failed("it is down"))?;
-        let limit = if self.reads_members() { ADMINISTRATION_TIMEOUT } else { REQUEST_TIMEOUT };
-        let response = timeout(limit, request(control)).await;
-        let too_late = |_| failed(&format!("no response within {limit:?}"));
-        response.map_err(too_late)?.map_err(|why| failed(&why))
+        let response = match daemon.control_address() {
+            None => Err("it is down".to_owned()),
+            Some(control) => {
+                let limit = if self.reads_members() { ADMINISTRATION_TIMEOUT } else { REQUEST_TIMEOUT };
+                timeout(limit, request(control))
+                    .await
+                    .unwrap_or_else(|_| Err(format!("no response within {limit:?}")))
+            }
+        };
+        response.map_err(|why| format!("{} did not {action}: {why}", daemon.id()))
     }
 
     /// Requests the change from every node that reports to be leader or, in a system without leaders, from
     /// one node after the other until one accepts it.
     async fn request_change(&mut self, change: MembershipChange) {
-        if let (MembershipChange::Remove(node), true) = (change, self.reads_members())
+        if let MembershipChange::Remove(node) = change
+            && self.reads_members()
             && let Some(daemon) = self.cluster.nodes.get(&node)
             && daemon.transition_kind() != Some(TransitionKind::Leaving)
         {
             daemon.set_transition(Some(TransitionKind::Leaving));
         }
         for daemon in self.administrators() {
-            let request = |control| self.cluster.system.request_change(control, change);
-            match self.ask(daemon, &change.to_string(), request).await {
+            let action = change.to_string();
+            let accepted =
+                self.ask(daemon, &action, |control| self.cluster.system.request_change(control, change));
+            match accepted.await {
                 Ok(()) if !self.cluster.system.has_leader() => return,
                 Ok(()) => {}
                 Err(why) => {
@@ -230,7 +239,9 @@ impl ChangeInProgress {
     }
 
     async fn start(&mut self, node: NodeId) {
-        if let (true, Some(daemon)) = (self.reads_members(), self.cluster.nodes.get(&node)) {
+        if self.reads_members()
+            && let Some(daemon) = self.cluster.nodes.get(&node)
+        {
             daemon.set_transition(Some(TransitionKind::Joining));
         }
         self.wait_for_start(node).await;
@@ -240,15 +251,11 @@ impl ChangeInProgress {
     async fn wait_for_start(&mut self, node: NodeId) {
         let mut serving = tokio::spawn(processes::start(&self.injector, &[node]).await);
         while !self.is_over() {
-            match timeout(POLL_INTERVAL, &mut serving).await {
-                Err(_) => {}
-                Ok(result) => {
-                    if let Ok(FaultResult::Doubtful(why)) = result {
-                        self.problem = Some(why);
-                    }
-                    return;
-                }
+            let Ok(result) = timeout(POLL_INTERVAL, &mut serving).await else { continue };
+            if let Ok(FaultResult::Doubtful(why)) = result {
+                self.problem = Some(why);
             }
+            return;
         }
     }
 
@@ -281,10 +288,10 @@ impl ChangeInProgress {
     /// were read, so their removal was not the reason.
     fn report_exits_of_members(&self, exited: &[Arc<Node>]) {
         for daemon in exited {
-            if self.cluster.members.roster(|roster| roster.is_reported_voter(daemon.id())) {
-                for how in daemon.set_transition(None) {
-                    daemon.report_exit(how);
-                }
+            if self.cluster.members.roster(|roster| roster.is_reported_voter(daemon.id()))
+                && let Some(how) = daemon.set_transition(None)
+            {
+                daemon.report_exit(how);
             }
         }
     }

@@ -2,9 +2,12 @@
 
 use crate::cluster_state::ClusterState;
 use crate::control::namespaces::{NamespaceRequest, NetworkView};
+use crate::node::ProcessState;
 use history::NodeId;
 use linux::net::Namespace;
+use nix::unistd::Pid;
 use serde::de::DeserializeOwned;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fs, io};
 
@@ -16,13 +19,13 @@ pub fn in_namespaces<T: DeserializeOwned>(
     cluster: &ClusterState,
     request: NamespaceRequest,
 ) -> Result<T, String> {
-    let here = |request| {
-        cluster
+    let answer = match cluster.hosts.in_namespaces(&request) {
+        Some(remote_answer) => remote_answer?,
+        None => cluster
             .namespace_faults
             .execute(request, &|node| network_of(cluster, node))
-            .map_err(|why| why.to_string())
+            .map_err(|why| why.to_string())?,
     };
-    let answer = cluster.hosts.in_namespaces(&request).unwrap_or_else(|| here(request))?;
     serde_json::from_value(answer).map_err(|why| format!("{why}; please report this bug"))
 }
 
@@ -45,23 +48,30 @@ pub fn new_number() -> u64 {
 /// # Errors
 /// If it has none of its own, so that a fault there could hit other programs.
 fn network_of(cluster: &ClusterState, node: NodeId) -> io::Result<Option<Namespace>> {
-    let shared = || io::Error::other("it has no network namespace of its own on this machine");
+    const SHARED: &str = "it has no network namespace of its own on this machine";
     if !cluster.hosts.has_own_networks() {
-        return Err(shared());
+        return Err(io::Error::other(SHARED));
     }
 
-    let pid = || {
-        cluster.nodes.get(&node)?.state(|state| Some(state.process.as_ref()?.pid).filter(|_| state.runs()))
-    };
-    let Some(process) = pid() else { return Ok(None) };
-    let name = |of: &str| fs::read_link(format!("/proc/{of}/ns/net")).ok();
-    let network = Namespace::of_process(process.as_raw().cast_unsigned());
-    let its = name(&process.to_string());
+    let Some(pid) = running_pid(cluster, node) else { return Ok(None) };
+    let network = Namespace::of_process(pid.as_raw().cast_unsigned());
+    let name = namespace_name(&pid.to_string());
 
-    match its {
-        // The id may have become that of another process.
-        _ if its.is_none() || pid() != Some(process) => Ok(None),
-        _ if its == name("self") || its == name("thread-self") => Err(shared()),
-        _ => network.map(Some),
+    // The process may have exited meanwhile, and another one may have its PID.
+    if name.is_none() || running_pid(cluster, node) != Some(pid) {
+        return Ok(None);
     }
+    if name == namespace_name("self") || name == namespace_name("thread-self") {
+        return Err(io::Error::other(SHARED));
+    }
+    network.map(Some)
+}
+
+fn running_pid(cluster: &ClusterState, node: NodeId) -> Option<Pid> {
+    cluster.nodes.get(&node)?.state(ProcessState::running_pid)
+}
+
+/// Returns the name of the network namespace of a process, which is given by its directory in `/proc`.
+fn namespace_name(process: &str) -> Option<PathBuf> {
+    fs::read_link(format!("/proc/{process}/ns/net")).ok()
 }

@@ -4,7 +4,7 @@
 use super::client_links::AllLinks;
 use super::{Injector, PendingResult, at_once, clocks, conclusion, notes, pods, resource_limits, silence};
 use crate::cluster_state::ClusterState;
-use crate::node::{EXIT_TIMEOUT, Node, NodeProcess, exited_on_sigterm, was_killed};
+use crate::node::{EXIT_TIMEOUT, Node, NodeProcess, ProcessState, exited_on_sigterm, was_killed};
 use history::internal::{Evidence, FaultResult};
 use history::{NodeId, fact};
 use nix::sys::signal::Signal;
@@ -28,7 +28,7 @@ pub type SignalledNodes = Vec<(Arc<Node>, NodeProcess)>;
 /// Sends SIGKILL to the processes of these nodes. The result is known when they have exited.
 pub fn kill(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     // A frozen process does not even react to SIGKILL.
-    for id in nodes.iter() {
+    for id in nodes {
         injector.resource_limits.thaw(*id);
     }
     let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "already down", |node| node.kill());
@@ -55,7 +55,7 @@ pub fn kill(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
 /// Terminates these nodes (SIGTERM), and kills those that have not exited after [`SIGNAL_TIMEOUT`].
 pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     // A frozen process does not react to SIGTERM.
-    for id in nodes.iter() {
+    for id in nodes {
         injector.resource_limits.thaw(*id);
     }
     let (signalled, skipped) =
@@ -116,14 +116,22 @@ async fn start_processes(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingR
     let mut doubts = Vec::new();
     let mut skipped = Vec::new();
     for node in nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)) {
-        skipped.extend(silence::end(&injector.cluster, node).await);
+        if let Some(limit) = silence::end(&injector.cluster, node).await {
+            skipped.push(limit);
+        }
         match node.start(injector.cluster.members.joined_cluster(node.id())).await {
             Ok(None) => skipped.push(format!("{} was already running", node.id())),
             Ok(Some(pid)) => {
-                doubts.extend(AllLinks(injector).refresh(node.id()).err());
-                // Other programs do not run yet.
-                let later = injector.cluster.system.starts_other_programs();
-                let clock_fault = if later { None } else { clocks::reapply(injector, node, pid).await };
+                if let Err(why) = AllLinks(injector).refresh(node.id()) {
+                    doubts.push(why);
+                }
+                // The programs that a node starts do not run yet, so their clocks are changed when it is
+                // ready.
+                let clock_fault = if injector.cluster.system.starts_other_programs() {
+                    None
+                } else {
+                    clocks::reapply(injector, node, pid).await
+                };
                 started.push((Arc::clone(node), pid, clock_fault));
             }
             Err(error) => {
@@ -184,12 +192,7 @@ pub async fn restart_exited(injector: Arc<Injector>) {
         sleep(RESTART_DELAY).await;
 
         for (id, node) in &injector.cluster.nodes {
-            let (has_failed, is_killed) = node.state(|state| {
-                (
-                    state.exit_status.map(|end| !end.success()).or(state.start_failed.then_some(true)),
-                    state.killed,
-                )
-            });
+            let (has_failed, is_killed) = node.state(|state| (has_failed(state), state.killed));
             let is_due = has_failed.is_some_and(|has_failed| match hosts.orchestrator() {
                 Some(orchestrator) => orchestrator.has_new_process(*id),
                 None => !is_killed && hosts.restarts(*id, has_failed),
@@ -204,11 +207,23 @@ pub async fn restart_exited(injector: Arc<Injector>) {
     }
 }
 
+/// Returns whether the last process of a node has ended with an error or could not be started; `None` if it
+/// has not ended.
+fn has_failed(state: &ProcessState) -> Option<bool> {
+    match state.exit_status {
+        Some(status) => Some(!status.success()),
+        None if state.start_failed => Some(true),
+        None => None,
+    }
+}
+
 /// Makes the process that an orchestrator has started that of a node. No fault reports a failure of this.
 async fn take_over(injector: Arc<Injector>, node: Arc<Node>) {
     let started = start_processes(&injector, &[node.id()]).await;
     let has_failed = node.state(|state| state.start_failed);
-    if let (FaultResult::Doubtful(why), true) = (started.await, has_failed) {
+    if let FaultResult::Doubtful(why) = started.await
+        && has_failed
+    {
         tracing::warn!("{why}");
     }
 }
@@ -257,13 +272,13 @@ pub async fn start_after_repair(
 /// stopped.
 pub async fn pause(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let turn = Arc::clone(&injector.pausing).lock_owned().await;
-    let stop = |node: &Node| {
-        if injector.resource_limits.is_frozen(node.id()) {
-            return Ok(None);
-        }
-        node.signal(Signal::SIGSTOP, |state| !state.killed && !std::mem::replace(&mut state.paused, true))
-    };
-    let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "down, frozen or paused already", stop);
+    let (signalled, skipped) =
+        signal_nodes(&injector.cluster, nodes, "down, frozen or paused already", |node| {
+            if injector.resource_limits.is_frozen(node.id()) {
+                return Ok(None);
+            }
+            node.signal(Signal::SIGSTOP, |state| !state.killed && !std::mem::replace(&mut state.paused, true))
+        });
     check_stopped(signalled, skipped, true, turn)
 }
 
@@ -271,12 +286,14 @@ pub async fn pause(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult 
 /// as running.
 pub async fn resume(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let turn = Arc::clone(&injector.pausing).lock_owned().await;
-    let resume_process =
-        |node: &Node| node.signal(Signal::SIGCONT, |state| std::mem::take(&mut state.paused));
-    let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "not paused", resume_process);
+    let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "not paused", |node| {
+        node.signal(Signal::SIGCONT, |state| std::mem::take(&mut state.paused))
+    });
     check_stopped(signalled, skipped, false, turn)
 }
 
+/// Waits until the kernel reports the signalled processes as `stopped`, or else as running. The next pause or
+/// resumption waits for `turn`.
 fn check_stopped(
     signalled: SignalledNodes,
     skipped: Vec<String>,
@@ -298,14 +315,15 @@ fn check_stopped(
             }
 
             let id = node.id();
-            let of_process = |state: Evidence| state.with("node", &id).with("pid", &pid.as_raw());
-            match is_stopped {
-                Some(true) => seen.push(of_process(fact!(
-                    "paused",
-                    "every thread of {id}, process {pid}, is stopped (state T)"
-                ))),
-                Some(false) => seen.push(of_process(fact!("resumed", "{id}, process {pid}, is running"))),
-                None => doubts.push(format!("{id}, process {pid}, has exited")),
+            if let Some(is_stopped) = is_stopped {
+                let state = if is_stopped {
+                    fact!("paused", "every thread of {id}, process {pid}, is stopped (state T)")
+                } else {
+                    fact!("resumed", "{id}, process {pid}, is running")
+                };
+                seen.push(state.with("node", &id).with("pid", &pid.as_raw()));
+            } else {
+                doubts.push(format!("{id}, process {pid}, has exited"));
             }
             if is_stopped == Some(!stopped) {
                 doubts

@@ -2,7 +2,7 @@
 
 use super::{Injector, PendingResult, at_once, conclusion, notes, processes};
 use crate::control::node_control::NodeControl;
-use crate::node::Node;
+use crate::node::{Node, ProcessState};
 use crate::run_id::RunId;
 use history::internal::{Evidence, FaultResult};
 use history::{NodeId, Pressure, fact};
@@ -89,8 +89,7 @@ impl ResourceLimits {
     /// not, the next call tries again.
     pub fn remove_all(&self) -> Vec<(NodeId, Pressure, Result<(), String>)> {
         let limits = self.lock().clone();
-        let remove = |(node, limit): (NodeId, NodeLimit)| (node, limit.pressure, self.remove(node));
-        limits.into_iter().map(remove).collect()
+        limits.into_iter().map(|(node, limit)| (node, limit.pressure, self.remove(node))).collect()
     }
 
     fn remove(&self, node: NodeId) -> Result<(), String> {
@@ -186,8 +185,7 @@ async fn limit_node(
     pressure: Pressure,
 ) -> Result<CgroupStats, String> {
     let id = node.id();
-    let pid = node.state(|state| state.process.as_ref().filter(|_| state.runs()).map(|process| process.pid));
-    let pid = pid.ok_or_else(|| format!("{id} was down"))?;
+    let pid = node.state(ProcessState::running_pid).ok_or_else(|| format!("{id} was down"))?;
     let shared = Arc::clone(injector);
     match spawn_blocking(move || shared.resource_limits.limit(id, pid, pressure)).await {
         Ok(limited) => limited.map_err(|why| format!("{id} was skipped: {why}")),

@@ -14,12 +14,15 @@ use std::sync::Once;
 pub fn begin(cluster: &ClusterState, nodes: &[NodeId]) -> Vec<String> {
     static WARNING: Once = Once::new();
 
-    let runs = |id: &&NodeId| cluster.nodes.get(id).is_some_and(|node| node.state(ProcessState::runs));
-    let limit = |id: &NodeId| {
-        let why = cluster.hosts.silence(*id).err()?;
-        Some(format!("the connections of {id} were closed as by a kill, which no power cut does: {why}"))
-    };
-    let limits: Vec<String> = nodes.iter().filter(runs).filter_map(limit).collect();
+    let mut limits = Vec::new();
+    for id in nodes {
+        let runs = cluster.nodes.get(id).is_some_and(|node| node.state(ProcessState::runs));
+        if runs && let Err(why) = cluster.hosts.silence(*id) {
+            limits.push(format!(
+                "the connections of {id} were closed as by a kill, which no power cut does: {why}"
+            ));
+        }
+    }
 
     if let Some(limit) = limits.first() {
         WARNING.call_once(|| tracing::warn!("{limit}"));

@@ -43,23 +43,24 @@ impl Scope {
     /// Returns the connections that the nodes of a fault accept: on its links, or else from all other nodes
     /// and the clients.
     pub fn of(cluster: &ClusterState, fault: &OpenFault) -> Result<Scope, Box<dyn Error>> {
-        let links = fault
-            .parameters
-            .get("links")
-            .map(|links| serde_json::from_value::<Vec<Link>>(links.clone()))
-            .transpose()?;
-        let port = number(fault, "port");
-        let all = || cluster.nodes.keys().copied().map(End::Node).chain([End::Clients]);
-
-        let callers = |server: NodeId| {
-            let calls = |caller: &End| {
-                links.as_ref().is_none_or(|links| links.contains(&Link::between(*caller, End::Node(server))))
-            };
-            (server, all().filter(|caller| *caller != End::Node(server)).filter(calls).collect())
+        let links: Option<Vec<Link>> = match fault.parameters.get("links") {
+            Some(links) => Some(serde_json::from_value(links.clone())?),
+            None => None,
         };
-        let ends = ends(cluster)?;
+        let port = number(fault, "port");
         let is_narrowed = links.is_some() || port.is_some();
-        Ok(Scope { callers: fault.nodes.iter().copied().map(callers).collect(), port, is_narrowed, ends })
+        let ends = ends(cluster)?;
+
+        let mut callers = BTreeMap::new();
+        for node in &fault.nodes {
+            let server = End::Node(*node);
+            let mut of_server: Vec<End> = all_ends(cluster).filter(|caller| *caller != server).collect();
+            if let Some(links) = &links {
+                of_server.retain(|caller| links.contains(&Link::between(*caller, server)));
+            }
+            callers.insert(*node, of_server);
+        }
+        Ok(Scope { callers, port, is_narrowed, ends })
     }
 
     /// Returns the addresses of these ends.
@@ -80,8 +81,12 @@ impl Scope {
 
     /// Returns the ports at which a server accepts the connections. No fault affects the one for its status.
     pub fn ports(&self, network: &NetworkView) -> BTreeSet<u16> {
-        let is_chosen = |port: &u16| *port != PORTS.control && self.port.is_none_or(|chosen| chosen == *port);
-        network.ports.iter().copied().chain(self.port).filter(is_chosen).collect()
+        let mut ports = match self.port {
+            Some(chosen) => BTreeSet::from([chosen]),
+            None => network.ports.iter().copied().collect(),
+        };
+        ports.remove(&PORTS.control);
+        ports
     }
 }
 
@@ -90,11 +95,15 @@ pub fn number<N: TryFrom<u64>>(fault: &OpenFault, name: &str) -> Option<N> {
     N::try_from(fault.parameters.get(name)?.as_u64()?).ok()
 }
 
+/// Returns all nodes, and then the clients.
+fn all_ends(cluster: &ClusterState) -> impl Iterator<Item = End> {
+    cluster.nodes.keys().copied().map(End::Node).chain([End::Clients])
+}
+
 /// Returns whose address each is, as far as they are running.
 pub fn ends(cluster: &ClusterState) -> Result<BTreeMap<Ipv4Addr, End>, String> {
     if let Some(simulation) = cluster.hosts.simulation() {
-        let all = cluster.nodes.keys().copied().map(End::Node).chain([End::Clients]);
-        return Ok(all.map(|end| (simulation.address(end), end)).collect());
+        return Ok(all_ends(cluster).map(|end| (simulation.address(end), end)).collect());
     }
 
     let mut ends = BTreeMap::new();
@@ -102,11 +111,9 @@ pub fn ends(cluster: &ClusterState) -> Result<BTreeMap<Ipv4Addr, End>, String> {
         let Some(network) = view(cluster, node)? else { continue };
         ends.extend(network.clients.into_iter().map(|address| (address, End::Clients)));
         for address in network.addresses {
-            ends.extend(if let IpAddr::V4(address) = address {
-                Some((address, End::Node(node)))
-            } else {
-                None
-            });
+            if let IpAddr::V4(address) = address {
+                ends.insert(address, End::Node(node));
+            }
         }
     }
     Ok(ends)

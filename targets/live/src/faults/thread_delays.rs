@@ -11,6 +11,7 @@ use linux::preemption::{ExecutionTimer, hold};
 use linux::process::{self, Process};
 use linux::scheduling;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::unistd::Pid;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -45,11 +46,7 @@ impl ThreadDelays {
     /// # Errors
     /// If the kernel does not permit it.
     pub fn start(cluster: &ClusterState, rng: Rng, time: Duration) -> Result<ThreadDelays, HarnessError> {
-        let failed = |error: io::Error| {
-            HarnessError::new("delay threads of the nodes", error)
-                .advise("Only root may do so, unless kernel.perf_event_paranoid is 2 or less (sysctl).")
-        };
-        ExecutionTimer::new(0).map_err(failed)?;
+        ExecutionTimer::new(0).map_err(start_error)?;
         let stop = Arc::new(AtomicBool::new(false));
         let next_rng = Arc::default();
         let delays = DelayLoop {
@@ -63,7 +60,7 @@ impl ThreadDelays {
             next_search: Instant::now(),
         };
         let thread = thread::Builder::new().name("thread delays".to_owned()).spawn(move || delays.run());
-        Ok(ThreadDelays { stop, next_rng, thread: Some(thread.map_err(failed)?) })
+        Ok(ThreadDelays { stop, next_rng, thread: Some(thread.map_err(start_error)?) })
     }
 
     /// Lets all later delays follow from `rng`.
@@ -72,11 +69,18 @@ impl ThreadDelays {
     }
 }
 
+fn start_error(error: io::Error) -> HarnessError {
+    HarnessError::new("delay threads of the nodes", error)
+        .advise("Only root may do so, unless kernel.perf_event_paranoid is 2 or less (sysctl).")
+}
+
 impl Drop for ThreadDelays {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        // It delays no thread any more, even if it panicked.
-        let _panicked = self.thread.take().map(JoinHandle::join);
+        if let Some(thread) = self.thread.take() {
+            // It delays no thread any more, even if it panicked.
+            let _panicked = thread.join();
+        }
     }
 }
 
@@ -165,9 +169,7 @@ impl DelayLoop {
 
     /// Returns whether a process only starts and observes the programs of a node.
     fn is_harness(&self, process: Process) -> bool {
-        let program =
-            |pid: &str| fs::metadata(format!("/proc/{pid}/exe")).ok().map(|file| (file.dev(), file.ino()));
-        self.starts_other_programs && program(&process.pid.to_string()) == program("self")
+        self.starts_other_programs && program_of(&process.pid.to_string()) == program_of("self")
     }
 
     fn restart_timer(&mut self, id: u32) {
@@ -188,20 +190,35 @@ impl DelayLoop {
         }
         let results: Vec<PollFlags> = timers.iter().filter_map(PollFd::revents).collect();
         let results: Vec<(u32, PollFlags)> = self.threads.keys().copied().zip(results).collect();
-        // The others have exited.
-        let exited = results.iter().filter(|(_, result)| !result.is_empty() && !result.contains(readable));
-        for (id, _) in exited {
-            drop(self.threads.remove(id));
+
+        let mut interrupted = Vec::new();
+        for (id, result) in results {
+            if result.contains(readable) {
+                interrupted.push(id);
+            } else if !result.is_empty() {
+                // The thread has exited.
+                self.threads.remove(&id);
+            }
         }
-        results.into_iter().filter(|(_, result)| result.contains(readable)).map(|(id, _)| id).collect()
+        interrupted
     }
+}
+
+/// Returns the device and the inode of the program of a process, which is given by its directory in `/proc`.
+fn program_of(process: &str) -> Option<(u64, u64)> {
+    let file = fs::metadata(format!("/proc/{process}/exe")).ok()?;
+    Some((file.dev(), file.ino()))
+}
+
+/// Returns the process of a node, unless it has been reaped.
+fn pid_of(node: &Node) -> Option<Pid> {
+    node.state(|state| state.process.as_ref().map(|process| process.pid))
 }
 
 /// Returns the processes of a node.
 fn processes_of(node: &Arc<Node>) -> Vec<Process> {
-    let pid = || node.state(|state| state.process.as_ref().map(|process| process.pid));
-    let first = pid();
-    let found = first.map_or_else(Vec::new, |first| process::tree(first.as_raw().cast_unsigned()));
+    let Some(first) = pid_of(node) else { return Vec::new() };
+    let found = process::tree(first.as_raw().cast_unsigned());
     // If it was not reaped until now, its PID was not reused.
-    if pid() == first { found } else { Vec::new() }
+    if pid_of(node) == Some(first) { found } else { Vec::new() }
 }

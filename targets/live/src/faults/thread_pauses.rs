@@ -2,8 +2,8 @@
 
 use super::{Injector, Mechanism, PendingResult, Watched, at_once, conclusion, notes};
 use crate::platform::Platform;
-use history::fact;
 use history::internal::{FaultResult, OpenFault};
+use history::{NodeId, fact};
 use linux::virtual_time::internal::PausedThread;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,10 +19,9 @@ fn check(platform: &dyn Platform) -> Result<(), String> {
 }
 
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
-    let simulation = injector.cluster.hosts.simulation();
-    for node in fault.nodes.iter() {
-        for it in simulation.iter() {
-            it.pause_thread(*node);
+    if let Some(simulation) = injector.cluster.hosts.simulation() {
+        for node in &fault.nodes {
+            simulation.pause_thread(*node);
         }
     }
 
@@ -32,11 +31,10 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
         let mut idle = Vec::new();
         let mut watched = Watched::default();
         for node in fault.nodes {
-            let paused = || injector.cluster.hosts.simulation()?.paused_thread(node);
-            while paused().is_none() && watched.0 < OBSERVATION_TIMEOUT {
+            while paused_thread(&injector, node).is_none() && watched.0 < OBSERVATION_TIMEOUT {
                 watched.pause(Duration::from_millis(10)).await;
             }
-            match paused() {
+            match paused_thread(&injector, node) {
                 Some(PausedThread { id, name, call }) => seen.push(fact!(
                     "thread-paused",
                     "{node}: thread {id} ({name}) is paused before {call}",
@@ -59,6 +57,10 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
             conclusion([seen, notes(idle)].concat(), Vec::new())
         }
     })
+}
+
+fn paused_thread(injector: &Injector, node: NodeId) -> Option<PausedThread> {
+    injector.cluster.hosts.simulation()?.paused_thread(node)
 }
 
 fn repair(injector: &Arc<Injector>) -> PendingResult {

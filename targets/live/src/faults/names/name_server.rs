@@ -25,23 +25,52 @@ pub struct NameServer {
     ends: BTreeMap<Ipv4Addr, End>,
     /// The lines that were taken out of the hosts files, each as an address and its names.
     hosts: BTreeMap<Ipv4Addr, Vec<String>>,
-    /// Each changed file, with its text before.
-    originals: Vec<(PathBuf, String)>,
+    /// The changed files, as they were before.
+    originals: Vec<TextFile>,
     /// The responses that are not due yet.
-    held: Vec<(Instant, Vec<u8>, SocketAddr)>,
+    held: Vec<HeldResponse>,
+}
+
+struct HeldResponse {
+    due: Instant,
+    packet: Vec<u8>,
+    to: SocketAddr,
+}
+
+/// A file with the text that was read from it.
+struct TextFile {
+    path: PathBuf,
+    text: String,
+}
+
+/// The files by which a node resolves names.
+struct ResolverFiles {
+    node: NodeId,
+    hosts: TextFile,
+    resolver: TextFile,
+}
+
+impl TextFile {
+    fn read(path: PathBuf) -> Option<TextFile> {
+        let text = fs::read_to_string(&path).ok()?;
+        Some(TextFile { path, text })
+    }
+}
+
+impl ResolverFiles {
+    /// Reads the files beside the data directory of a node; `None` if one is missing.
+    fn read(cluster: &ClusterState, node: NodeId) -> Option<ResolverFiles> {
+        let data = cluster.nodes.get(&node)?.data_dir();
+        let hosts = TextFile::read(data.with_file_name(cluster::HOSTS_FILE))?;
+        let resolver = TextFile::read(data.with_file_name(cluster::RESOLVER_FILE))?;
+        Some(ResolverFiles { node, hosts, resolver })
+    }
 }
 
 impl NameServer {
     /// Makes these nodes ask a new server for the names of other nodes.
     pub fn start(cluster: &ClusterState, nodes: &[NodeId], fault: NameFault) -> Result<NameServer, String> {
-        let file = |node: &NodeId, name: &str| {
-            let path = cluster.nodes.get(node)?.data_dir().with_file_name(name);
-            fs::read_to_string(&path).ok().map(|text| (path, text))
-        };
-        let files = |node: &NodeId| {
-            Some((*node, file(node, cluster::HOSTS_FILE)?, file(node, cluster::RESOLVER_FILE)?))
-        };
-        let files: Vec<_> = nodes.iter().filter_map(files).collect();
+        let files: Vec<_> = nodes.iter().filter_map(|node| ResolverFiles::read(cluster, *node)).collect();
         if files.is_empty() {
             return Err("Tribunal does not control the resolvers of these nodes; that needs a Compose file, or a definition on \
                         netns or sim and a machine with /etc/resolv.conf"
@@ -49,11 +78,11 @@ impl NameServer {
         }
 
         let ends = tampering::ends(cluster)?;
-        let own = *ends.iter().find(|(_, end)| **end == End::Clients).ok_or("all nodes are down")?.0;
-        let socket =
-            UdpSocket::bind((own, PORT)).and_then(|socket| socket.set_nonblocking(true).map(|()| socket));
-        let socket =
-            socket.map_err(|why| format!("cannot listen on {own}:{PORT} as a name server: {why}"))?;
+        // The server listens at the address from which the clients reach the nodes.
+        let (&address, _) = ends.iter().find(|(_, end)| **end == End::Clients).ok_or("all nodes are down")?;
+        let socket = UdpSocket::bind((address, PORT))
+            .and_then(|socket| socket.set_nonblocking(true).map(|()| socket))
+            .map_err(|why| format!("cannot listen on {address}:{PORT} as a name server: {why}"))?;
         let mut server = NameServer {
             socket,
             fault,
@@ -63,31 +92,39 @@ impl NameServer {
             held: Vec::new(),
         };
 
-        for (node, hosts, resolver) in files {
-            let kept: String = hosts
-                .1
-                .lines()
-                .filter(|line| !server.takes_over(line, node))
-                .flat_map(|line| [line, "\n"])
-                .collect();
-            for ((path, original), text) in [(resolver, format!("nameserver {own}\n")), (hosts, kept)] {
-                server.originals.push((path.clone(), original));
-                fs::write(&path, text).map_err(|why| format!("cannot write {}: {why}", path.display()))?;
+        for ResolverFiles { node, hosts, resolver } in files {
+            let mut kept = String::new();
+            for line in hosts.text.lines() {
+                if !server.takes_over(line, node) {
+                    kept.push_str(line);
+                    kept.push('\n');
+                }
             }
+            server.overwrite(resolver, &format!("nameserver {address}\n"))?;
+            server.overwrite(hosts, &kept)?;
         }
         Ok(server)
+    }
+
+    /// Gives a file a new text until the server is dropped.
+    fn overwrite(&mut self, original: TextFile, text: &str) -> Result<(), String> {
+        let path = original.path.clone();
+        self.originals.push(original);
+        fs::write(&path, text).map_err(|why| format!("cannot write {}: {why}", path.display()))
     }
 
     /// Learns the names in a line of the hosts file of a node, if they are those of another node.
     fn takes_over(&mut self, line: &str, node: NodeId) -> bool {
         let mut words = line.split_whitespace();
-        let address = words.next().and_then(|word| word.parse::<Ipv4Addr>().ok());
+        let Some(Ok(address)) = words.next().map(str::parse::<Ipv4Addr>) else { return false };
+
         // Nodes that are down have no known address, so all addresses of the nodes' network count.
-        let is_in_network =
-            |address: &Ipv4Addr| self.ends.keys().any(|end| end.octets()[..2] == address.octets()[..2]);
-        let of_other = address
-            .filter(|address| is_in_network(address) && self.ends.get(address) != Some(&End::Node(node)));
-        of_other.map(|address| self.hosts.insert(address, words.map(str::to_owned).collect())).is_some()
+        let is_in_network = self.ends.keys().any(|end| end.octets()[..2] == address.octets()[..2]);
+        if !is_in_network || self.ends.get(&address) == Some(&End::Node(node)) {
+            return false;
+        }
+        self.hosts.insert(address, words.map(str::to_owned).collect());
+        true
     }
 
     /// Takes the queries that have arrived, and sends the responses that are due. Returns the node and the
@@ -102,30 +139,39 @@ impl NameServer {
                 continue;
             };
 
-            let has_name =
-                |names: &Vec<String>| names.iter().any(|name| name.eq_ignore_ascii_case(&query.name));
-            let addresses: Vec<_> =
-                self.hosts.iter().filter(|(_, names)| has_name(names)).map(|(ip, _)| *ip).collect();
-            self.held.push((Instant::now() + delay, query.response(self.fault, &addresses), from));
-            lookups.extend(self.ends.get(&ip).and_then(|end| end.node()).map(|node| (node, query.name)));
+            let addresses = self.addresses_of(&query.name);
+            let due = Instant::now() + delay;
+            self.held.push(HeldResponse { due, packet: query.response(self.fault, &addresses), to: from });
+            if let Some(End::Node(node)) = self.ends.get(&ip) {
+                lookups.push((*node, query.name));
+            }
         }
 
         self.respond(Some(Instant::now()));
         lookups
     }
 
+    /// Returns the addresses that the hosts files had for a name.
+    fn addresses_of(&self, name: &str) -> Vec<Ipv4Addr> {
+        self.hosts
+            .iter()
+            .filter(|(_, names)| names.iter().any(|known| known.eq_ignore_ascii_case(name)))
+            .map(|(address, _)| *address)
+            .collect()
+    }
+
     /// Sends the responses that are due at this time, or all.
     fn respond(&mut self, now: Option<Instant>) {
-        for (_, response, to) in self.held.extract_if(.., |(due, ..)| now.is_none_or(|now| *due <= now)) {
+        for response in self.held.extract_if(.., |response| now.is_none_or(|now| response.due <= now)) {
             // The resolver asks again, as after any lost packet.
-            let _lost = self.socket.send_to(&response, to);
+            let _lost = self.socket.send_to(&response.packet, response.to);
         }
     }
 }
 
 impl Drop for NameServer {
     fn drop(&mut self) {
-        for (path, text) in self.originals.iter().rev() {
+        for TextFile { path, text } in self.originals.iter().rev() {
             if let Err(why) = fs::write(path, text) {
                 tracing::error!("cannot restore {} after a fault of names: {why}", path.display());
             }
