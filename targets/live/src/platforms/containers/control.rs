@@ -50,17 +50,18 @@ impl ContainerControl {
 
     /// Like [`ContainerControl::process`], but the process may have ended.
     pub(super) fn registered(&self, node: NodeId, pid: Pid) -> io::Result<Arc<ContainerProcess>> {
-        let never =
-            || io::Error::other(format!("process {pid} was not verified to be in the container of {node}"));
-        self.processes().get(&node).filter(|process| process.pid() == pid).cloned().ok_or_else(never)
+        let process = self.processes().get(&node).filter(|process| process.pid() == pid).cloned();
+        process.ok_or_else(|| {
+            io::Error::other(format!("process {pid} was not verified to be in the container of {node}"))
+        })
     }
 
     /// Limits one resource of a node's processes, in place of an earlier limit of any resource, and returns
-    /// the kernel's statistics of their control group. Before the change, `note` is called with the group's
+    /// the kernel's statistics of their cgroup. Before the change, `note` is called with the group's
     /// current settings, so that the caller can record how to restore them.
     ///
     /// # Errors
-    /// If the process has ended, its control group is not the container's own, the kernel refuses, or `note`
+    /// If the process has ended, its cgroup is not the container's own, the kernel refuses, or `note`
     /// fails.
     pub fn limit_resource_with(
         &self,
@@ -70,8 +71,11 @@ impl ContainerControl {
         note: impl Fn(&SavedSettings) -> Result<(), CgroupError>,
     ) -> Result<Answer, String> {
         let process = self.process(node, pid)?;
-        let note = |before: &SavedSettings| process.check_own_group(before).and_then(|()| note(before));
-        self.local.faults(node).limit(pid.as_raw().cast_unsigned(), limit, Group::Existing(&note))
+        let group = Group::Existing(&|before| {
+            process.check_own_group(before)?;
+            note(before)
+        });
+        self.local.faults(node).limit(pid.as_raw().cast_unsigned(), limit, group)
     }
 
     fn processes(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<ContainerProcess>>> {
@@ -81,13 +85,13 @@ impl ContainerControl {
 
 impl Transport for ContainerControl {
     fn request(&self, node: NodeId, request: Request, data: Option<&Path>) -> Result<Answer, String> {
-        let id = |pid: u32| Pid::from_raw(pid.cast_signed());
         match request {
             Request::LimitResources { pid, limit } => {
-                self.limit_resource_with(node, id(pid), limit, |_| Ok(()))
+                self.limit_resource_with(node, Pid::from_raw(pid.cast_signed()), limit, |_| Ok(()))
             }
             Request::ChangeClock { pid, .. } => {
-                self.process(node, id(pid)).and_then(|_| self.local.request(node, request, data))
+                let _verified = self.process(node, Pid::from_raw(pid.cast_signed()))?;
+                self.local.request(node, request, data)
             }
             _ => self.local.request(node, request, data),
         }
@@ -103,7 +107,8 @@ impl Transport for ContainerControl {
     }
 
     fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
-        self.process(node, pid).ok().and_then(|_alive| self.local.has_stopped(node, pid))
+        let _alive = self.process(node, pid).ok()?;
+        self.local.has_stopped(node, pid)
     }
 
     fn unmount(&self) -> Vec<String> {

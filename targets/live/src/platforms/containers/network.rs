@@ -257,21 +257,21 @@ impl ContainerNetwork {
 
     /// Returns the random seed for impaired links to a node.
     fn seed_for(&self, node: NodeId) -> u64 {
-        self.seed ^ u64::from(node.0) << 32
+        self.seed ^ (u64::from(node.0) << 32)
     }
 
     /// Returns the source and destination addresses of a link, one pair for each network that both nodes are
     /// attached to.
     fn address_pairs(&self, link: Link) -> Vec<(IpAddr, IpAddr)> {
-        let of = |node: NodeId| self.attachments.get(&node).into_iter().flatten();
-        let meets = |from: &Attachment, to: &Attachment| {
-            from.network == to.network && from.address.is_ipv4() == to.address.is_ipv4()
-        };
-        let address_pairs = of(link.from).flat_map(|from| of(link.to).map(move |to| (from, to)));
-        address_pairs
-            .filter(|(from, to)| meets(from, to))
-            .map(|(from, to)| (from.address, to.address))
-            .collect()
+        let mut pairs = Vec::new();
+        for from in self.attachments.get(&link.from).into_iter().flatten() {
+            for to in self.attachments.get(&link.to).into_iter().flatten() {
+                if from.network == to.network && from.address.is_ipv4() == to.address.is_ipv4() {
+                    pairs.push((from.address, to.address));
+                }
+            }
+        }
+        pairs
     }
 
     /// Sends a probe packet on every path of a link.
@@ -286,15 +286,14 @@ impl ContainerNetwork {
     /// Waits until every path of these links, which were just cut, has dropped a packet. Links between nodes
     /// that are not both running are left out.
     fn verify_cut(&self, state: &mut State, links: &[Link]) -> Result<(), String> {
-        let is_running =
-            |node: &NodeId| state.ingresses.get(node).is_some_and(|ingress| ingress.process.is_alive());
-        let alive = links.iter().filter(|link| is_running(&link.from) && is_running(&link.to));
-        let address_pairs = alive
-            .map(|link| (*link, self.address_pairs(*link)))
-            .filter(|(_, address_pairs)| address_pairs.len() > 1);
-        let mut unconfirmed: Vec<(Link, IpAddr)> = address_pairs
-            .flat_map(|(link, address_pairs)| address_pairs.into_iter().map(move |(from, _)| (link, from)))
-            .collect();
+        let mut unconfirmed = Vec::new();
+        for link in links.iter().filter(|link| state.is_running(link.from) && state.is_running(link.to)) {
+            let pairs = self.address_pairs(*link);
+            if pairs.len() > 1 {
+                unconfirmed.extend(pairs.into_iter().map(|(from, _)| (*link, from)));
+            }
+        }
+
         let deadline = Instant::now() + CUT_TIMEOUT;
         while !unconfirmed.is_empty() {
             let mut remaining = Vec::new();
@@ -316,7 +315,7 @@ impl ContainerNetwork {
                 ));
             }
             sleep(Duration::from_millis(5));
-            for (link, _) in unconfirmed.iter() {
+            for (link, _) in &unconfirmed {
                 self.send_probes(state, *link);
             }
         }
@@ -332,10 +331,10 @@ impl ContainerNetwork {
 /// Returns what identifies the network namespace of a container. It must not be the host's: packet filter
 /// rules there would affect the whole machine.
 fn own_network(process: &ContainerProcess) -> io::Result<PathBuf> {
-    let network = |of: &str| fs::read_link(format!("/proc/{of}/ns/net"));
-    let own = network(&process.pid().to_string())?;
+    let own = fs::read_link(format!("/proc/{}/ns/net", process.pid()))?;
+    let of_this_process = fs::read_link("/proc/self/ns/net")?;
     // A helper in a pod has a network of its own, and sees the first process of the machine.
-    if own == network("self")? || network("1").is_ok_and(|of_machine| of_machine == own) {
+    if own == of_this_process || fs::read_link("/proc/1/ns/net").is_ok_and(|of_machine| of_machine == own) {
         let why = "it uses the host's network (--network host), so its links cannot be cut without affecting the host; \
                    attach it to a network of its own (docker network create)";
         return Err(io::Error::other(why));
@@ -348,14 +347,18 @@ impl Probe {
         let ipv4 = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
         ipv4.set_nonblocking(true)?;
         let ipv6 = UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).ok();
-        ipv6.as_ref().map_or(Ok(()), |ipv6| ipv6.set_nonblocking(true))?;
+        if let Some(ipv6) = &ipv6 {
+            ipv6.set_nonblocking(true)?;
+        }
         Ok(Probe { ipv4, ipv6 })
     }
 
     fn send(&self, to: IpAddr) {
         let socket = if to.is_ipv4() { Some(&self.ipv4) } else { self.ipv6.as_ref() };
-        // The packet filter's counters show whether it was sent and what happened to it.
-        let _unsent = socket.map(|socket| socket.send_to(b"probe", (to, DISCARD)));
+        if let Some(socket) = socket {
+            // The packet filter's counters show whether it was sent and what happened to it.
+            let _unsent = socket.send_to(b"probe", (to, DISCARD));
+        }
     }
 }
 
@@ -363,6 +366,14 @@ impl State {
     /// Returns every address of a node.
     fn of(&self, node: NodeId) -> Vec<IpAddr> {
         self.addresses.get(&node).into_iter().flatten().copied().collect()
+    }
+
+    fn is_running(&self, node: NodeId) -> bool {
+        self.ingresses.get(&node).is_some_and(|ingress| ingress.process.is_alive())
+    }
+
+    fn is_cut(&self, link: Link) -> bool {
+        self.conditions.get(&link).is_some_and(|condition| condition.cut)
     }
 
     /// If a container was restarted in the same network namespace, continues to use its packet filter, and
@@ -382,13 +393,8 @@ impl State {
 
     /// Returns the links from a node to those peers from which it is cut off, but to which it can send.
     fn return_links(&self, node: NodeId) -> Vec<Link> {
-        let cut = |link| self.conditions.get(&link).is_some_and(|condition| condition.cut);
-        let return_paths = self.ingresses.keys().map(|peer| Link { from: node, to: *peer });
-        return_paths
-            .filter(|return_link| {
-                !cut(*return_link) && cut(Link { from: return_link.to, to: return_link.from })
-            })
-            .collect()
+        let outgoing = self.ingresses.keys().map(|peer| Link { from: node, to: *peer });
+        outgoing.filter(|link| !self.is_cut(*link) && self.is_cut(Link { from: link.to, to: node })).collect()
     }
 
     /// Repairs these links, all of which lead to this node.
@@ -478,6 +484,7 @@ impl Network for ContainerNetwork {
                 _ => {}
             }
         }
+
         // If one container fails, the changes to the links of the others are recorded, so that they can be
         // repaired.
         for (node, links) in &cut {
@@ -485,13 +492,13 @@ impl Network for ContainerNetwork {
             if let Some(ingress) = state.ingresses.get_mut(node) {
                 ingress.filter.cut(&sources).map_err(|why| format!("{node}: {why}"))?;
             }
-            for link in links.iter() {
+            for link in links {
                 state.conditions.entry(*link).or_default().cut = true;
             }
         }
         for (node, links) in &repaired {
             state.repair(*node, links).map_err(|why| format!("{node}: {why}"))?;
-            for link in links.iter() {
+            for link in links {
                 state.conditions.entry(*link).or_default().cut = false;
             }
         }
@@ -504,6 +511,8 @@ impl Network for ContainerNetwork {
             state.conditions.entry(link).or_default().impairment = impairment;
         }
         drop(state);
+
+        // The probes that verify a cut are no traffic of the system.
         let cut: Vec<Link> = cut.into_values().flatten().collect();
         let before = self.counts(&cut)?;
         let verified = self.verify_cut(&mut self.state(), &cut);
@@ -520,14 +529,16 @@ impl Network for ContainerNetwork {
         for (node, ingress) in ingresses {
             now.insert(*node, PacketCounts::at(&mut ingress.filter).map_err(|why| format!("{node}: {why}"))?);
         }
-        let of = |link: &Link| {
+
+        let mut counts = Vec::new();
+        for link in links {
             let before = past_counts.get(link).copied().unwrap_or_default();
             let from = addresses.get(&link.from).into_iter().flatten();
             let all = before + now.get(&link.to).map(|seen| seen.from(from)).unwrap_or_default();
             let excluded = excluded.get(link).copied().unwrap_or_default();
-            all - LinkCounts { dropped: excluded.dropped.min(all.dropped), ..excluded }
-        };
-        Ok(links.iter().map(of).collect())
+            counts.push(all - LinkCounts { dropped: excluded.dropped.min(all.dropped), ..excluded });
+        }
+        Ok(counts)
     }
 }
 

@@ -81,19 +81,14 @@ impl ContainerProcess {
             .ok()?
             .flatten()
             .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        let is_member = |pid: &u32| {
-            fs::read_to_string(format!("/proc/{pid}/cgroup"))
-                .is_ok_and(|groups| names_container(&groups, "", id))
-        };
-
         let oldest = pids
-            .filter(is_member)
+            .filter(|pid| is_in_cgroup_of(*pid, id))
             .filter_map(Process::of)
             .min_by_key(|process| (process.birth, process.pid))?;
         ContainerProcess::verify(id, oldest.pid).ok()
     }
 
-    /// Checks that a control group belongs to this container alone, given the settings that are about to be
+    /// Checks that a cgroup belongs to this container alone, given the settings that are about to be
     /// changed there. An engine may leave a container in the group in which the engine itself was started: a
     /// limit would affect the engine and all its other containers.
     ///
@@ -180,16 +175,22 @@ impl fmt::Display for NotVerified {
     }
 }
 
+/// Whether a cgroup of a process is named after the container with this id.
+fn is_in_cgroup_of(pid: u32, id: &str) -> bool {
+    fs::read_to_string(format!("/proc/{pid}/cgroup")).is_ok_and(|groups| names_container(&groups, "", id))
+}
+
 /// Whether a process is in the container with this id.
 fn is_in(process: &str, id: &str) -> Result<bool, NotVerified> {
-    let read = |file: &str| {
-        fs::read_to_string(format!("/proc/{process}/{file}")).map_err(|why| match why.kind() {
-            io::ErrorKind::NotFound => NotVerified::Missing,
-            _ if why.raw_os_error() == Some(Errno::ESRCH as i32) => NotVerified::Missing,
-            _ => NotVerified::Unreadable(why.to_string()),
-        })
-    };
-    Ok(names_container(&read("cgroup")?, &read("mountinfo")?, id))
+    Ok(names_container(&read_proc(process, "cgroup")?, &read_proc(process, "mountinfo")?, id))
+}
+
+fn read_proc(process: &str, file: &str) -> Result<String, NotVerified> {
+    fs::read_to_string(format!("/proc/{process}/{file}")).map_err(|why| {
+        let is_gone =
+            why.kind() == io::ErrorKind::NotFound || why.raw_os_error() == Some(Errno::ESRCH as i32);
+        if is_gone { NotVerified::Missing } else { NotVerified::Unreadable(why.to_string()) }
+    })
 }
 
 /// Whether `/proc/PID/cgroup` and `/proc/PID/mountinfo` show a process of the container with this id.
@@ -198,14 +199,14 @@ fn names_container(groups: &str, mounts: &str, id: &str) -> bool {
         return false;
     }
     let named: Vec<&str> = groups.lines().filter_map(innermost).collect();
-    // An engine may leave a container in the control group in which the engine itself was started.
+    // An engine may leave a container in the cgroup in which the engine itself was started.
     if named.is_empty() { mounts.lines().any(|line| mounts_file_of(line, id)) } else { named.contains(&id) }
 }
 
-/// Checks that these settings are those of a control group that belongs to the container with this id.
+/// Checks that these settings are those of a cgroup that belongs to the container with this id.
 fn check_group_of(id: &str, settings: &SavedSettings) -> Result<(), CgroupError> {
-    let is_foreign = |file: &&Path| file.to_str().and_then(innermost_in) != Some(id);
-    let Some(group) = settings.files().find(is_foreign).and_then(Path::parent) else { return Ok(()) };
+    let foreign_file = settings.files().find(|file| file.to_str().and_then(innermost_in) != Some(id));
+    let Some(group) = foreign_file.and_then(Path::parent) else { return Ok(()) };
     let why = "the engine has left the container in this group, which other processes may share; create the container \
                with a cgroup of its own (without --cgroups=disabled)";
     Err(CgroupError {
@@ -219,17 +220,19 @@ fn innermost(line: &str) -> Option<&str> {
     innermost_in(line.splitn(3, ':').nth(2)?.trim_end_matches(" (deleted)"))
 }
 
-/// Returns the id of the innermost container that the path of a control group, or of a file in it, names.
+/// Returns the id of the innermost container that the path of a cgroup, or of a file in it, names.
 fn innermost_in(path: &str) -> Option<&str> {
     path.rsplit('/').find_map(id_in)
 }
 
-/// Returns the id in one component of a control group's path: `ID`, `docker-ID.scope`, `libpod-ID.scope`,
+/// Returns the id in one component of a cgroup's path: `ID`, `docker-ID.scope`, `libpod-ID.scope`,
 /// `libpod-payload-ID`.
 fn id_in(part: &str) -> Option<&str> {
     // Podman's monitor process (conmon) has a group beside the container's, but is not in the container.
-    let part = if part.contains("conmon") { None } else { Some(part.trim_end_matches(".scope")) };
-    part?.rsplit(['-', ':']).next().filter(|id| is_id(id))
+    if part.contains("conmon") {
+        return None;
+    }
+    part.trim_end_matches(".scope").rsplit(['-', ':']).next().filter(|id| is_id(id))
 }
 
 fn is_id(text: &str) -> bool {

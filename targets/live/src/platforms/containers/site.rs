@@ -114,9 +114,15 @@ pub struct Site {
     namespaces: NamespaceFaults,
     network: OnceLock<ContainerNetwork>,
     control: ContainerControl,
-    nodes: Mutex<BTreeMap<NodeId, (Arc<ContainerProcess>, ClockObserver)>>,
+    nodes: Mutex<BTreeMap<NodeId, RegisteredNode>>,
     /// The processes that are paused, by their identity.
     paused: Mutex<BTreeMap<Process, Arc<ContainerProcess>>>,
+}
+
+/// The present container of a node.
+struct RegisteredNode {
+    process: Arc<ContainerProcess>,
+    clocks: ClockObserver,
 }
 
 /// Applies `change` to these links, whose faults `before` returns. Links that become alike are grouped for
@@ -151,13 +157,12 @@ impl Site {
     /// # Errors
     /// If the kernel refuses, or a process is not that of its container.
     pub fn execute(&self, request: SiteRequest) -> Result<Value, Box<dyn Error>> {
-        let network = || self.network.get().ok_or("the nodes are not known yet; please report this bug");
         Ok(match request {
             SiteRequest::Identity => json!(network_identity()),
             SiteRequest::Version => json!(cluster::version!()),
             SiteRequest::Connects(server) => json!(TcpStream::connect_timeout(&server, CONNECT_TIME).is_ok()),
             SiteRequest::Find(container) => {
-                json!(ContainerProcess::find(&container).map(|it| it.identity().pid))
+                json!(ContainerProcess::find(&container).map(|process| process.identity().pid))
             }
             SiteRequest::Addresses => json!(local_addresses()?),
             SiteRequest::Sockets(reported) => json!(verify(&reported)?.as_ref().and_then(sockets)),
@@ -166,30 +171,32 @@ impl Site {
                 self.network.get_or_init(|| ContainerNetwork::new(nodes.into_iter().collect(), seed));
                 Value::Null
             }
-            SiteRequest::Readdress(node, addresses) => json!(network()?.readdress(node, addresses)?),
+            SiteRequest::Readdress(node, addresses) => json!(self.network()?.readdress(node, addresses)?),
             SiteRequest::Clients(address) => json!(self.namespaces.expect_clients_from(address)),
-            SiteRequest::BlockReplies(node, true) => json!(network()?.block_replies(node)?),
-            SiteRequest::BlockReplies(node, false) => json!(network()?.unblock_replies(node)?),
+            SiteRequest::BlockReplies(node, true) => json!(self.network()?.block_replies(node)?),
+            SiteRequest::BlockReplies(node, false) => json!(self.network()?.unblock_replies(node)?),
             SiteRequest::Register(node, reported) => {
                 let Some(process) = verify(&reported)?.map(Arc::new) else { return Ok(Value::Null) };
-                network()?.register(node, &process)?;
+                self.network()?.register(node, &process)?;
                 self.control.register(node, &process);
-                self.nodes().insert(node, (Arc::clone(&process), ClockObserver::new(process.pid().as_raw())));
+                let clocks = ClockObserver::new(process.pid().as_raw());
+                self.nodes().insert(node, RegisteredNode { process: Arc::clone(&process), clocks });
                 json!(process.identity())
             }
             SiteRequest::IsAlive(process) => json!(!process.is_gone()),
 
             SiteRequest::Links => {
-                json!(Vec::from_iter(network()?.conditions().into_iter().map(|(link, it)| (
-                    link,
-                    it.cut,
-                    it.impairment
-                ))))
+                let conditions = self.network()?.conditions().into_iter();
+                let links: Vec<_> =
+                    conditions.map(|(link, condition)| (link, condition.cut, condition.impairment)).collect();
+                json!(links)
             }
             SiteRequest::SetLinks(links, cut, impairment) => {
-                json!(network()?.change(&links, &|condition| *condition = LinkCondition { cut, impairment })?)
+                self.network()?
+                    .change(&links, &|condition| *condition = LinkCondition { cut, impairment })?;
+                Value::Null
             }
-            SiteRequest::Counts(links) => json!(network()?.counts(&links)?),
+            SiteRequest::Counts(links) => json!(self.network()?.counts(&links)?),
             SiteRequest::InNamespaces(request) => {
                 self.namespaces.execute(request, &|node| self.network_of(node))?
             }
@@ -199,28 +206,34 @@ impl Site {
                 json!(self.signal(self.control.registered(node, Pid::from_raw(pid))?, signal, only_first)?)
             }
             SiteRequest::SignalContainer { container, signal, only_first } => {
-                let process = ContainerProcess::find(&container);
-                json!(process.map(|process| self.signal(Arc::new(process), signal, only_first)).transpose()?)
+                if let Some(process) = ContainerProcess::find(&container) {
+                    self.signal(Arc::new(process), signal, only_first)?;
+                }
+                Value::Null
             }
             SiteRequest::HasStopped(node, pid) => json!(self.control.has_stopped(node, Pid::from_raw(pid))),
             SiteRequest::Clocks(node) => {
                 let times = self
                     .nodes()
                     .get_mut(&node)
-                    .filter(|(process, _)| process.is_alive())
-                    .and_then(|(_, clocks)| clocks.times());
+                    .filter(|node| node.process.is_alive())
+                    .and_then(|node| node.clocks.times());
                 json!(times.map(|times| (times.wall_ns, times.monotonic_ns)))
             }
         })
     }
 
+    fn network(&self) -> Result<&ContainerNetwork, &'static str> {
+        self.network.get().ok_or("the nodes are not known yet; please report this bug")
+    }
+
     fn signal(&self, process: Arc<ContainerProcess>, signal: i32, only_first: bool) -> io::Result<()> {
         let signal = Signal::try_from(signal)?;
         let mut paused = self.paused();
-        match signal {
-            Signal::SIGSTOP => drop(paused.insert(process.identity(), Arc::clone(&process))),
-            Signal::SIGCONT => drop(paused.remove(&process.identity())),
-            _ => {}
+        if signal == Signal::SIGSTOP {
+            paused.insert(process.identity(), Arc::clone(&process));
+        } else if signal == Signal::SIGCONT {
+            paused.remove(&process.identity());
         }
 
         if only_first { process.signal_init(signal) } else { process.signal(signal) }
@@ -238,21 +251,21 @@ impl Site {
 
         let nodes: Vec<_> = self.nodes().keys().copied().collect();
         for node in nodes {
-            drop(self.control.request(node, agent::protocol::Request::Release, None));
+            let _ended = self.control.request(node, agent::protocol::Request::Release, None);
         }
     }
 
     /// Opens the network namespace of a node, which [`ContainerNetwork::register`] has found to be its own.
     fn network_of(&self, node: NodeId) -> io::Result<Option<Namespace>> {
-        let Some(process) = self.nodes().get(&node).map(|(process, _)| Arc::clone(process)) else {
+        let Some(process) = self.nodes().get(&node).map(|node| Arc::clone(&node.process)) else {
             return Ok(None);
         };
         let network = Namespace::of_process(process.identity().pid);
         // It is the container's only if the process was still running when it was opened.
-        process.is_alive().then_some(network).transpose()
+        if process.is_alive() { network.map(Some) } else { Ok(None) }
     }
 
-    fn nodes(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Arc<ContainerProcess>, ClockObserver)>> {
+    fn nodes(&self) -> MutexGuard<'_, BTreeMap<NodeId, RegisteredNode>> {
         self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

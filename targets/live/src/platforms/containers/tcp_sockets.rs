@@ -30,20 +30,21 @@ pub fn connections(process: &ContainerProcess) -> Result<Vec<SocketAddr>, String
 /// Returns the kernel's lists of the TCP sockets in a container, one socket a line. The format is described
 /// in proc_net_tcp of the kernel's documentation.
 fn sockets(process: &ContainerProcess) -> Result<String, String> {
-    let read = |file: &str| fs::read_to_string(format!("/proc/{}/net/{file}", process.pid()));
-    let four = read("tcp").map_err(|why| format!("cannot list its TCP sockets: {why}"))?;
+    let pid = process.pid();
+    let ipv4 = fs::read_to_string(format!("/proc/{pid}/net/tcp"))
+        .map_err(|why| format!("cannot list its TCP sockets: {why}"))?;
     // The file is missing where IPv6 is disabled.
-    let six = read("tcp6").unwrap_or_default();
-    if process.is_alive() { Ok(four + &six) } else { Err("its process has just ended".to_owned()) }
+    let ipv6 = fs::read_to_string(format!("/proc/{pid}/net/tcp6")).unwrap_or_default();
+    if process.is_alive() { Ok(ipv4 + &ipv6) } else { Err("its process has just ended".to_owned()) }
 }
 
 /// Whether one of these listening sockets accepts connections to this address and port, perhaps because it
 /// listens on all addresses.
 pub fn reaches(listeners: &[SocketAddr], address: IpAddr, port: u16) -> bool {
-    let all = |of: IpAddr| {
-        of == address || of == Ipv6Addr::UNSPECIFIED || address.is_ipv4() && of == Ipv4Addr::UNSPECIFIED
-    };
-    listeners.iter().any(|listener| listener.port() == port && all(listener.ip()))
+    let mut bound = listeners.iter().filter(|listener| listener.port() == port).map(SocketAddr::ip);
+    bound.any(|ip| {
+        ip == address || ip == Ipv6Addr::UNSPECIFIED || (address.is_ipv4() && ip == Ipv4Addr::UNSPECIFIED)
+    })
 }
 
 /// Returns the local address of a socket, given its line; `None` if it does not listen.
@@ -71,10 +72,11 @@ fn address(text: &str) -> Option<SocketAddr> {
         Some(word.to_ne_bytes())
     });
     let bytes = words.collect::<Option<Vec<[u8; 4]>>>()?.concat();
-    let four = || Some(IpAddr::from(<[u8; 4]>::try_from(bytes.as_slice()).ok()?));
-    let six = || Some(IpAddr::from(<[u8; 16]>::try_from(bytes.as_slice()).ok()?));
-    // Java opens IPv6 sockets also for IPv4 addresses.
-    let address = four().or_else(six)?.to_canonical();
+    let address = match <[u8; 4]>::try_from(bytes.as_slice()) {
+        Ok(ipv4) => IpAddr::from(ipv4),
+        // Java opens IPv6 sockets also for IPv4 addresses.
+        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes.as_slice()).ok()?).to_canonical(),
+    };
     Some(SocketAddr::new(address, u16::from_str_radix(port, 16).ok()?))
 }
 

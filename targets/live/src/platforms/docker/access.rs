@@ -12,6 +12,7 @@ use history::{Link, LinkFault, NodeId};
 use linux::process::Process;
 use nix::unistd::Pid;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::sync::{Arc, Once};
@@ -57,8 +58,8 @@ impl Access {
     /// Returns the helper, if this process cannot connect to the addresses of containers.
     pub fn helper_in_other_network(&self) -> Option<&Helper> {
         let Access::Helper(HelperContainer { helper, .. }) = self else { return None };
-        let its = self.ask::<String>(SiteRequest::Identity).ok();
-        if its.is_none() || its != network_identity() { Some(helper) } else { None }
+        let of_helper = self.ask::<String>(SiteRequest::Identity).ok();
+        if of_helper.is_none() || of_helper != network_identity() { Some(helper) } else { None }
     }
 
     /// Returns why no more requests can be executed; `None` while they can.
@@ -71,7 +72,8 @@ impl Access {
     /// # Errors
     /// Those of [`Access::ask`].
     pub fn sockets(&self, container: &ContainerInfo) -> Result<Option<Sockets>, String> {
-        container.reported().map_or(Ok(None), |reported| self.ask(SiteRequest::Sockets(reported)))
+        let Some(reported) = container.reported() else { return Ok(None) };
+        self.ask(SiteRequest::Sockets(reported))
     }
 
     /// Makes a container the one of a node, and returns its process; `None` if it is not running.
@@ -121,13 +123,9 @@ impl Network for Access {
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        let before = self.conditions()?;
-        for (it, links) in changed_links(
-            links,
-            |link| before.iter().find(|(known, _)| known == link).map(|(_, it)| *it),
-            change,
-        ) {
-            self.ask::<()>(SiteRequest::SetLinks(links, it.cut, it.impairment))?;
+        let before: BTreeMap<Link, LinkCondition> = self.conditions()?.into_iter().collect();
+        for (condition, links) in changed_links(links, |link| before.get(link).copied(), change) {
+            self.ask::<()>(SiteRequest::SetLinks(links, condition.cut, condition.impairment))?;
         }
         Ok(())
     }

@@ -287,7 +287,7 @@ impl ChildProcess for Container {
         let is_unattached = self.process.is_alive() && !self.is_detached();
         let status = if is_unattached { self.outlast_command() } else { None };
         let status = status.or_else(|| self.query_status());
-        if status.is_some() || is_unattached && !self.is_detached() {
+        if status.is_some() || (is_unattached && !self.is_detached()) {
             let _only_once = self.reported_status.set(status);
         }
         Ok(())
@@ -305,8 +305,12 @@ impl ChildProcess for Container {
 
 /// Converts the exit code that an engine reports to the exit status of the container's process.
 fn status(code: i32) -> ExitStatus {
-    let signal = Some(code - SIGNAL_EXIT_BASE).filter(|signal| (1..=64).contains(signal));
-    ExitStatus::from_raw(signal.unwrap_or((code & 0xff) << 8))
+    const HIGHEST_SIGNAL: i32 = 64;
+    // A status of wait(2) has the signal in its lowest byte, and the exit code in the next one.
+    match code - SIGNAL_EXIT_BASE {
+        signal @ 1..=HIGHEST_SIGNAL => ExitStatus::from_raw(signal),
+        _ => ExitStatus::from_raw((code & 0xff) << 8),
+    }
 }
 
 #[cfg(test)]

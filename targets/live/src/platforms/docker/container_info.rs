@@ -81,6 +81,13 @@ struct HostPort {
     host_port: String,
 }
 
+impl HostPort {
+    fn address(&self) -> Option<SocketAddr> {
+        let ip = self.host_ip.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        Some(SocketAddr::new(ip, self.host_port.parse().ok()?))
+    }
+}
+
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 struct Endpoint {
@@ -119,8 +126,9 @@ impl ContainerInfo {
     /// If there is no such container, or the engine's answer cannot be read.
     pub fn of(engine: &Engine, name: &str) -> Result<ContainerInfo, String> {
         let all = ContainerInfo::of_all(engine, &[name])?;
-        let missing = || format!("{} inspect {name}: the answer is empty", engine.command());
-        all.into_iter().next().ok_or_else(missing)
+        all.into_iter()
+            .next()
+            .ok_or_else(|| format!("{} inspect {name}: the answer is empty", engine.command()))
     }
 
     /// Queries an engine for several containers, given by their names or ids. The result has the same order.
@@ -132,9 +140,9 @@ impl ContainerInfo {
             return Ok(Vec::new());
         }
         let answer = engine.run(&[&["inspect", "--type", "container"], names].concat())?;
-        let unreadable =
-            |why| format!("{} inspect {}: cannot read the answer: {why}", engine.command(), names.join(" "));
-        serde_json::from_str(&answer).map_err(unreadable)
+        serde_json::from_str(&answer).map_err(|why| {
+            format!("{} inspect {}: cannot read the answer: {why}", engine.command(), names.join(" "))
+        })
     }
 
     /// Returns the value of the container's label `name`; an empty text if the container does not have this
@@ -184,9 +192,15 @@ impl ContainerInfo {
     /// Returns the signal that `docker stop` sends to the container. The error is its name, if it cannot be
     /// sent here.
     pub fn stop_signal(&self) -> Result<Signal, String> {
-        let given =
-            self.config.stop_signal.as_ref().map(|it| it.as_str().map_or(it.to_string(), str::to_uppercase));
-        let Some(name) = given.filter(|name| !name.is_empty()) else { return Ok(Signal::SIGTERM) };
+        let name = match &self.config.stop_signal {
+            Some(serde_json::Value::String(name)) => name.to_uppercase(),
+            Some(number) => number.to_string(),
+            None => String::new(),
+        };
+        if name.is_empty() {
+            return Ok(Signal::SIGTERM);
+        }
+
         let signal = match name.parse::<i32>() {
             Ok(number) => Signal::try_from(number),
             Err(_) => format!("SIG{}", name.trim_start_matches("SIG")).parse(),
@@ -203,7 +217,7 @@ impl ContainerInfo {
     /// Returns the exit code with which the container's main process ended last; `None` while the container
     /// is running.
     pub fn exit_code(&self) -> Option<i32> {
-        if !self.state.running { Some(self.state.exit_code) } else { None }
+        if self.state.running { None } else { Some(self.state.exit_code) }
     }
 
     /// Returns the result of the container's health check, such as `healthy`; `None` if it has none.
@@ -229,8 +243,12 @@ impl ContainerInfo {
     /// Returns an address that the engine has chosen, and may give to another container while this one is
     /// down. `None` also if the engine is Podman, for which this is not known.
     pub fn changing_address(&self) -> Option<Attachment> {
-        let networks =
-            self.network_settings.networks.as_ref().filter(|_| self.config.create_command.is_none())?;
+        let is_podman = self.config.create_command.is_some();
+        if is_podman {
+            return None;
+        }
+
+        let networks = self.network_settings.networks.as_ref()?;
         self.attachments().into_iter().find(|at| {
             let fixed = networks.get(&at.network).and_then(|endpoint| endpoint.fixed.as_ref());
             let mut fixed = fixed.into_iter().flatten().filter_map(|(_, address)| address.as_str());
@@ -243,11 +261,7 @@ impl ContainerInfo {
     pub fn published_ports(&self) -> Vec<SocketAddr> {
         let ports = self.network_settings.ports.iter().flatten();
         let tcp = ports.filter(|(port, _)| port.ends_with("/tcp"));
-        let address = |published: &HostPort| {
-            let ip = published.host_ip.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-            Some(SocketAddr::new(ip, published.host_port.parse().ok()?))
-        };
-        tcp.flat_map(|(_, published)| published.iter().flatten()).filter_map(address).collect()
+        tcp.flat_map(|(_, published)| published.iter().flatten()).filter_map(HostPort::address).collect()
     }
 
     /// Returns the policy by which the engine restarts the container, in the form that `--restart` takes;

@@ -218,8 +218,10 @@ impl Engine {
         let pid = Pid::from_raw(child.id().cast_signed());
         let (sender, receiver) = channel();
         thread::spawn(move || {
-            // If it does not read its input, its own error message says why.
-            let _unread = child.stdin.take().map(|mut stdin| io::copy(&mut input, &mut stdin));
+            if let Some(mut stdin) = child.stdin.take() {
+                // If the command does not read its input, its own error message says why.
+                let _unread = io::copy(&mut input, &mut stdin);
+            }
             let _not_waiting = sender.send(child.wait_with_output());
         });
 
@@ -238,19 +240,24 @@ impl Engine {
     }
 }
 
+/// Returns the standard output and the standard error of a command that has succeeded, or else its error.
 fn output_of(output: &Output) -> Result<(String, String), String> {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    let stdout = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     if output.status.success() {
-        return Ok((text(&output.stdout), text(&output.stderr)));
+        return Ok((stdout, stderr));
     }
-    Err(error_message(&text(&output.stderr)).unwrap_or_else(|| output.status.to_string()))
+    Err(error_message(&stderr).unwrap_or_else(|| output.status.to_string()))
+}
+
+/// Returns whether a line of an engine only points to its help.
+fn is_hint(line: &str) -> bool {
+    line.contains("--help'") && (line.starts_with("See ") || line.starts_with("Run "))
 }
 
 /// Joins an engine's error output to one line. Hints at its help are left out, because they are often the
 /// last line and never the reason.
 fn error_message(error_output: &str) -> Option<String> {
-    let is_hint =
-        |line: &str| line.contains("--help'") && (line.starts_with("See ") || line.starts_with("Run "));
     let lines = error_output.lines().map(str::trim).take_while(|line| !line.starts_with("Usage:"));
     let lines: Vec<&str> = lines.filter(|line| !line.is_empty() && !is_hint(line)).collect();
     if lines.is_empty() {

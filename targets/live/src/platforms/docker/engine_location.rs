@@ -87,7 +87,7 @@ fn compare(command: &str, reported: &str, name: &str, kernel: &str) -> Result<()
 fn release(kernel: &str) -> [u32; 3] {
     let numbers = kernel.split(['-', '+']).next().unwrap_or_default();
     let mut numbers = numbers.split('.').map(|number| number.parse().unwrap_or(0));
-    [(); 3].map(|()| numbers.next().unwrap_or(0))
+    std::array::from_fn(|_| numbers.next().unwrap_or(0))
 }
 
 #[cfg(test)]

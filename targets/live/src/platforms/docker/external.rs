@@ -88,9 +88,10 @@ struct ExternalContainer {
 /// # Errors
 /// If one cannot: why, and what to do about it.
 pub fn check(engine: &Engine, names: &[String], ports: &[u16]) -> Result<(), String> {
-    let check =
-        |name: &String| inspect(engine, name, ports).map(drop).map_err(|why| format!("{name}: {why}"));
-    names.iter().try_for_each(check)
+    for name in names {
+        inspect(engine, name, ports).map_err(|why| format!("{name}: {why}"))?;
+    }
+    Ok(())
 }
 
 /// Checks whether these containers keep their addresses if they are killed and started again.
@@ -123,10 +124,11 @@ impl ExternalContainers {
     pub fn find(
         engine: Engine,
         nodes: &[NodeId],
-        (names, ports): (&[String], Vec<u16>),
+        names: &[String],
+        ports: Vec<u16>,
         rng: &Rng,
     ) -> Result<ExternalContainers, HarnessError> {
-        let (undo_log, containers) = inspect_all(&engine, nodes, (names, &ports), UndoLog::open)?;
+        let (undo_log, containers) = inspect_all(&engine, nodes, names, &ports, UndoLog::open)?;
         let attachments =
             containers.iter().map(|(node, container)| (*node, container.attachments.clone())).collect();
         let network = ContainerNetwork::new(attachments, rng.split("network").bits());
@@ -215,36 +217,40 @@ fn join_addresses(attachments: &[Attachment]) -> String {
 fn inspect_all(
     engine: &Engine,
     nodes: &[NodeId],
-    (names, ports): (&[String], &[u16]),
+    names: &[String],
+    ports: &[u16],
     open: impl FnOnce(Engine, &[(&str, &str)]) -> Result<UndoLog, HarnessError>,
 ) -> Result<(UndoLog, BTreeMap<NodeId, ExternalContainer>), HarnessError> {
-    let failed = |node: NodeId, name: &str, why: String| {
-        HarnessError::new(format!("use the container {name} as {node}"), why)
-    };
     let mut known = Vec::<(String, String)>::new();
     for (node, name) in nodes.iter().zip(names) {
-        let info = query(engine, name).map_err(|why| failed(*node, name, why))?;
+        let info = query(engine, name).map_err(|why| unusable(*node, name, why))?;
         if let Some(place) = known.iter().position(|(_, id)| id == info.id()) {
-            return Err(failed(*node, name, format!("it is already used as {}", nodes[place])));
+            return Err(unusable(*node, name, format!("it is already used as {}", nodes[place])));
         }
         known.push((info.name().to_owned(), info.id().to_owned()));
     }
     let names_and_ids: Vec<(&str, &str)> =
         known.iter().map(|(name, id)| (name.as_str(), id.as_str())).collect();
     let undo_log = open(engine.clone(), &names_and_ids)?;
+
     let mut containers = BTreeMap::<NodeId, ExternalContainer>::new();
     for (node, name) in nodes.iter().zip(names) {
-        let container = inspect(engine, name, ports).map_err(|why| failed(*node, name, why))?;
+        let container = inspect(engine, name, ports).map_err(|why| unusable(*node, name, why))?;
         if let Some((other, _)) = containers.iter().find(|(_, other)| other.address == container.address) {
             let why = format!(
                 "it shares its network with {other}, so the link between them cannot be cut: put each node into a pod of \
                  its own"
             );
-            return Err(failed(*node, name, why));
+            return Err(unusable(*node, name, why));
         }
         containers.insert(*node, container);
     }
     Ok((undo_log, containers))
+}
+
+/// Returns the error for a container that cannot be this node.
+fn unusable(node: NodeId, name: &str, why: String) -> HarnessError {
+    HarnessError::new(format!("use the container {name} as {node}"), why)
 }
 
 /// Queries the engine for a container.
@@ -293,9 +299,10 @@ fn find_node_address(
     let deadline = Instant::now() + LISTEN_TIMEOUT;
     loop {
         let listeners = docker::listening(process)?;
-        let serves = |address: &IpAddr| ports.iter().all(|port| docker::reaches(&listeners, *address, *port));
-        if let Some(address) = attachments.iter().map(|at| at.address).find(serves) {
-            return Ok(address);
+        for Attachment { address, .. } in attachments {
+            if ports.iter().all(|port| docker::reaches(&listeners, *address, *port)) {
+                return Ok(*address);
+            }
         }
         if Instant::now() >= deadline {
             return Err(missing_node(&listeners, attachments, ports));
@@ -335,16 +342,14 @@ impl Hosts for ExternalContainers {
     }
 
     fn known_addresses(&self, node: NodeId) -> Option<Addresses> {
-        let at = |port: &u16| SocketAddr::from((self.container(node).address, *port));
-        match self.ports.as_slice() {
-            [peers, clients, control] => {
-                Some(Addresses { peers: at(peers), clients: at(clients), control: at(control) })
-            }
-            ports => {
-                let clients = at(ports.first()?);
-                Some(Addresses { peers: clients, clients, control: clients })
-            }
-        }
+        let address = self.container(node).address;
+        let ports = match self.ports[..] {
+            [peers, clients, control] => [peers, clients, control],
+            [clients, ..] => [clients; 3],
+            [] => return None,
+        };
+        let [peers, clients, control] = ports.map(|port| SocketAddr::new(address, port));
+        Some(Addresses { peers, clients, control })
     }
 
     fn graceful_stop(&self, node: NodeId) -> Option<(Signal, Duration)> {
@@ -359,7 +364,7 @@ impl Hosts for ExternalContainers {
     fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
         let started = self.network.start_node(node, || self.run(node, command))?;
         self.attached_commands().insert(node, started.attached_command()?);
-        // Entries for the previous process are obsolete, but the new control group has the same name, so its
+        // Entries for the previous process are obsolete, but the new cgroup has the same name, so its
         // limits stay recorded.
         self.record(node, |changes| {
             let limits = changes.limits.take();
@@ -382,15 +387,11 @@ impl Hosts for ExternalContainers {
 
     fn unaffected_connections(&self) -> Vec<String> {
         let names = self.containers.iter().map(|(node, container)| (*node, &*container.name)).collect();
-        let connections = |info: ContainerInfo| {
-            info.process(&self.engine)?.as_ref().map_or(Ok(Vec::new()), docker::connections)
-        };
-        published_ports::warnings(
-            &self.engine,
-            &names,
-            local_addresses().map_err(|why| why.to_string()),
-            connections,
-        )
+        let host = local_addresses().map_err(|why| why.to_string());
+        published_ports::warnings(&self.engine, &names, host, |info| match info.process(&self.engine)? {
+            Some(process) => docker::connections(&process),
+            None => Ok(Vec::new()),
+        })
     }
 
     fn has_own_networks(&self) -> bool {
@@ -428,29 +429,30 @@ impl Hosts for ExternalContainers {
 /// Every change that would outlive this process is recorded before it is made.
 impl Transport for ExternalContainers {
     fn request(&self, node: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
-        let id = |pid: u32| Pid::from_raw(pid.cast_signed());
-        let text = |why: io::Error| why.to_string();
         match request {
             Request::Wall | Request::Pressure => self.control.request(node, request, None),
             Request::ChangeClock { pid, .. } => {
-                let process = self.identity(node, id(pid))?;
-                self.record(node, |changes| changes.skewed = process).map_err(text)?;
+                let process = self.identity(node, Pid::from_raw(pid.cast_signed()))?;
+                self.record(node, |changes| changes.skewed = process).map_err(|why| why.to_string())?;
                 self.control.request(node, request, None)
             }
             Request::Restore => {
                 // If it fails, the change stays recorded, unless the process has ended.
                 let answer = self.control.request(node, request, None)?;
                 if answer != Answer::Done {
-                    self.record(node, |changes| changes.skewed = None).map_err(text)?;
+                    self.record(node, |changes| changes.skewed = None).map_err(|why| why.to_string())?;
                 }
                 Ok(answer)
             }
             Request::LimitResources { pid, limit } => {
                 self.remove_limit(node)?;
-                let process = self.identity(node, id(pid))?.filter(|_| matches!(limit, Limit::Memory { .. }));
-                self.control.limit_resource_with(node, id(pid), limit, |before| {
+                let pid = Pid::from_raw(pid.cast_signed());
+                let process = self.identity(node, pid)?;
+                let starved = if matches!(limit, Limit::Memory { .. }) { process } else { None };
+                self.control.limit_resource_with(node, pid, limit, |before| {
                     let recorded = self.record(node, |changes| {
-                        (changes.limits, changes.starved) = (Some(before.clone()), process)
+                        changes.limits = Some(before.clone());
+                        changes.starved = starved;
                     });
                     recorded.map_err(|source| CgroupError {
                         doing: "record its current limits".to_owned(),
@@ -464,7 +466,7 @@ impl Transport for ExternalContainers {
                     changes.limits = None;
                     changes.killed |= changes.starved.take().is_some_and(Process::is_gone);
                 });
-                recorded.map(|()| Answer::Done).map_err(text)
+                recorded.map(|()| Answer::Done).map_err(|why| why.to_string())
             }
             _ => Err(NO_DATA_FAULTS.to_owned()),
         }
@@ -508,7 +510,7 @@ mod tests {
         let engine = Engine::of_script(directory.path(), &script);
         let names = ["a".to_owned()];
         let ports = [7001];
-        let found = inspect_all(&engine, &[NodeId(1)], (&names, &ports), |engine, containers| {
+        let found = inspect_all(&engine, &[NodeId(1)], &names, &ports, |engine, containers| {
             assert_eq!(containers, [("a", "1")]);
             fs::write(&restored, "").unwrap();
             UndoLog::open_in(&directory.path().join("logs"), engine, containers)

@@ -14,7 +14,7 @@ use std::process::Command;
 pub const COMMAND: &str = "container-helper";
 
 /// What the helper needs of the engine's machine: to enter namespaces, filter packets, trace processes and
-/// limit control groups. A rootless engine may be unable to mount a new `/proc` for the processes of its
+/// limit cgroups. A rootless engine may be unable to mount a new `/proc` for the processes of its
 /// machine. The output has the data of clients, so it is not logged.
 const OPTIONS: &str = "--rm --interactive --sig-proxy=false --log-driver=none --userns=host --cgroupns=host --pid=host --network=host \
                        --cap-add=SYS_ADMIN --cap-add=NET_ADMIN --cap-add=NET_RAW --cap-add=SYS_PTRACE \

@@ -36,7 +36,10 @@ pub fn static_program(named: Option<&Path>) -> Result<PathBuf, HarnessError> {
 
 /// Returns the path of the program, and whether it is static.
 fn examined(named: Option<&Path>) -> Result<(PathBuf, bool), HarnessError> {
-    let path = named.map_or_else(std::env::current_exe, |named| Ok(named.to_owned()));
+    let path = match named {
+        Some(named) => Ok(named.to_owned()),
+        None => std::env::current_exe(),
+    };
     let path = path.map_err(|why| {
         HarnessError::new("find this program's own file", why).advise("Name it with --static-binary FILE.")
     })?;
@@ -54,11 +57,12 @@ pub fn pull_if_missing(engine: &Engine, image: &str) -> Result<(), HarnessError>
     if engine.run(&["image", "inspect", "--format", "{{.Id}}", image]).is_ok() {
         return Ok(());
     }
-    let doing = || format!("pull the image {image}");
-    let pulled = Command::new(engine.command()).args(["pull", image]).stdout(io::stderr()).status();
-    match pulled.map_err(|error| HarnessError::new(doing(), error))? {
-        status if status.success() => Ok(()),
-        status => Err(HarnessError::new(doing(), format!("{} pull: {status}", engine.command()))),
+
+    let doing = format!("pull the image {image}");
+    match Command::new(engine.command()).args(["pull", image]).stdout(io::stderr()).status() {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(HarnessError::new(doing, format!("{} pull: {status}", engine.command()))),
+        Err(error) => Err(HarnessError::new(doing, error)),
     }
 }
 
@@ -69,13 +73,18 @@ pub fn pull_if_missing(engine: &Engine, image: &str) -> Result<(), HarnessError>
 /// If the engine has no such image, or the files cannot be written.
 pub fn unpack(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String, String)>, HarnessError> {
     pull_if_missing(engine, image)?;
-    let failed = |why: String| HarnessError::new(format!("unpack the image {image}"), why);
-    let described = engine.run(&["image", "inspect", "--", image]).map_err(failed)?;
-    let described = &serde_json::from_str::<Value>(&described).map_err(|why| failed(why.to_string()))?[0];
-    super::unpacked::unpack_saved(engine, described, to).map_err(|why| failed(why.to_string()))?;
+    unpack_present(engine, image, to)
+        .map_err(|why| HarnessError::new(format!("unpack the image {image}"), why))
+}
+
+/// Like [`unpack`], for an image that the engine has.
+fn unpack_present(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String, String)>, String> {
+    let described = engine.run(&["image", "inspect", "--", image])?;
+    let described = &serde_json::from_str::<Value>(&described).map_err(|why| why.to_string())?[0];
+    super::unpacked::unpack_saved(engine, described, to).map_err(|why| why.to_string())?;
 
     let env = described["Config"]["Env"].as_array().into_iter().flatten();
-    let variables = env.filter_map(|it| it.as_str()?.split_once('='));
+    let variables = env.filter_map(|variable| variable.as_str()?.split_once('='));
     Ok(variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
 }
 
@@ -85,8 +94,8 @@ pub fn unpack(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String, St
 /// # Errors
 /// If the program cannot be read, or the engine refuses the image.
 pub fn import(engine: &Engine, program: &Path, run: RunId) -> Result<(), HarnessError> {
-    let unreadable = |why| HarnessError::new(format!("read {}", program.display()), why);
-    let archive = archive(program, PROGRAM).map_err(unreadable)?;
+    let archive = archive(program, PROGRAM)
+        .map_err(|why| HarnessError::new(format!("read {}", program.display()), why))?;
 
     let name = run.to_string();
     let changes = [format!("LABEL {LABEL}={run}"), format!("ENTRYPOINT [\"{PROGRAM}\"]")];

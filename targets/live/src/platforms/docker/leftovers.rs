@@ -18,8 +18,8 @@ impl Kind {
     fn names(&self, engine: &Engine, of: &impl Fn(RunId) -> bool) -> Result<Vec<String>, String> {
         let label = format!("label={LABEL}");
         let names = engine.run(&[self.list, &["--filter", &label]].concat())?;
-        let selected = |name: &&str| RunId::parse(name).is_some_and(of);
-        Ok(names.lines().map(str::trim).filter(selected).map(str::to_owned).collect())
+        let selected = names.lines().map(str::trim).filter(|name| RunId::parse(name).is_some_and(of));
+        Ok(selected.map(str::to_owned).collect())
     }
 }
 
@@ -68,15 +68,17 @@ pub fn remove(engine: &Engine, of: impl Fn(RunId) -> bool) -> Result<Vec<String>
         }
         let args: Vec<&str> = kind.remove.iter().copied().chain(names.iter().map(String::as_str)).collect();
         if kind.remove[0] == "rm" {
-            for name in names.iter() {
+            for name in &names {
                 thaw(engine, name);
             }
         }
         // Some engines report an error if an object is removed at the same time. Only what still exists
         // afterwards counts as an error.
-        let error = engine.run(&args).err();
+        let removal = engine.run(&args);
         let remaining = kind.names(engine, &of)?;
-        if let Some(error) = error.filter(|_| !remaining.is_empty()) {
+        if let Err(error) = removal
+            && !remaining.is_empty()
+        {
             left.push(format!("{}: {error}", remaining.join(", ")));
         }
         removed.extend(names);

@@ -6,7 +6,8 @@
 //!
 //! If this process is killed, the engine does not notice. Its [`crate::warden`] removes the containers, the
 //! network and the image. Without a warden, nodes exit by themselves if their status was not read for some
-//! time ([`LEASE`]). That ends their containers, and the network and the image remain for `tribunal clean`.
+//! time ([`LEASE_MS`]). That ends their containers, and the network and the image remain for
+//! `tribunal clean`.
 
 use super::external::{self, ExternalContainers, NO_CLOCK_FAULTS, NO_DATA_FAULTS, NO_MEMBER_CHANGES};
 use crate::control::node_control::NodeControl;
@@ -33,8 +34,8 @@ use tokio::runtime::Runtime;
 const UNKNOWN_PARENT: u32 = 0;
 /// The path of this program in containers with the image of another system.
 const PROGRAM: &str = "/.tribunal";
-/// The environment variable that sets after how many milliseconds without a status request a node must exit.
-const LEASE: (&str, u32) = ("TRIBUNAL_LEASE_MS", 7000);
+/// After how many milliseconds without a status request a node must exit.
+const LEASE_MS: u32 = 7000;
 
 /// Which container engine to use, and which containers to create or to use.
 #[derive(Debug, Clone)]
@@ -89,10 +90,9 @@ impl DockerOptions {
     /// # Errors
     /// If there are none, or one of them does not run.
     pub fn compose_containers(&self, file: &Path) -> Result<Vec<String>, HarnessError> {
-        let doing = || format!("find the containers of {}", file.display());
         let project = std::env::var("COMPOSE_PROJECT_NAME").ok().filter(|name| !name.is_empty());
         docker::compose_containers(&Engine::new(&self.command), file, project.as_deref())
-            .map_err(|why| HarnessError::new(doing(), why))
+            .map_err(|why| HarnessError::new(format!("find the containers of {}", file.display()), why))
     }
 
     /// Returns a static build of this program, which runs beside the programs of any image.
@@ -120,8 +120,10 @@ impl DockerOptions {
 
     /// Returns the ports on which the node in an existing container must listen.
     fn ports(&self) -> Vec<u16> {
-        let system = self.system.as_ref().map(|system| vec![system.client_port]);
-        system.unwrap_or_else(|| vec![PORTS.peers, PORTS.clients, PORTS.control])
+        match &self.system {
+            Some(system) => vec![system.client_port],
+            None => vec![PORTS.peers, PORTS.clients, PORTS.control],
+        }
     }
 
     /// Removes the containers, networks and images that ended runs have left in the engine, and returns their
@@ -148,31 +150,30 @@ impl Platform for DockerPlatform {
         let engine = Engine::new(&self.0.command);
         engine.check_support().map_err(|why| HarnessError::new("create containers", why))?;
         if !self.0.existing.is_empty() {
-            let external = ExternalContainers::find(engine, nodes, (&self.0.existing, self.0.ports()), rng)?;
+            let external = ExternalContainers::find(engine, nodes, &self.0.existing, self.0.ports(), rng)?;
             return Ok((runtime()?, Arc::new(external)));
         }
+
         let program = docker::program(self.0.program.as_deref())?;
-        let image = self.0.system.as_ref().and_then(|system| system.image.as_deref());
-        image.map_or(Ok(()), |image| docker::pull_if_missing(&engine, image))?;
+        if let Some(ContainerizedSystem { image: Some(image), .. }) = &self.0.system {
+            docker::pull_if_missing(&engine, image)?;
+        }
         let runtime = runtime()?;
         let resources = DockerResources::create(engine, &program, nodes.len())?;
-        let attachment =
-            |place| Attachment { network: resources.name(), address: resources.address(place).into() };
-        let attachments = nodes.iter().enumerate().map(|(place, node)| (*node, vec![attachment(place)]));
+
+        let attachments = nodes.iter().enumerate().map(|(index, node)| {
+            (*node, vec![Attachment { network: resources.name(), address: resources.address(index).into() }])
+        });
         let network = ContainerNetwork::new(attachments.collect(), rng.split("network").bits());
-        let nodes = nodes.to_vec();
-        let system = self.0.system.clone();
-        let data_dirs = Mutex::default();
-        let control = Arc::default();
         let hosts = ContainerHosts {
-            nodes,
+            nodes: nodes.to_vec(),
             program,
             program_copy: Mutex::default(),
-            system,
+            system: self.0.system.clone(),
             resources,
             network,
-            data_dirs,
-            control,
+            data_dirs: Mutex::default(),
+            control: Arc::default(),
         };
         Ok((runtime, Arc::new(hosts)))
     }
@@ -236,11 +237,14 @@ impl ContainerHosts {
         let Some(ContainerizedSystem { image: Some(image), directory, .. }) = &self.system else {
             return Ok(vec![self.resources.name()]);
         };
-        let mount = |from: &Path, to: &str| ["--mount".to_owned(), bind(from.display(), to) + ",readonly"];
-        let mut args: Vec<_> =
-            self.program_mounts(node_directory)?.iter().flat_map(|(from, to)| mount(from, to)).collect();
-        let directory = directory.as_deref().map(|from| mount(from, &from.display().to_string()));
-        args.extend(directory.into_iter().flatten());
+
+        let mut args = Vec::new();
+        for (from, to) in self.program_mounts(node_directory)? {
+            args.extend(read_only_mount(&from, to));
+        }
+        if let Some(directory) = directory {
+            args.extend(read_only_mount(directory, &directory.display().to_string()));
+        }
         args.extend(["--entrypoint", PROGRAM, image].map(str::to_owned));
         Ok(args)
     }
@@ -296,27 +300,35 @@ impl Hosts for ContainerHosts {
         let directory = directory.display();
         self.data_dirs().insert(config.node, std::path::absolute(&config.data)?);
         let owner = format!("{}:{}", nix::unistd::geteuid(), nix::unistd::getegid());
-        let mut args = Vec::new();
-        let mut add = |name: &str, value: String| args.extend([format!("--{name}"), value]);
-        // The image exists only locally.
-        add("pull", "never".to_owned());
-        add("name", self.resources.container(config.node));
-        add("hostname", config.node.to_string());
-        add("label", self.resources.label());
-        add("network", self.resources.name());
-        add("ip", self.address(config.node).to_string());
-        add("user", owner);
-        add("workdir", directory.to_string());
-        add("mount", bind(&directory, &directory));
-        add("log-driver", "none".to_owned());
-        add("env", format!("{}={}", LEASE.0, LEASE.1));
-        add("env", format!("{}=1", cluster::OWN_HOSTS_FILE));
-        for (name, value) in launch.env.iter() {
-            add("env", format!("{name}={value}"));
+
+        let mut options = vec![
+            // The image exists only locally.
+            ("pull", "never".to_owned()),
+            ("name", self.resources.container(config.node)),
+            ("hostname", config.node.to_string()),
+            ("label", self.resources.label()),
+            ("network", self.resources.name()),
+            ("ip", self.address(config.node).to_string()),
+            ("user", owner),
+            ("workdir", directory.to_string()),
+            ("mount", bind(&directory, &directory)),
+            ("log-driver", "none".to_owned()),
+            ("env", format!("TRIBUNAL_LEASE_MS={LEASE_MS}")),
+            ("env", format!("{}=1", cluster::OWN_HOSTS_FILE)),
+        ];
+        for (name, value) in &launch.env {
+            options.push(("env", format!("{name}={value}")));
         }
-        let unconfined = docker::selinux_args().into_iter().flatten();
-        let args = ["run", "--rm"].into_iter().chain(unconfined).map(str::to_owned).chain(args);
-        let args = args.chain(image).chain(launch.args).collect();
+
+        let mut args = vec!["run".to_owned(), "--rm".to_owned()];
+        if let Some(unconfined) = docker::selinux_args() {
+            args.extend(unconfined.map(str::to_owned));
+        }
+        for (name, value) in options {
+            args.extend([format!("--{name}"), value]);
+        }
+        args.extend(image);
+        args.extend(launch.args);
         Ok(NodeCommand { program: self.resources.engine().command().into(), args, env: Vec::new() })
     }
 
@@ -364,12 +376,19 @@ impl Hosts for ContainerHosts {
     }
 }
 
+/// Returns the arguments that mount a path of this machine into a container, which cannot change it.
+fn read_only_mount(from: &Path, to: &str) -> [String; 2] {
+    ["--mount".to_owned(), bind(from.display(), to) + ",readonly"]
+}
+
 /// Returns the value of `--mount`. It is a row of CSV, and a path may contain commas.
 fn bind(source: impl std::fmt::Display, target: impl std::fmt::Display) -> String {
     let fields = [format!("source={source}"), format!("target={target}")];
-    let quoted =
-        |it: String| if it.contains([',', '"']) { format!("\"{}\"", it.replace('"', "\"\"")) } else { it };
-    format!("type=bind,{}", fields.map(quoted).join(","))
+    format!("type=bind,{}", fields.map(csv_field).join(","))
+}
+
+fn csv_field(text: String) -> String {
+    if text.contains([',', '"']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
 }
 
 #[cfg(test)]

@@ -16,28 +16,33 @@ pub fn warnings(
     host: Result<BTreeSet<IpAddr>, String>,
     connections: impl Fn(ContainerInfo) -> Result<Vec<SocketAddr>, String>,
 ) -> Vec<String> {
-    let find = || {
-        let host = host?;
-        let infos = ContainerInfo::of_all(engine, &containers.values().copied().collect::<Vec<_>>())?;
-        let published =
-            containers.keys().copied().zip(infos.iter().map(ContainerInfo::published_ports)).collect();
-
-        let mut warnings = Vec::new();
-        for (node, info) in containers.keys().zip(infos) {
-            if let Some((peer, address)) =
-                connection_through_host(*node, &connections(info)?, &host, &published)
-            {
-                warnings.push(format!(
-                    "{node} reaches {peer} through the published port {address}, so partitions and packet faults do not affect \
-                     this connection: configure the nodes with the addresses of their containers"
-                ));
-            }
-        }
-        Ok(warnings)
-    };
-    find().unwrap_or_else(|why: String| {
+    try_warnings(engine, containers, host, connections).unwrap_or_else(|why| {
         vec![format!("cannot check whether nodes reach each other through published ports: {why}")]
     })
+}
+
+fn try_warnings(
+    engine: &Engine,
+    containers: &BTreeMap<NodeId, &str>,
+    host: Result<BTreeSet<IpAddr>, String>,
+    connections: impl Fn(ContainerInfo) -> Result<Vec<SocketAddr>, String>,
+) -> Result<Vec<String>, String> {
+    let host = host?;
+    let infos = ContainerInfo::of_all(engine, &containers.values().copied().collect::<Vec<_>>())?;
+    let published =
+        containers.keys().copied().zip(infos.iter().map(ContainerInfo::published_ports)).collect();
+
+    let mut warnings = Vec::new();
+    for (node, info) in containers.keys().zip(infos) {
+        if let Some((peer, address)) = connection_through_host(*node, &connections(info)?, &host, &published)
+        {
+            warnings.push(format!(
+                "{node} reaches {peer} through the published port {address}, so partitions and packet faults do not affect \
+                 this connection: configure the nodes with the addresses of their containers"
+));
+        }
+    }
+    Ok(warnings)
 }
 
 /// Returns a peer that a node reaches through one of the ports that the engine publishes for the nodes, and
@@ -49,12 +54,14 @@ fn connection_through_host(
     host: &BTreeSet<IpAddr>,
     published: &BTreeMap<NodeId, Vec<SocketAddr>>,
 ) -> Option<(NodeId, SocketAddr)> {
-    connections.iter().filter(|to| host.contains(&to.ip())).find_map(|to| {
-        let accepts = |(peer, ports): &(&NodeId, &Vec<SocketAddr>)| {
-            **peer != node && reaches(ports, to.ip(), to.port())
-        };
-        published.iter().find(accepts).map(|(peer, _)| (*peer, *to))
-    })
+    for to in connections.iter().filter(|to| host.contains(&to.ip())) {
+        for (peer, ports) in published {
+            if *peer != node && reaches(ports, to.ip(), to.port()) {
+                return Some((*peer, *to));
+            }
+        }
+    }
+    None
 }
 
 #[cfg(test)]

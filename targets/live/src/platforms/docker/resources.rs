@@ -150,9 +150,15 @@ fn is_routed(routes: &str, [a, b, c]: [u8; 3]) -> bool {
 /// Parses a line of [`ROUTES`]: returns the address and the mask of the destination.
 fn route(line: &str) -> Option<(u32, u32)> {
     let mut fields = line.split_whitespace().skip(1);
-    // The number in network byte order is printed as one of the machine.
-    let address = |hex: &str| Some(u32::from_be_bytes(u32::from_str_radix(hex, 16).ok()?.to_ne_bytes()));
-    Some((address(fields.next()?)?, address(fields.nth(5)?)?))
+    let destination = route_address(fields.next()?)?;
+    let mask = route_address(fields.nth(5)?)?;
+    Some((destination, mask))
+}
+
+/// Parses an address in [`ROUTES`]. Its bytes are in network order, but printed as a number of the machine.
+fn route_address(hex: &str) -> Option<u32> {
+    let printed = u32::from_str_radix(hex, 16).ok()?;
+    Some(u32::from_be_bytes(printed.to_ne_bytes()))
 }
 
 #[cfg(test)]

@@ -68,7 +68,7 @@ pub struct ContainerChanges {
     /// A process in the container that has so little memory because of this program that the kernel may kill
     /// it.
     pub starved: Option<Process>,
-    /// The limits that the container's control group had before this program lowered them.
+    /// The limits that the container's cgroup had before this program lowered them.
     pub limits: Option<SavedSettings>,
     /// The process in the container that this program has stopped.
     pub paused: Option<Process>,
@@ -97,31 +97,33 @@ impl UndoLog {
     ) -> Result<UndoLog, HarnessError> {
         let doing = "use existing containers";
         let names: &[&str] = &containers.iter().map(|(name, _)| *name).collect::<Vec<_>>();
-        let failed = |why: io::Error| {
-            HarnessError::new(
-                format!("write the undo log for existing containers in {}", directory.display()),
-                why,
-            )
-        };
         earlier_runs::refuse_leftovers(doing, || find_unreverted(directory, names))?;
-        DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed)?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(directory)
+            .map_err(|why| write_error(directory, why))?;
+
         // Until this run's file exists, another run could also find that the containers are free.
-        let lock = File::open(directory).and_then(|directory| directory.lock().map(|()| directory));
-        let _lock = lock.map_err(failed)?;
-        let in_use =
-            |contents: &LogFile| names.iter().find(|name| contents.containers.contains_key(**name)).copied();
+        let lock = File::open(directory).map_err(|why| write_error(directory, why))?;
+        lock.lock().map_err(|why| write_error(directory, why))?;
         for (run, file) in files(directory) {
-            if let (false, Some(name)) = (run.is_over(), read(&file).ok().as_ref().and_then(in_use)) {
+            let is_over = run.is_over();
+            let Ok(contents) = read(&file) else { continue };
+            if !is_over && let Some(name) = names.iter().find(|name| contents.containers.contains_key(**name))
+            {
                 let why = format!("another run (process {}) uses the container {name}", run.owner().pid);
                 return Err(HarnessError::new(doing, why).advise("wait until that run has ended"));
             }
         }
+
         let ids = containers.iter().map(|(name, id)| ((*name).to_owned(), (*id).to_owned())).collect();
         let containers = names.iter().map(|name| ((*name).to_owned(), ContainerChanges::default())).collect();
         let contents =
             LogFile { engine: engine.command().to_owned(), selection: engine.selection(), containers, ids };
-        let file = directory.join(RunId::new().map_err(failed)?.to_string());
-        write(&file, &contents).map_err(failed)?;
+        let run = RunId::new().map_err(|why| write_error(directory, why))?;
+        let file = directory.join(run.to_string());
+        write(&file, &contents).map_err(|why| write_error(directory, why))?;
         Ok(UndoLog { engine, file, contents: Mutex::new(contents) })
     }
 
@@ -169,6 +171,10 @@ impl Drop for UndoLog {
     }
 }
 
+fn write_error(directory: &Path, why: io::Error) -> HarnessError {
+    HarnessError::new(format!("write the undo log for existing containers in {}", directory.display()), why)
+}
+
 /// Reverts what the runs that `of` selects did to containers that this program did not create. Returns the
 /// name of each restored container.
 ///
@@ -182,7 +188,11 @@ fn revert_in(directory: &Path, of: impl Fn(RunId) -> bool) -> Vec<Result<String,
     let mut done = Vec::new();
     for (_, file) in files(directory).into_iter().filter(|(run, _)| of(*run)) {
         // A warden and `tribunal clean` may both be here. The second finds the log removed.
-        let _alone = File::open(directory).inspect(|directory| drop(directory.lock()));
+        let lock = File::open(directory);
+        if let Ok(lock) = &lock {
+            let _unsupported = lock.lock();
+        }
+
         let reverted = read_existing(&file).and_then(|contents| {
             let Some(mut contents) = contents else { return Ok(Vec::new()) };
             let engine = Engine::new(&contents.engine).selected_by(contents.selection.clone());
@@ -215,8 +225,7 @@ fn find_unreverted(directory: &Path, names: &[&str]) -> Result<Vec<String>, Stri
 /// Returns every undo log and the run that it belongs to.
 fn files(directory: &Path) -> Vec<(RunId, PathBuf)> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let file = |entry: fs::DirEntry| Some((RunId::parse(entry.file_name().to_str()?)?, entry.path()));
-    entries.filter_map(file).collect()
+    entries.filter_map(|entry| Some((RunId::parse(entry.file_name().to_str()?)?, entry.path()))).collect()
 }
 
 /// Reads an undo log; `None` if another process, such as a warden, has just reverted and removed it.
@@ -240,7 +249,17 @@ fn write(file: &Path, contents: &LogFile) -> io::Result<()> {
     fs::write(&draft, serde_json::to_vec(contents)?)?;
     File::open(&draft)?.sync_all()?;
     fs::rename(draft, file)?;
-    file.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    if let Some(directory) = file.parent() {
+        File::open(directory)?.sync_all()?;
+    }
+    Ok(())
+}
+
+fn remove_if_exists(file: &Path) -> io::Result<()> {
+    match fs::remove_file(file) {
+        Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
 }
 
 /// Reverts everything in an undo log and removes it. Returns the containers that were changed.
@@ -258,14 +277,11 @@ fn revert(engine: &Engine, file: &Path, contents: &mut LogFile) -> Result<Vec<St
             Err(why) => left.push(format!("cannot revert all faults in the container {name}: {why}")),
         }
     }
-    let kept = match left.is_empty() {
-        true => fs::remove_file(file).or_else(|why| match why.kind() {
-            io::ErrorKind::NotFound => Ok(()),
-            _ => Err(why),
-        }),
-        false => write(file, contents),
-    };
-    left.extend(kept.err().map(|why| format!("cannot update the undo log {}: {why}", file.display())));
+
+    let updated = if left.is_empty() { remove_if_exists(file) } else { write(file, contents) };
+    if let Err(why) = updated {
+        left.push(format!("cannot update the undo log {}: {why}", file.display()));
+    }
     if left.is_empty() { Ok(reverted) } else { Err(left.join("; ")) }
 }
 
@@ -279,53 +295,55 @@ impl ContainerChanges {
         if let Some(Err(why)) = self.limits.as_ref().map(SavedSettings::restore) {
             failed.push(why.to_string());
         }
-        if let Some(paused) = self.paused {
-            let resumed = still_in(paused, engine, name, id)
-                .and_then(|process| process.map_or(Ok(()), |process| resume(&process)));
-            failed.extend(resumed.err());
+        if let Some(paused) = self.paused
+            && let Err(why) = if_still_in(paused, engine, name, id, resume)
+        {
+            failed.push(why);
         }
-        if let Some(skewed) = self.skewed {
-            let restored = still_in(skewed, engine, name, id)
-                .and_then(|process| process.map_or(Ok(()), |process| restore_clocks(&process)));
-            failed.extend(restored.err());
+        if let Some(skewed) = self.skewed
+            && let Err(why) = if_still_in(skewed, engine, name, id, restore_clocks)
+        {
+            failed.push(why);
         }
+
         let was_killed = self.killed || self.starved.is_some_and(Process::is_gone);
-        if was_killed {
-            failed.extend(start_when_stopped(engine, container).err());
+        if was_killed && let Err(why) = start_when_stopped(engine, container) {
+            failed.push(why);
         }
         if let Some(policy) = &self.restart {
-            let updated = unless_removed(engine.run(&["update", "--restart", policy, container]));
-            let restored = updated.and_then(|_| match was_killed {
-                true => Ok(()),
-                false => start_if_crashed(engine, container),
-            });
-            failed.extend(restored.err());
+            if let Err(why) = unless_removed(engine.run(&["update", "--restart", policy, container])) {
+                failed.push(why);
+            } else if !was_killed && let Err(why) = start_if_crashed(engine, container) {
+                failed.push(why);
+            }
         }
         if failed.is_empty() { Ok(()) } else { Err(failed.join("; ")) }
     }
 }
 
-/// Returns a recorded process, if it has not ended. Version 0.1 recorded every PID that an engine reported,
-/// so this checks again that the process belongs to the container.
+/// Calls `restore` for a recorded process, if it has not ended. Version 0.1 recorded every PID that an engine
+/// reported, so this checks again that the process belongs to the container.
 ///
 /// # Errors
-/// If it does not.
-fn still_in(
+/// If it does not, or `restore` fails.
+fn if_still_in(
     process: Process,
     engine: &Engine,
     name: &str,
     id: Option<&str>,
-) -> Result<Option<ContainerProcess>, String> {
+    restore: fn(&ContainerProcess) -> Result<(), String>,
+) -> Result<(), String> {
     if process.is_gone() {
-        return Ok(None);
+        return Ok(());
     }
-    let id = id.map_or_else(
-        || ContainerInfo::of(engine, name).map(|info| info.id().to_owned()),
-        |id| Ok(id.to_owned()),
-    );
-    match ContainerProcess::verify(&id?, process.pid) {
-        Ok(verified) => Ok(Some(verified).filter(|verified| verified.identity() == process)),
-        Err(NotVerified::Missing) => Ok(None),
+
+    let id = match id {
+        Some(id) => id.to_owned(),
+        None => ContainerInfo::of(engine, name)?.id().to_owned(),
+    };
+    match ContainerProcess::verify(&id, process.pid) {
+        Ok(verified) if verified.identity() == process => restore(&verified),
+        Ok(_) | Err(NotVerified::Missing) => Ok(()),
         Err(why) => {
             let pid = process.pid;
             Err(format!(
@@ -347,7 +365,8 @@ fn restore_clocks(process: &ContainerProcess) -> Result<(), String> {
             // A process that has ended has no clocks to restore.
             Err(ClockError::Gone { .. }) => {}
             Err(_) if !process.is_alive() => {}
-            restored => drop(restored.map_err(|why| why.to_string())?),
+            Err(why) => return Err(why.to_string()),
+            Ok(_) => {}
         }
     }
     Ok(())
@@ -407,7 +426,7 @@ mod tests {
         format!("{:063x}{digit}", std::process::id())
     }
 
-    /// Puts a process into a control group that is named like that of a container with this id.
+    /// Puts a process into a cgroup that is named like that of a container with this id.
     fn put_in_container_group(process: Process, id: &str) -> AppliedLimit {
         AppliedLimit::in_new_group(id, &[process.pid], Limit::Cpu { permille: 900 }).unwrap()
     }

@@ -49,10 +49,13 @@ impl Sender {
 pub fn receive(from: &mut impl Read) -> io::Result<(Frame, u32, Vec<u8>)> {
     let mut header = [0; 9];
     from.read_exact(&mut header)?;
-    let [number, length] =
-        [1, 5].map(|at| u32::from_be_bytes(std::array::from_fn(|place| header[at + place])));
-    let frame =
-        FRAMES.get(usize::from(header[0])).filter(|_| length <= LONGEST).ok_or(io::ErrorKind::InvalidData)?;
+    let kind = header[0];
+    let number = u32::from_be_bytes([header[1], header[2], header[3], header[4]]);
+    let length = u32::from_be_bytes([header[5], header[6], header[7], header[8]]);
+    let frame = FRAMES.get(usize::from(kind)).ok_or(io::ErrorKind::InvalidData)?;
+    if length > LONGEST {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
 
     let mut bytes = vec![0; length as usize];
     from.read_exact(&mut bytes)?;

@@ -3,8 +3,8 @@
 //! helper.
 
 use super::Helper;
-use super::streams::Streams;
-use nix::sys::socket::{Shutdown, setsockopt, shutdown, sockopt};
+use super::streams::{Streams, reset_on_close};
+use nix::sys::socket::{Shutdown, shutdown};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
@@ -42,32 +42,32 @@ impl Mirror {
     /// Leads new connections for a place to this address. Without one they are reset.
     pub fn lead(&self, place: u8, to: Option<IpAddr>) {
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
-        places.remove(&place);
-        places.extend(to.map(|to| (place, to)));
+        match to {
+            Some(address) => places.insert(place, address),
+            None => places.remove(&place),
+        };
     }
 
     /// Opens the ports of a place under the same numbers. Returns the address for commands, and a reason for
     /// each port that they cannot use.
     pub fn show(&self, place: u8, ports: &BTreeSet<u16>) -> (IpAddr, Vec<String>) {
-        let failure = |port: &u16| Some((*port, self.listen(place, *port, *port).err()?));
-        let failures: Vec<_> = ports.iter().filter_map(failure).collect();
+        let mut failures = Vec::new();
+        for &port in ports {
+            if let Err(error) = self.listen(place, port, port) {
+                failures.push((port, error.kind()));
+            }
+        }
 
         // A program that listens on all addresses would get what is meant for the place. TCP never connects
         // to a multicast address.
-        match failures.iter().find(|(_, error)| error.kind() == ErrorKind::AddrInUse) {
-            Some((port, _)) => {
-                let nowhere = Ipv4Addr::new(224, 0, 0, place);
-                (
-                    nowhere.into(),
-                    vec![format!("at any port, because the port {port} is in use on this machine")],
-                )
-            }
-            None => {
-                let reason =
-                    |(port, error): &(u16, io::Error)| format!("at the port {port} ({})", error.kind());
-                (self.address(place).into(), failures.iter().map(reason).collect())
-            }
+        if let Some((port, _)) = failures.iter().find(|(_, kind)| *kind == ErrorKind::AddrInUse) {
+            let nowhere = Ipv4Addr::new(224, 0, 0, place);
+            let reason = format!("at any port, because the port {port} is in use on this machine");
+            return (nowhere.into(), vec![reason]);
         }
+
+        let reasons = failures.iter().map(|(port, kind)| format!("at the port {port} ({kind})"));
+        (self.address(place).into(), reasons.collect())
     }
 
     /// Returns an address of this machine that leads to a port of a place.
@@ -90,18 +90,17 @@ impl Mirror {
         let accepting = Arc::clone(&listener);
         let streams = Arc::clone(&self.streams);
         let places = Arc::clone(&self.places);
-        let address = move || places.lock().unwrap_or_else(PoisonError::into_inner).get(&place).copied();
         thread::Builder::new().spawn(move || {
             loop {
                 match accepting.accept() {
-                    Ok((socket, _)) => match address() {
-                        Some(address) => streams.forward(socket, SocketAddr::new(address, to)),
-                        None => drop(setsockopt(
-                            &socket,
-                            sockopt::Linger,
-                            &nix::libc::linger { l_onoff: 1, l_linger: 0 },
-                        )),
-                    },
+                    Ok((socket, _)) => {
+                        let address =
+                            places.lock().unwrap_or_else(PoisonError::into_inner).get(&place).copied();
+                        match address {
+                            Some(address) => streams.forward(socket, SocketAddr::new(address, to)),
+                            None => reset_on_close(&socket),
+                        }
+                    }
                     // The listener is shut down.
                     Err(error) if error.kind() == ErrorKind::InvalidInput => return,
                     Err(_) => thread::sleep(Duration::from_millis(10)),

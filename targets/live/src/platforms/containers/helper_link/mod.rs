@@ -42,7 +42,9 @@ pub fn report_loss(
 ) {
     thread::spawn(move || {
         while let Some(is_lost) = is_lost() {
-            let _over = if is_lost { Some(lost.send(node)) } else { None };
+            if is_lost {
+                let _over = lost.send(node);
+            }
             sleep(POLL_INTERVAL);
         }
     });
@@ -122,9 +124,12 @@ impl Helper {
             number,
             &serde_json::to_vec(request).map_err(|why| why.to_string())?,
         );
-        let late = || format!("the helper container has not answered within {} s", ANSWER_TIMEOUT.as_secs());
-        let answer =
-            answer.recv_timeout(ANSWER_TIMEOUT).map_err(|_| self.shared.end.get_or_init(late).clone())?;
+        let Ok(answer) = answer.recv_timeout(ANSWER_TIMEOUT) else {
+            let why = self.shared.end.get_or_init(|| {
+                format!("the helper container has not answered within {} s", ANSWER_TIMEOUT.as_secs())
+            });
+            return Err(why.clone());
+        };
         serde_json::from_slice(&answer)
             .map_err(|why| format!("cannot read the answer of the helper container: {why}"))?
     }
@@ -183,9 +188,10 @@ impl Shared {
     fn receive(&self, output: impl Read) {
         let mut output = BufReader::new(output);
         while let Ok((frame, number, bytes)) = channel::receive(&mut output) {
-            match frame {
-                Frame::Message => drop(self.waiting().remove(&number).map(|caller| caller.send(bytes))),
-                _ => self.streams.receive(frame, number, bytes),
+            if frame != Frame::Message {
+                self.streams.receive(frame, number, bytes);
+            } else if let Some(caller) = self.waiting().remove(&number) {
+                let _not_waiting = caller.send(bytes);
             }
         }
     }

@@ -52,8 +52,14 @@ impl Streams {
                     String::from_utf8_lossy(&bytes).parse::<SocketAddr>().map_err(io::Error::other)?,
                 )
             }),
-            Frame::Data | Frame::End => drop(self.open().get(&number).map(|queue| queue.send(bytes))),
-            Frame::Reset | Frame::Message => drop(self.open().remove(&number)),
+            Frame::Data | Frame::End => {
+                if let Some(queue) = self.open().get(&number) {
+                    let _closed = queue.send(bytes);
+                }
+            }
+            Frame::Reset | Frame::Message => {
+                self.open().remove(&number);
+            }
         }
     }
 
@@ -75,26 +81,36 @@ impl Streams {
         connect: impl FnOnce() -> io::Result<TcpStream> + Send + 'static,
     ) {
         let streams = Arc::clone(self);
-        let both_ways = move || {
-            let socket = connect().and_then(|socket| socket.set_nodelay(true).map(|()| socket));
-            let (Ok(socket), has_failed) = (socket, AtomicBool::new(false)) else {
-                return streams.reset(number);
-            };
-
-            thread::scope(|scope| {
-                scope.spawn(|| streams.read(number, &socket, &has_failed));
-                if write(&socket, &queue).is_err() {
-                    // Closing the socket now sends a reset, and no end of the stream goes before it.
-                    has_failed.store(true, Ordering::SeqCst);
-                    let _closed =
-                        setsockopt(&socket, sockopt::Linger, &nix::libc::linger { l_onoff: 1, l_linger: 0 });
-                    let _closed = socket.shutdown(Shutdown::Read);
-                }
-            });
-            if has_failed.into_inner() { streams.reset(number) } else { drop(streams.open().remove(&number)) }
-        };
-        if thread::Builder::new().spawn(both_ways).is_err() {
+        let spawned = thread::Builder::new().spawn(move || match connect() {
+            Ok(socket) => streams.carry_socket(number, &socket, &queue),
+            Err(_) => streams.reset(number),
+        });
+        if spawned.is_err() {
             self.reset(number);
+        }
+    }
+
+    /// Carries both directions of an open connection until they have ended.
+    fn carry_socket(&self, number: u32, socket: &TcpStream, queue: &mpsc::Receiver<Vec<u8>>) {
+        if socket.set_nodelay(true).is_err() {
+            return self.reset(number);
+        }
+
+        let has_failed = AtomicBool::new(false);
+        thread::scope(|scope| {
+            scope.spawn(|| self.read(number, socket, &has_failed));
+            if write(socket, queue).is_err() {
+                // Closing the socket now sends a reset, and no end of the stream goes before it.
+                has_failed.store(true, Ordering::SeqCst);
+                reset_on_close(socket);
+                let _closed = socket.shutdown(Shutdown::Read);
+            }
+        });
+
+        if has_failed.into_inner() {
+            self.reset(number);
+        } else {
+            self.open().remove(&number);
         }
     }
 
@@ -122,6 +138,11 @@ impl Streams {
     fn open(&self) -> MutexGuard<'_, BTreeMap<u32, mpsc::Sender<Vec<u8>>>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Makes the kernel reset the connection when this socket is closed.
+pub fn reset_on_close(socket: &TcpStream) {
+    let _closed = setsockopt(socket, sockopt::Linger, &nix::libc::linger { l_onoff: 1, l_linger: 0 });
 }
 
 /// Writes what the other side sends, up to its end. Fails if the connection is reset before that.

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The contents of a Compose file, with its variables, includes and relative paths resolved.
 #[derive(Debug, Clone)]
@@ -47,6 +47,17 @@ pub(super) struct Network {
     /// Further arguments of `network create`.
     pub options: Vec<String>,
 }
+
+/// The last result of [`ComposeFile::read_recent`].
+struct RecentFile {
+    /// The engine's command, with the paths and the contents of the files.
+    key: String,
+    read_at: Instant,
+    file: ComposeFile,
+}
+
+/// How long [`ComposeFile::read_recent`] returns the same result.
+const RECENT: Duration = Duration::from_secs(3);
 
 /// The keys of a network that a run applies, or replaces by its own.
 const NETWORK_KEYS: [&str; 7] =
@@ -99,19 +110,24 @@ impl ComposeFile {
     /// Those of [`ComposeFile::read`].
     #[doc(hidden)]
     pub fn read_recent(command: &str, files: &[PathBuf]) -> Result<ComposeFile, String> {
-        static LAST: Mutex<Option<(String, Instant, ComposeFile)>> = Mutex::new(None);
-        let contents =
-            files.iter().map(|file| (std::path::absolute(file).ok(), std::fs::read_to_string(file).ok()));
-        let key = format!("{command} {:?}", Vec::from_iter(contents));
+        static LAST: Mutex<Option<RecentFile>> = Mutex::new(None);
+        let contents: Vec<_> = files
+            .iter()
+            .map(|file| (std::path::absolute(file).ok(), std::fs::read_to_string(file).ok()))
+            .collect();
+        let key = format!("{command} {contents:?}");
 
         let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((.., file)) =
-            last.as_ref().filter(|(known, time, _)| *known == key && time.elapsed().as_secs() < 3)
+        if let Some(recent) = &*last
+            && recent.key == key
+            && recent.read_at.elapsed() < RECENT
         {
-            return Ok(file.clone());
+            return Ok(recent.file.clone());
         }
-        ComposeFile::read_all(command, files)
-            .inspect(|file| *last = Some((key, Instant::now(), file.clone())))
+
+        let file = ComposeFile::read_all(command, files)?;
+        *last = Some(RecentFile { key, read_at: Instant::now(), file: file.clone() });
+        Ok(file)
     }
 
     /// Keeps the services away from what belongs to the user. Warns of what they can still change, and of all
@@ -154,11 +170,19 @@ impl ComposeFile {
 
         for (name, network) in fields(&self.model["networks"]) {
             let ipam = &network["ipam"];
-            let own = fields(network).map(|(key, _)| &**key).filter(|key| !NETWORK_KEYS.contains(key));
-            let mut keys: Vec<&str> = own.collect();
-            keys.extend(ipam["driver"].as_str().filter(|driver| *driver != "default").map(|_| "ipam.driver"));
-            keys.extend(ipam["config"][0].get("aux_addresses").map(|_| "aux_addresses"));
-            keys.extend(ipam["config"].get(1).map(|_| "further subnets"));
+            let mut keys: Vec<&str> = fields(network)
+                .map(|(key, _)| key.as_str())
+                .filter(|key| !NETWORK_KEYS.contains(key))
+                .collect();
+            if ipam["driver"].as_str().is_some_and(|driver| driver != "default") {
+                keys.push("ipam.driver");
+            }
+            if ipam["config"][0].get("aux_addresses").is_some() {
+                keys.push("aux_addresses");
+            }
+            if ipam["config"].get(1).is_some() {
+                keys.push("further subnets");
+            }
             if !keys.is_empty() {
                 notes.push(format!("the network {name} is created without {}", keys.join(", ")));
             }
@@ -169,16 +193,16 @@ impl ComposeFile {
     /// Names the profiles whose services do not run.
     pub(super) fn inactive_profiles(&self, engine: &Engine) -> Option<String> {
         // Each start of Compose costs a tenth of a second.
-        let may_have_some = |file| {
-            std::fs::read_to_string(file)
-                .map_or(true, |it| ["profiles", "include", "extends"].iter().any(|key| it.contains(key)))
-        };
-        self.files.iter().find(|file| may_have_some(*file))?;
+        if !self.files.iter().any(|file| may_have_profiles(file)) {
+            return None;
+        }
+
         let (all, _) = config(engine, &self.files, &[], &["--profiles"]).ok()?;
         let active = fields(&self.model["services"]).flat_map(|(_, service)| items(&service["profiles"]));
         let active: Vec<String> = active.map(text).collect();
 
-        let inactive: Vec<&str> = all.lines().filter(|name| !active.iter().any(|it| it == name)).collect();
+        let inactive: Vec<&str> =
+            all.lines().filter(|name| !active.iter().any(|profile| profile == name)).collect();
         let names = inactive.join(",");
         if inactive.is_empty() {
             return None;
@@ -196,24 +220,22 @@ impl ComposeFile {
 
     /// Returns the services, by name.
     pub fn services(&self) -> Vec<ComposeService> {
-        let all = fields(&self.model["services"]);
-        let service = |(name, service): (&String, &Value)| {
-            let waits = |(_, other): (_, &Value)| {
-                other["depends_on"][name]["condition"] == "service_completed_successfully"
-            };
-            let list = |key: &str| items(&service[key]);
-            let ports = list("ports")
-                .filter(|port| port["protocol"] != "udp")
-                .map(|port| &port["target"])
-                .chain(list("expose"));
-            ComposeService {
-                name: name.clone(),
-                replicas: service["deploy"]["replicas"].as_u64().or(service["scale"].as_u64()).unwrap_or(1),
-                is_job: all.clone().any(waits),
-                ports: ports.filter_map(|port| text(port).trim_end_matches("/tcp").parse().ok()).collect(),
-            }
-        };
-        all.clone().map(service).collect()
+        fields(&self.model["services"]).map(|(name, service)| self.describe_service(name, service)).collect()
+    }
+
+    fn describe_service(&self, name: &str, service: &Value) -> ComposeService {
+        let is_job = fields(&self.model["services"])
+            .any(|(_, other)| other["depends_on"][name]["condition"] == "service_completed_successfully");
+        let published =
+            items(&service["ports"]).filter(|port| port["protocol"] != "udp").map(|port| &port["target"]);
+        let ports = published.chain(items(&service["expose"]));
+
+        ComposeService {
+            name: name.to_owned(),
+            replicas: service["deploy"]["replicas"].as_u64().or(service["scale"].as_u64()).unwrap_or(1),
+            is_job,
+            ports: ports.filter_map(|port| text(port).trim_end_matches("/tcp").parse().ok()).collect(),
+        }
     }
 
     /// Refuses `nodes` that are no suitable services.
@@ -238,27 +260,7 @@ impl ComposeFile {
 
     /// Returns the networks to create.
     pub(super) fn networks(&self) -> Result<Vec<Network>, String> {
-        let network = |(key, network): (&String, &Value)| {
-            if network["enable_ipv6"] == true
-                || network["driver"].as_str().is_some_and(|driver| driver != "bridge")
-            {
-                return Err(format!(
-                    "the network {key} is no bridge with only IPv4: remove `driver` and `enable_ipv6`"
-                ));
-            }
-            let range = &network["ipam"]["config"][0];
-            let given = [("gateway", "--gateway"), ("ip_range", "--ip-range")].into_iter();
-            let mut options: Vec<String> =
-                given.filter_map(|(key, flag)| Some(format!("{flag}={}", range[key].as_str()?))).collect();
-            options.extend(
-                fields(&network["driver_opts"]).map(|(name, value)| format!("--opt={name}={}", text(value))),
-            );
-            if network["internal"] == true {
-                options.push("--internal".to_owned());
-            }
-            Ok(Network { key: key.clone(), subnet: range["subnet"].as_str().map(str::to_owned), options })
-        };
-        fields(&self.model["networks"]).map(network).collect()
+        fields(&self.model["networks"]).map(|(key, network)| Network::parse(key, network)).collect()
     }
 
     /// Returns the file for the run with this name. `nodes` has the names of the containers of each service
@@ -274,30 +276,32 @@ impl ComposeFile {
         let mut taken: Vec<String> = taken.map(|(_, network)| text(&network["ipv4_address"])).collect();
         let mut services = Map::new();
         for (name, service) in fields(&self.model["services"]) {
-            let mut service = as_own(name, service.clone(), run, nodes);
+            let mut service = as_part_of_run(name, service.clone(), run, nodes);
             let Some(containers) = nodes.get(name) else {
                 services.insert(name.clone(), service);
                 continue;
             };
             remove(&mut service, "scale");
-            for deploy in service.get_mut("deploy") {
-                drop(remove(deploy, "replicas"));
+            if let Some(deploy) = service.get_mut("deploy") {
+                remove(deploy, "replicas");
             }
+
             for (container, key) in containers.iter().zip(replicas(name, nodes)) {
                 let mut replica = service.clone();
                 replica["container_name"] = json!(container);
                 for (network, endpoint) in replica["networks"].as_object_mut().into_iter().flatten() {
                     if endpoint["ipv4_address"].is_null() {
                         let free = subnets.get(network).and_then(|subnet| free_address(subnet, &taken));
-                        taken.push(
-                            free.ok_or_else(|| format!("the network {network} has no free IPv4 address"))?,
-                        );
-                        endpoint["ipv4_address"] = json!(taken.last());
+                        let address =
+                            free.ok_or_else(|| format!("the network {network} has no free IPv4 address"))?;
+                        endpoint["ipv4_address"] = json!(address);
+                        taken.push(address);
                     }
                 }
                 services.insert(key, replica);
             }
         }
+
         rename_rebuilt_images(&mut services, run);
         file["name"] = json!(run);
         file["services"] = services.into();
@@ -310,6 +314,39 @@ impl ComposeFile {
         }
         Ok(file)
     }
+}
+
+impl Network {
+    /// Reads the network with this name in the file. The error says why a run cannot create it.
+    fn parse(key: &str, network: &Value) -> Result<Network, String> {
+        let is_bridge = network["driver"].as_str().is_none_or(|driver| driver == "bridge");
+        if network["enable_ipv6"] == true || !is_bridge {
+            return Err(format!(
+                "the network {key} is no bridge with only IPv4: remove `driver` and `enable_ipv6`"
+            ));
+        }
+
+        let range = &network["ipam"]["config"][0];
+        let mut options = Vec::new();
+        for (setting, flag) in [("gateway", "--gateway"), ("ip_range", "--ip-range")] {
+            if let Some(value) = range[setting].as_str() {
+                options.push(format!("{flag}={value}"));
+            }
+        }
+        for (name, value) in fields(&network["driver_opts"]) {
+            options.push(format!("--opt={name}={}", text(value)));
+        }
+        if network["internal"] == true {
+            options.push("--internal".to_owned());
+        }
+        Ok(Network { key: key.to_owned(), subnet: range["subnet"].as_str().map(str::to_owned), options })
+    }
+}
+
+/// Returns whether a file, or one that it refers to, may have services with profiles.
+fn may_have_profiles(file: &Path) -> bool {
+    let Ok(contents) = std::fs::read_to_string(file) else { return true };
+    ["profiles", "include", "extends"].iter().any(|key| contents.contains(key))
 }
 
 /// Runs `compose config` with these options. Returns its output and its warnings.
@@ -338,8 +375,9 @@ fn warning(line: &str) -> Option<String> {
 
 /// Gives a name of the run to each image that is built even if the user has one with its name.
 fn rename_rebuilt_images(services: &mut Map<String, Value>, run: &str) {
-    let is_rebuilt = |service: &&Value| service["build"].is_object() && isolation::renews_image(service);
-    let images = services.values().filter(is_rebuilt).filter_map(|service| service["image"].as_str());
+    let rebuilt =
+        services.values().filter(|service| service["build"].is_object() && isolation::renews_image(service));
+    let images = rebuilt.filter_map(|service| service["image"].as_str());
     let images: BTreeSet<String> = images.map(str::to_owned).collect();
 
     for (number, image) in images.iter().enumerate() {
@@ -361,25 +399,30 @@ fn replicas(name: &str, nodes: &BTreeMap<String, Vec<String>>) -> Vec<String> {
 }
 
 /// Labels a service and its image as part of the run. Others still reach it by its old names.
-fn as_own(name: &str, mut service: Value, run: &str, nodes: &BTreeMap<String, Vec<String>>) -> Value {
+fn as_part_of_run(name: &str, mut service: Value, run: &str, nodes: &BTreeMap<String, Vec<String>>) -> Value {
     service["labels"][LABEL] = json!(run);
     // An image with a name of its own belongs to the user.
     if service["build"].is_object() && service["image"].is_null() {
         service["build"]["labels"][LABEL] = json!(run);
     }
-    let names = [Some(name), service["container_name"].as_str()].into_iter().flatten().map(Value::from);
-    let names: Vec<Value> = names.collect();
-    for (_, endpoint) in fields_mut(&mut service, "networks") {
-        endpoint["aliases"] =
-            [endpoint["aliases"].as_array().map_or(&[][..], Vec::as_slice), &names].concat().into();
+
+    let mut old_names = vec![Value::from(name)];
+    if let Some(container_name) = service["container_name"].as_str() {
+        old_names.push(container_name.into());
     }
+    for (_, endpoint) in fields_mut(&mut service, "networks") {
+        let mut aliases = endpoint["aliases"].as_array().cloned().unwrap_or_default();
+        aliases.extend_from_slice(&old_names);
+        endpoint["aliases"] = aliases.into();
+    }
+
     if let Some(awaited) = service.get_mut("depends_on") {
         let each = fields(awaited)
             .flat_map(|(name, how)| replicas(name, nodes).into_iter().map(|name| (name, how.clone())));
         *awaited = Value::Object(each.collect());
     }
     for key in ["container_name", "profiles"] {
-        drop(remove(&mut service, key));
+        remove(&mut service, key);
     }
     service
 }

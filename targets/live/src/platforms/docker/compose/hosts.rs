@@ -51,6 +51,12 @@ struct Service {
     stop: (Signal, Duration),
 }
 
+impl Service {
+    fn has_address(&self, address: IpAddr) -> bool {
+        self.address == address || self.attachments.iter().any(|attachment| attachment.address == address)
+    }
+}
+
 impl ComposeHosts {
     /// Takes over the containers of a project. `seed` is the random seed for link faults.
     ///
@@ -69,24 +75,26 @@ impl ComposeHosts {
         for (node, service, name) in project.nodes() {
             let info = ContainerInfo::of(&engine, &name)?;
             let attachments = info.attachments();
-            let sockets = access.sockets(&info)?;
-            let (sockets, first) =
-                sockets.zip(attachments.first()).ok_or_else(|| format!("{service} has just exited"))?;
+            let (Some(sockets), Some(first)) = (access.sockets(&info)?, attachments.first()) else {
+                return Err(format!("{service} has just exited"));
+            };
 
             let ports: BTreeSet<u16> =
                 sockets.listening.iter().filter(|at| !at.ip().is_loopback()).map(SocketAddr::port).collect();
-            for mirror in mirror.iter() {
+            let mut address = first.address;
+            if let Some(mirror) = &mirror {
                 mirror.lead(node.0 as u8, Some(first.address));
+                let (mirrored, reasons) = mirror.show(node.0 as u8, &ports);
+                address = mirrored;
+                closed.extend(reasons.iter().map(|reason| format!("{service} {reason}")));
             }
-            let (address, reasons) = mirror
-                .as_ref()
-                .map_or((first.address, Vec::new()), |mirror| mirror.show(node.0 as u8, &ports));
-            closed.extend(reasons.iter().map(|reason| format!("{service} {reason}")));
 
             // A killed container must stay down until it is started here.
             let restart_policy = info.restart_policy();
             let stop = info.graceful_stop();
-            restart_policy.as_ref().map(|_| engine.run(&["update", "--restart", "no", &name])).transpose()?;
+            if restart_policy.is_some() {
+                engine.run(&["update", "--restart", "no", &name])?;
+            }
             services.insert(node, Service { name, attachments, address, restart_policy, stop });
         }
 
@@ -113,8 +121,14 @@ impl ComposeHosts {
         self.engine.run(&["start", name]).map_err(io::Error::other)?;
 
         linux::process::kill_on_parent_exit(&mut command);
-        let register = |info: ContainerInfo| self.access.register(node, &info).map_err(io::Error::other);
-        Container::run_and_find(&self.engine, name, command, register).map(Container::with_engine_status)
+        let container = Container::run_and_find(&self.engine, name, command, |info: ContainerInfo| {
+            self.access.register(node, &info).map_err(io::Error::other)
+        })?;
+        Ok(container.with_engine_status())
+    }
+
+    fn block_replies(&self, node: NodeId, is_blocked: bool) -> io::Result<()> {
+        self.access.ask(SiteRequest::BlockReplies(node, is_blocked)).map_err(io::Error::other)
     }
 
     fn attached_commands(&self) -> MutexGuard<'_, BTreeMap<NodeId, AttachedCommand>> {
@@ -168,7 +182,8 @@ impl Hosts for ComposeHosts {
     }
 
     fn relay_failure(&self) -> Option<String> {
-        self.access.loss().filter(|_| self.mirror.is_some())
+        let loss = self.access.loss();
+        if self.mirror.is_some() { loss } else { None }
     }
 
     fn graceful_stop(&self, node: NodeId) -> Option<(Signal, Duration)> {
@@ -196,12 +211,14 @@ impl Hosts for ComposeHosts {
 
     fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
         self.project.record_start(node);
-        let block_replies = |is_blocked| {
-            self.access.ask::<()>(SiteRequest::BlockReplies(node, is_blocked)).map_err(io::Error::other)
-        };
 
-        let started = block_replies(true).and_then(|()| self.run(node, command));
-        let started = started.or_else(|why| block_replies(false).and(Err(why)))?;
+        let started = match self.block_replies(node, true).and_then(|()| self.run(node, command)) {
+            Ok(started) => started,
+            Err(why) => {
+                self.block_replies(node, false)?;
+                return Err(why);
+            }
+        };
         self.attached_commands().insert(node, started.attached_command()?);
         Ok(Box::new(started))
     }
@@ -210,10 +227,8 @@ impl Hosts for ComposeHosts {
     fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
 
     fn open_endpoint(&self, at: SocketAddr) -> io::Result<Endpoint> {
-        let has_address = |service: &Service| {
-            service.address == at.ip() || service.attachments.iter().any(|it| it.address == at.ip())
-        };
-        let address = match (&self.mirror, self.services.iter().find(|(_, service)| has_address(service))) {
+        let service = self.services.iter().find(|(_, service)| service.has_address(at.ip()));
+        let address = match (&self.mirror, service) {
             (Some(mirror), Some((node, _))) => mirror.entrance(node.0 as u8, at.port())?,
             _ => at,
         };
@@ -239,9 +254,9 @@ impl Hosts for ComposeHosts {
 
     fn unaffected_connections(&self) -> Vec<String> {
         let names = self.services.iter().map(|(node, service)| (*node, &*service.name)).collect();
-        let connections =
-            |info| Ok(self.access.sockets(&info)?.map(|sockets| sockets.connected).unwrap_or_default());
-        published_ports::warnings(&self.engine, &names, self.access.ask(SiteRequest::Addresses), connections)
+        published_ports::warnings(&self.engine, &names, self.access.ask(SiteRequest::Addresses), |info| {
+            Ok(self.access.sockets(&info)?.map(|sockets| sockets.connected).unwrap_or_default())
+        })
     }
 
     fn has_own_cgroups(&self) -> bool {
@@ -254,7 +269,9 @@ impl Hosts for ComposeHosts {
 
     /// Ends only the command that reads the container's output.
     fn detach(&self, node: NodeId) {
-        self.attached_commands().remove(&node).iter().for_each(AttachedCommand::detach);
+        if let Some(command) = self.attached_commands().remove(&node) {
+            command.detach();
+        }
     }
 
     fn clean_up(&self) -> Result<(), String> {
@@ -272,7 +289,8 @@ impl Transport for ComposeHosts {
     fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         // As `docker stop` does.
         let only_first = signal == Signal::SIGTERM;
-        let signal = if only_first { self.service(node).stop.0 } else { signal };
+        let (stop_signal, _) = self.service(node).stop;
+        let signal = if only_first { stop_signal } else { signal };
         self.access
             .ask(SiteRequest::Signal { node, pid: pid.as_raw(), signal: signal as i32, only_first })
             .map_err(io::Error::other)

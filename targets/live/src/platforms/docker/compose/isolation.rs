@@ -16,7 +16,7 @@ const NAMESPACES: [&str; 5] = ["network_mode", "pid", "ipc", "uts", "cgroup"];
 /// If it would change another container, or something that the run cannot remove.
 pub(super) fn isolate(file: &mut Value) -> Result<Vec<String>, String> {
     for kind in ["volumes", "networks"] {
-        if let Some((name, _)) = fields(&file[kind]).find(|(_, it)| it["external"] == true) {
+        if let Some((name, _)) = fields(&file[kind]).find(|(_, object)| object["external"] == true) {
             return Err(format!(
                 "{name} in `{kind}` is external, and a run uses only its own: remove `external`"
             ));
@@ -25,47 +25,50 @@ pub(super) fn isolate(file: &mut Value) -> Result<Vec<String>, String> {
 
     let mut notes = empty_volumes(file);
     let services = fields(&file["services"]);
-    let own: BTreeMap<String, String> = services
-        .filter_map(|(name, it)| Some((it["container_name"].as_str()?.to_owned(), name.clone())))
+    let service_of_container: BTreeMap<String, String> = services
+        .filter_map(|(name, service)| Some((service["container_name"].as_str()?.to_owned(), name.clone())))
         .collect();
     for (name, service) in fields_mut(file, "services") {
-        use_own_containers(service, &own).map_err(|why| format!("{name} {why}"))?;
+        use_own_containers(service, &service_of_container).map_err(|why| format!("{name} {why}"))?;
         let changed = [leave_no_builds(service), keep_output(service)].into_iter().flatten();
         notes.extend(ways_out(service).into_iter().chain(changed).map(|note| format!("{name} {note}")));
     }
     Ok(notes)
 }
 
+/// Returns whether a volume stands for a directory, a device or a share.
+fn is_elsewhere(volume: &Value) -> bool {
+    let has_driver = volume["driver"].as_str().is_some_and(|driver| driver != "local");
+    let options = &volume["driver_opts"];
+    let has_options = fields(options).next().is_some();
+    has_driver || (has_options && options["type"] != "tmpfs")
+}
+
 /// Replaces each volume that stands for a directory, a device or a share by an empty one, unless no service
 /// can write to it.
 fn empty_volumes(file: &mut Value) -> Vec<String> {
-    let is_elsewhere = |volume: &Value| {
-        let has_driver = volume["driver"].as_str().is_some_and(|driver| driver != "local");
-        let options = &volume["driver_opts"];
-        has_driver || fields(options).next().is_some() && options["type"] != "tmpfs"
-    };
     let elsewhere = fields(&file["volumes"]).filter(|(_, volume)| is_elsewhere(volume));
     let elsewhere: Vec<(String, Value)> =
         elsewhere.map(|(key, volume)| (key.clone(), volume.clone())).collect();
 
     let mut notes = Vec::new();
     for (key, volume) in elsewhere {
-        let services =
-            fields_mut(file, "services").filter_map(|(_, it)| it.get_mut("volumes")?.as_array_mut());
+        let services = fields_mut(file, "services")
+            .filter_map(|(_, service)| service.get_mut("volumes")?.as_array_mut());
         let mut mounts: Vec<&mut Value> =
             services.flatten().filter(|mount| mount["type"] == "volume" && mount["source"] == *key).collect();
         // Other drivers may delete the data when the volume is removed.
         let is_local = volume["driver"].as_str().is_none_or(|driver| driver == "local");
         if is_local && mounts.iter().all(|mount| mount["read_only"] == true) {
             // Otherwise the engine fills an empty directory with the files of the image.
-            for mount in mounts.iter_mut() {
+            for mount in &mut mounts {
                 mount["volume"]["nocopy"] = json!(true);
             }
             continue;
         }
 
         file["volumes"][&key] = json!({});
-        let place = volume["driver_opts"]["device"].as_str().map_or("its storage", |device| device);
+        let place = volume["driver_opts"]["device"].as_str().unwrap_or("its storage");
         notes.push(format!(
             "the volume {key} is an empty one in this run, without `driver` and `driver_opts`, so {place} stays as it is"
         ));
@@ -73,44 +76,55 @@ fn empty_volumes(file: &mut Value) -> Vec<String> {
     notes
 }
 
-/// Makes a service refer to the run's containers where it names those of the user's own stack. `own` has the
-/// service of each `container_name`.
-fn use_own_containers(service: &mut Value, own: &BTreeMap<String, String>) -> Result<(), String> {
+/// Makes a service refer to the run's containers where it names those of the user's own stack.
+/// `service_of_container` has the service of each `container_name`.
+fn use_own_containers(
+    service: &mut Value,
+    service_of_container: &BTreeMap<String, String>,
+) -> Result<(), String> {
     if !service["provider"].is_null() {
         return Err(
             "has a `provider`, which creates something that a run cannot remove: use an `image`".to_owned()
         );
     }
-    let foreign = |key: &str, name: &str| {
-        format!(
-            "uses the container {name} in `{key}`, and a run changes only its own: name a service of the file"
-        )
-    };
 
     for key in NAMESPACES {
         if let Some(name) = service[key].as_str().and_then(|mode| mode.strip_prefix("container:")) {
-            let other = own.get(name).ok_or_else(|| foreign(key, name))?;
+            let other = service_of_container.get(name).ok_or_else(|| foreign_container(key, name))?;
             service[key] = json!(format!("service:{other}"));
         }
     }
 
     for source in service.get_mut("volumes_from").and_then(Value::as_array_mut).into_iter().flatten() {
-        let Some(named) = source.as_str().and_then(|it| it.strip_prefix("container:")) else { continue };
+        let Some(named) = source.as_str().and_then(|source| source.strip_prefix("container:")) else {
+            continue;
+        };
         let (name, mode) = named.split_once(':').unwrap_or((named, "rw"));
-        match own.get(name) {
+        match service_of_container.get(name) {
             Some(other) => *source = json!(format!("{other}:{mode}")),
             None if mode == "ro" => {}
-            None => return Err(foreign("volumes_from", name)),
+            None => return Err(foreign_container("volumes_from", name)),
         }
     }
     Ok(())
 }
 
+/// Returns the error for a key that names a container outside of the project.
+fn foreign_container(key: &str, name: &str) -> String {
+    format!(
+        "uses the container {name} in `{key}`, and a run changes only its own: name a service of the file"
+    )
+}
+
 /// Removes the keys by which a build overwrites other images or a cache.
 fn leave_no_builds(service: &mut Value) -> Option<String> {
     let build = service.get_mut("build")?;
-    let removed: Vec<&str> =
-        ["tags", "cache_to"].into_iter().filter(|key| remove(build, key).is_some()).collect();
+    let mut removed = Vec::new();
+    for key in ["tags", "cache_to"] {
+        if remove(build, key).is_some() {
+            removed.push(key);
+        }
+    }
     if removed.is_empty() {
         return None;
     }
@@ -119,9 +133,13 @@ fn leave_no_builds(service: &mut Value) -> Option<String> {
 
 /// Removes a logging driver that sends the output elsewhere, or discards it.
 fn keep_output(service: &mut Value) -> Option<String> {
-    let driver = service["logging"]["driver"].as_str().filter(|it| !["json-file", "local"].contains(it))?;
+    let driver = service["logging"]["driver"].as_str()?;
+    if ["json-file", "local"].contains(&driver) {
+        return None;
+    }
     let note = format!("logs to the run directory, not to the driver {driver}");
-    remove(service, "logging").map(|_| note)
+    remove(service, "logging");
+    Some(note)
 }
 
 /// Returns whether `up` replaces the image of a service even if it exists.
@@ -131,22 +149,33 @@ pub(super) fn renews_image(service: &Value) -> bool {
         .is_some_and(|policy| !["missing", "if_not_present", "never"].contains(&policy))
 }
 
+/// Returns whether a service can change what a mount leads to.
+fn is_writable(mount: &Value) -> bool {
+    // A socket accepts requests even if it is mounted read-only.
+    mount["read_only"] != true || text(&mount["source"]).ends_with(".sock")
+}
+
 /// Describes what a service can still change outside of its project.
 fn ways_out(service: &Value) -> Vec<String> {
-    // A socket accepts requests even if it is mounted read-only.
-    let is_open = |mount: &&Value| mount["read_only"] != true || text(&mount["source"]).ends_with(".sock");
-    let binds = items(&service["volumes"]).filter(|mount| mount["type"] == "bind").filter(is_open);
+    let mut ways = Vec::new();
+
+    let binds = items(&service["volumes"]).filter(|mount| mount["type"] == "bind" && is_writable(mount));
     let devices = items(&service["devices"]).map(|device| device.get("source").unwrap_or(device));
     let paths: Vec<String> = binds.map(|mount| &mount["source"]).chain(devices).map(text).collect();
-    let mut ways = Vec::from_iter((!paths.is_empty()).then(|| {
-        format!("can change {} on this machine, and those changes stay after the run", paths.join(", "))
-    }));
+    if !paths.is_empty() {
+        ways.push(format!(
+            "can change {} on this machine, and those changes stay after the run",
+            paths.join(", ")
+        ));
+    }
 
     let shared = NAMESPACES.into_iter().filter(|key| service[key] == "host" || service[key] == "bridge");
     let allowed = ["privileged", "use_api_socket"].into_iter().filter(|key| service[key] == true);
     let mut keys: Vec<String> =
         shared.chain(allowed).map(|key| format!("`{key}: {}`", text(&service[key]))).collect();
-    keys.extend(items(&service["external_links"]).next().map(|_| "`external_links`".to_owned()));
+    if items(&service["external_links"]).next().is_some() {
+        keys.push("`external_links`".to_owned());
+    }
     if text(&service["extra_hosts"]).contains("host-gateway") {
         keys.push("`host-gateway`".to_owned());
     }

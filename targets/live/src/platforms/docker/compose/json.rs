@@ -18,8 +18,12 @@ pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
+/// Returns a string without its quotes, and any other value as JSON.
 pub(super) fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+    match value.as_str() {
+        Some(string) => string.to_owned(),
+        None => value.to_string(),
+    }
 }
 
 pub(super) fn remove(object: &mut Value, key: &str) -> Option<Value> {

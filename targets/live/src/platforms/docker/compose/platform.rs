@@ -38,25 +38,42 @@ pub struct ComposeRun {
     pub selection: super::project::Selection,
     /// The directory in which the output of services is kept.
     pub logs: Option<PathBuf>,
-    /// Why a helper container must inject the faults, and the program `tribunal` for it.
-    helper: Option<(String, PathBuf)>,
+    helper: Option<Helper>,
+}
+
+/// A helper container that injects the faults.
+#[derive(Debug, Clone)]
+struct Helper {
+    /// Why this process cannot inject them itself.
+    reason: String,
+    /// The program `tribunal` for the container.
+    program: PathBuf,
 }
 
 impl ComposeRun {
     /// Finds out whether this process can reach the containers of the engine. If not, `program` runs in a
     /// helper container.
     pub fn new(platform: ComposePlatform, program: PathBuf) -> ComposeRun {
-        let helper = engine_location::obstacle(&Engine::new(&platform.command)).map(|why| (why, program));
+        let obstacle = engine_location::obstacle(&Engine::new(&platform.command));
+        let helper = obstacle.map(|reason| Helper { reason, program });
         ComposeRun { platform, selection: Default::default(), overrides: Vec::new(), logs: None, helper }
     }
 
     fn access(&self, engine: &Engine) -> Result<Access, String> {
         match &self.helper {
-            Some((why, program)) => {
-                engine.check_running().and_then(|()| Access::by_helper(engine, program, why))
+            Some(Helper { reason, program }) => {
+                engine.check_running()?;
+                Access::by_helper(engine, program, reason)
             }
-            None => engine.check_support().map(|()| Access::Direct(Box::default())),
+            None => {
+                engine.check_support()?;
+                Ok(Access::Direct(Box::default()))
+            }
         }
+    }
+
+    fn start_error(&self, why: String) -> HarnessError {
+        HarnessError::new(format!("start the services of {}", self.platform.file.display()), why)
     }
 }
 
@@ -68,15 +85,16 @@ impl Platform for ComposeRun {
         rng: &Rng,
     ) -> Result<(Runtime, Arc<dyn Hosts>), HarnessError> {
         let ComposePlatform { command, file, nodes: services, start_timeout } = &self.platform;
-        let failed = |why| HarnessError::new(format!("start the services of {}", file.display()), why);
         let engine = Engine::new(command);
-        let access = Arc::new(self.access(&engine).map_err(failed)?);
+        let access = Arc::new(self.access(&engine).map_err(|why| self.start_error(why))?);
 
         let services = nodes.iter().copied().zip(services.iter().cloned()).collect();
         let files: Vec<PathBuf> = [file].into_iter().chain(&self.overrides).cloned().collect();
         let project = Project::up(
-            (engine.clone(), Arc::clone(&access)),
-            (&files, &self.selection),
+            engine.clone(),
+            Arc::clone(&access),
+            &files,
+            &self.selection,
             services,
             *start_timeout,
             self.logs.clone(),
@@ -84,7 +102,7 @@ impl Platform for ComposeRun {
 
         let hosts = project
             .and_then(|project| ComposeHosts::new(engine, access, project, rng.split("network").bits()));
-        Ok((runtime()?, Arc::new(hosts.map_err(failed)?)))
+        Ok((runtime()?, Arc::new(hosts.map_err(|why| self.start_error(why))?)))
     }
 
     fn check_fault(&self, kind: FaultKind) -> Result<(), String> {

@@ -89,8 +89,10 @@ impl Project {
     /// # Errors
     /// If that fails: why. Nothing is left then.
     pub fn up(
-        (engine, access): (Engine, Arc<Access>),
-        (files, selection): (&[PathBuf], &Selection),
+        engine: Engine,
+        access: Arc<Access>,
+        files: &[PathBuf],
+        selection: &Selection,
         nodes: BTreeMap<NodeId, ServiceNode>,
         limit: Duration,
         logs: Option<PathBuf>,
@@ -101,12 +103,17 @@ impl Project {
         file.check(nodes.values().map(|node| &node.service))?;
         // What killed runs have left may hold the published ports.
         let _kept = leftovers::remove(&engine, RunId::is_over);
+
         let services = file.services();
-        let has_ports =
-            |node: &ServiceNode| services.iter().any(|it| it.name == node.service && !it.ports.is_empty());
-        let listeners = nodes.iter().filter(|(_, node)| has_ports(node)).map(|(id, _)| *id).collect();
+        let mut listeners = BTreeSet::new();
+        for (id, node) in &nodes {
+            if services.iter().any(|service| service.name == node.service && !service.ports.is_empty()) {
+                listeners.insert(*id);
+            }
+        }
         let run = RunId::new().map_err(|why| why.to_string())?;
         let mut project = Project { engine, access, run, nodes, listeners, ready: Mutex::default(), logs };
+
         let mut containers = BTreeMap::<String, Vec<String>>::new();
         for (id, node) in &project.nodes {
             containers.entry(node.service.clone()).or_default().push(project.container(*id));
@@ -118,6 +125,7 @@ impl Project {
                 .write_file_for_suites(changed.clone())
                 .map_err(|why| format!("cannot write {FILE_FOR_SUITES}: {why}"))?;
         }
+
         let directory = files[0].with_file_name(".").display().to_string();
         let up = [
             "compose",
@@ -141,33 +149,39 @@ impl Project {
     }
 
     /// Adds the services that have failed to an error of Compose, which has only their names.
-    fn with_failures(&self, why: String) -> String {
-        let describe = |container: &ServiceContainer| {
-            Some(format!(
-                "; {}; its log ends: {}",
-                container.failure()?,
-                self.engine.log_tail(container.name())
-            ))
-        };
-        why + &ServiceContainer::all(&self.engine, self.run).iter().filter_map(describe).collect::<String>()
+    fn with_failures(&self, mut why: String) -> String {
+        for container in ServiceContainer::all(&self.engine, self.run) {
+            if let Some(failure) = container.failure() {
+                why += &format!("; {failure}; its log ends: {}", self.engine.log_tail(container.name()));
+            }
+        }
+        why
     }
 
     /// Keeps the output of all services after a failed start, and adds its place to the error.
     fn with_logs(&self, why: String) -> String {
         let all = ServiceContainer::all(&self.engine, self.run);
-        let Some(logs) = self.logs.as_ref().filter(|_| !all.is_empty()) else { return why };
-        match all.iter().try_for_each(|container| container.keep(&self.engine, logs)) {
-            Ok(()) => format!("{why}; the output of all services is in {}", logs.display()),
-            Err(error) => {
-                format!("{why}; cannot keep the output of the services in {}: {error}", logs.display())
+        let Some(logs) = &self.logs else { return why };
+        if all.is_empty() {
+            return why;
+        }
+
+        for container in &all {
+            if let Err(error) = container.keep(&self.engine, logs) {
+                return format!(
+                    "{why}; cannot keep the output of the services in {}: {error}",
+                    logs.display()
+                );
             }
         }
+        format!("{why}; the output of all services is in {}", logs.display())
     }
 
     /// Keeps the output of the services that are no nodes, and warns of those that have failed, which nothing
     /// else shows.
     pub fn keep_other_logs(&self) {
-        let (Some(logs), nodes) = (&self.logs, self.containers()) else { return };
+        let Some(logs) = &self.logs else { return };
+        let nodes = self.containers();
         let all = ServiceContainer::all(&self.engine, self.run);
         for container in all.iter().filter(|container| !nodes.iter().any(|node| node == container.name())) {
             if let Err(error) = container.keep(&self.engine, logs) {
@@ -208,10 +222,9 @@ impl Project {
         loop {
             let infos =
                 ContainerInfo::of_all(&self.engine, &names.iter().map(String::as_str).collect::<Vec<_>>())?;
-            let mut late = None;
+            let mut are_all_ready = true;
             let mut listening = Vec::new();
             for ((id, ServiceNode { service, .. }), info) in self.nodes.iter().zip(infos) {
-                let log = || self.engine.log_tail(&self.container(*id));
                 match info.exit_code() {
                     Some(0) => {
                         return Err(format!(
@@ -219,7 +232,10 @@ impl Project {
                         ));
                     }
                     Some(code) => {
-                        return Err(format!("{service} has exited with {code}; its log ends: {}", log()));
+                        return Err(format!(
+                            "{service} has exited with {code}; its log ends: {}",
+                            self.log_tail(*id)
+                        ));
                     }
                     None => {}
                 }
@@ -232,19 +248,26 @@ impl Project {
                         let limit = limit.as_secs();
                         return Err(format!(
                             "{service} {why} after {limit} s (see `start_seconds`); its log ends: {}",
-                            log()
+                            self.log_tail(*id)
                         ));
                     }
-                    _ => late = Some(id),
+                    _ => are_all_ready = false,
                 }
             }
-            self.access.loss().map_or(Ok(()), Err)?;
-            if late.is_none() {
+
+            if let Some(loss) = self.access.loss() {
+                return Err(loss);
+            }
+            if are_all_ready {
                 self.listeners.extend(listening);
                 return Ok(());
             }
             sleep(POLL_INTERVAL);
         }
+    }
+
+    fn log_tail(&self, node: NodeId) -> String {
+        self.engine.log_tail(&self.container(node))
     }
 
     /// Returns whether a node listens on some port. The error says why it is not ready.
@@ -266,9 +289,10 @@ impl Project {
     /// Finds out whether a node has become ready, for [`Project::is_ready`]. It blocks for a moment.
     pub fn observe(&self, node: NodeId) {
         let info = ContainerInfo::of(&self.engine, &self.container(node));
-        match info.and_then(|info| self.listens_if_ready(node, &info)) {
-            Ok(_) => drop(self.ready.lock().unwrap_or_else(PoisonError::into_inner).insert(node)),
-            Err(_) => sleep(POLL_INTERVAL),
+        if info.and_then(|info| self.listens_if_ready(node, &info)).is_ok() {
+            self.ready.lock().unwrap_or_else(PoisonError::into_inner).insert(node);
+        } else {
+            sleep(POLL_INTERVAL);
         }
     }
 
@@ -312,8 +336,10 @@ impl Project {
 
 impl Drop for Project {
     fn drop(&mut self) {
-        // It has the values of all variables.
-        let _missing = self.logs.as_ref().map(|logs| std::fs::remove_file(logs.join(FILE_FOR_SUITES)));
+        if let Some(logs) = &self.logs {
+            // This file has the values of all variables, also of passwords.
+            let _missing = std::fs::remove_file(logs.join(FILE_FOR_SUITES));
+        }
         if let Err(left) = self.remove() {
             tracing::error!("{left}; `tribunal clean` removes it once this program has ended");
         }

@@ -4,10 +4,10 @@
 use super::file::ComposeFile;
 use super::json::{fields, text};
 
-/// The beginnings of the words in the names of services that end by themselves, and the words of those that
-/// make the load.
+/// The beginnings of the words in the names of services that end by themselves.
 const OF_JOBS: [&str; 9] =
     ["seed", "init", "migrat", "setup", "create", "bootstrap", "provision", "fixture", "prestart"];
+/// The last words in the names of services that make the load.
 const OF_CLIENTS: [&str; 10] =
     ["workload", "client", "test", "tests", "tester", "driver", "checker", "loadgen", "validator", "fuzzer"];
 /// How the labels and annotations begin by which setups for Antithesis spare a service.
@@ -37,10 +37,10 @@ impl ComposeFile {
     pub fn purpose(&self, name: &str, has_only_tests: bool) -> Purpose {
         let all = self.services();
         let service = &self.model["services"][name];
-        let Some(listed) = all.iter().find(|it| it.name == name) else { return Purpose::Server };
+        let Some(listed) = all.iter().find(|listed| listed.name == name) else { return Purpose::Server };
         let words: Vec<_> = name
-            .split(|it: char| !it.is_alphabetic())
-            .filter(|it| !it.is_empty())
+            .split(|character: char| !character.is_alphabetic())
+            .filter(|word| !word.is_empty())
             .map(str::to_lowercase)
             .collect();
 
@@ -48,23 +48,21 @@ impl ComposeFile {
         let is_excluded = marks.any(|(key, value)| key.starts_with(EXCLUSION) && !text(value).is_empty());
         let may_end = !["always", "unless-stopped"].contains(&&*text(&service["restart"]))
             && service["healthcheck"].is_null();
-        let has_name_of_job = words.iter().any(|word| OF_JOBS.iter().any(|it| word.starts_with(it)));
-        let has_name_of_client = words.last().is_some_and(|it| OF_CLIENTS.contains(&&**it))
-            || words.iter().any(|it| it == OF_CLIENTS[0]);
+        let has_name_of_job = words.iter().any(|word| OF_JOBS.iter().any(|prefix| word.starts_with(prefix)));
+        let has_name_of_client = words.last().is_some_and(|last| OF_CLIENTS.contains(&last.as_str()))
+            || words.iter().any(|word| word == "workload");
         let may_serve = !listed.ports.is_empty() || self.is_called(name);
 
-        match () {
-            () if listed.is_job || has_name_of_job && may_end && !may_serve && !has_only_tests => {
-                Purpose::Job
-            }
-            () if !may_serve
-                && (has_name_of_client
-                    || has_only_tests && listed.replicas == 1 && !self.is_awaited(name)) =>
-            {
-                Purpose::Client
-            }
-            () if is_excluded => Purpose::Excluded,
-            () => Purpose::Server,
+        let looks_like_job = has_name_of_job && may_end && !may_serve && !has_only_tests;
+        let only_runs_tests = has_only_tests && listed.replicas == 1 && !self.is_awaited(name);
+        if listed.is_job || looks_like_job {
+            Purpose::Job
+        } else if !may_serve && (has_name_of_client || only_runs_tests) {
+            Purpose::Client
+        } else if is_excluded {
+            Purpose::Excluded
+        } else {
+            Purpose::Server
         }
     }
 
@@ -75,18 +73,19 @@ impl ComposeFile {
     /// Returns whether the settings of another service name this one, or its address.
     fn is_called(&self, name: &str) -> bool {
         let service = &self.model["services"][name];
-        let addresses = fields(&service["networks"]).map(|(_, it)| &it["ipv4_address"]);
+        let addresses = fields(&service["networks"]).map(|(_, network)| &network["ipv4_address"]);
         let names: Vec<_> = addresses
             .chain([&service["hostname"], &service["container_name"]])
-            .filter_map(|it| it.as_str())
+            .filter_map(serde_json::Value::as_str)
             .chain([name])
             .collect();
 
         let others = fields(&self.model["services"]).filter(|(other, _)| *other != name);
-        let mut settings = others
-            .flat_map(|(_, it)| ["environment", "command", "entrypoint"].map(|key| it[key].to_string()));
+        let mut settings = others.flat_map(|(_, other)| {
+            ["environment", "command", "entrypoint"].map(|key| other[key].to_string())
+        });
         settings.any(|text| {
-            text.split(|it: char| !it.is_alphanumeric() && !"-_.".contains(it))
+            text.split(|character: char| !character.is_alphanumeric() && !"-_.".contains(character))
                 .any(|word| names.contains(&word))
         })
     }

@@ -28,30 +28,20 @@ pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result
     let given = super::sources::split(file);
     let paths = given.iter().map(|file| file.canonicalize()).collect::<Result<Vec<_>, _>>();
     let paths = paths.map_err(|error| error.to_string())?;
-    let command = engine.command();
-    let up = |project: Option<&str>| {
-        let project = project.map(|project| format!(" -p {}", shell_word(project))).unwrap_or_default();
-        let files = given.iter().map(|file| format!(" -f {}", shell_word(&file.display().to_string())));
-        format!("`{command} compose{project}{} up -d` starts them", files.collect::<String>())
-    };
     let filter = format!("label={FILES}");
     let ids = engine.run(&["ps", "--all", "--quiet", "--filter", &filter])?;
     let all = ContainerInfo::of_all(engine, &ids.lines().collect::<Vec<_>>())?;
-    let belongs = |container: &&ContainerInfo| {
-        container.label(ONE_OFF) != "True"
-            && project.is_none_or(|project| container.label(PROJECT) == project)
-            && paths.iter().all(|path| files(container).any(|file| file == *path))
-    };
-    let mut own: Vec<&ContainerInfo> = all.iter().filter(belongs).collect();
+    let mut own: Vec<&ContainerInfo> =
+        all.iter().filter(|container| belongs_to(container, &paths, project)).collect();
     own.sort_by_cached_key(|container| {
         (natural_order(container.label(SERVICE)), natural_order(container.name()))
     });
-    let names = |containers: &[&ContainerInfo]| {
-        containers.iter().map(|container| container.name().to_owned()).collect::<Vec<_>>()
-    };
     if own.is_empty() {
         let within = project.map(|project| format!(" in the project {project}")).unwrap_or_default();
-        return Err(format!("there are no containers of this file{within}; {}", up(project)));
+        return Err(format!(
+            "there are no containers of this file{within}; {}",
+            how_to_start(engine, &given, project)
+        ));
     }
     if own.iter().any(|container| files(container).count() > paths.len()) {
         return Err(format!(
@@ -77,9 +67,29 @@ pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result
         } else {
             format!("; to test only the others, use --containers {running}")
         };
-        return Err(format!("not running: {stopped}; {}{others}", up(projects.first().copied())));
+        let advice = how_to_start(engine, &given, projects.first().copied());
+        return Err(format!("not running: {stopped}; {advice}{others}"));
     }
     Ok(names(&own))
+}
+
+/// Returns whether a container is a service of all these files, and of this project if one is given.
+fn belongs_to(container: &ContainerInfo, paths: &[PathBuf], project: Option<&str>) -> bool {
+    container.label(ONE_OFF) != "True"
+        && project.is_none_or(|project| container.label(PROJECT) == project)
+        && paths.iter().all(|path| files(container).any(|file| file == *path))
+}
+
+/// Returns the advice with the command that starts the containers of these files.
+fn how_to_start(engine: &Engine, files: &[PathBuf], project: Option<&str>) -> String {
+    let project = project.map(|project| format!(" -p {}", shell_word(project))).unwrap_or_default();
+    let files: String =
+        files.iter().map(|file| format!(" -f {}", shell_word(&file.display().to_string()))).collect();
+    format!("`{} compose{project}{files} up -d` starts them", engine.command())
+}
+
+fn names(containers: &[&ContainerInfo]) -> Vec<String> {
+    containers.iter().map(|container| container.name().to_owned()).collect()
 }
 
 /// Returns the files from which Compose has created a container.

@@ -28,24 +28,26 @@ impl ComposeFile {
         let mut kept = BTreeSet::new();
         while let Some(name) = due.pop() {
             let Some(service) = self.model["services"].get(&name) else {
-                let known = Vec::from_iter(fields(&self.model["services"]).map(|(name, _)| name.as_str()));
+                let known: Vec<&str> =
+                    fields(&self.model["services"]).map(|(name, _)| name.as_str()).collect();
                 return Err(format!("it has no service {name:?}; its services: {}", known.join(", ")));
             };
-            if kept.insert(name) {
-                due.extend(
-                    fields(&service["depends_on"])
-                        .map(|it| it.0.clone())
-                        .filter(|it| self.model["services"].get(it).is_some()),
-                );
+            if !kept.insert(name) {
+                continue;
+            }
+            for (dependency, _) in fields(&service["depends_on"]) {
+                if self.model["services"].get(dependency).is_some() {
+                    due.push(dependency.clone());
+                }
             }
         }
         retain(&mut self.model, "services", |name| kept.contains(name));
 
-        for (_, service) in
-            fields_mut(&mut self.model, "services").filter(|(name, _)| given.contains(&format!("{name}=0")))
-        {
-            remove(service, "deploy");
-            service["scale"] = json!(0);
+        for (name, service) in fields_mut(&mut self.model, "services") {
+            if given.contains(&format!("{name}=0")) {
+                remove(service, "deploy");
+                service["scale"] = json!(0);
+            }
         }
 
         // An external network of a service that is left out must not stop the run.

@@ -43,18 +43,26 @@ pub(super) fn complete(engine: &Engine, given: &[PathBuf]) -> (Vec<PathBuf>, Opt
 /// Returns the files in `COMPOSE_FILE`, of the environment or of `.env`, if they begin with this one.
 fn listed_in_variable(engine: &Engine, file: &Path) -> Option<Vec<PathBuf>> {
     let directory = file.with_file_name(".");
-    let in_env_file = || {
-        std::fs::read_to_string(directory.join(".env")).ok().filter(|text| text.contains("COMPOSE_FILE"))?;
-        let all = engine.run(&["compose", "--file", file.to_str()?, "config", "--environment"]).ok()?;
-        all.lines().find_map(|line| Some(line.strip_prefix("COMPOSE_FILE=")?.to_owned()))
-    };
-    let list = env::var("COMPOSE_FILE").ok().or_else(in_env_file)?;
+    let list = env::var("COMPOSE_FILE").ok().or_else(|| variable_in_env_file(engine, file))?;
 
     let wanted = file.canonicalize().ok()?;
-    let bases = [directory.clone(), env::current_dir().ok()?];
-    let mut lists =
-        bases.iter().map(|base| Vec::from_iter(env::split_paths(&list).map(|file| base.join(file))));
-    lists.find(|files| files[0].canonicalize().is_ok_and(|first| first == wanted))
+    for base in [directory, env::current_dir().ok()?] {
+        let files: Vec<PathBuf> = env::split_paths(&list).map(|file| base.join(file)).collect();
+        if files[0].canonicalize().is_ok_and(|first| first == wanted) {
+            return Some(files);
+        }
+    }
+    None
+}
+
+/// Returns `COMPOSE_FILE` as Compose reads it from the `.env` beside a file.
+fn variable_in_env_file(engine: &Engine, file: &Path) -> Option<String> {
+    let contents = std::fs::read_to_string(file.with_file_name(".").join(".env")).ok()?;
+    if !contents.contains("COMPOSE_FILE") {
+        return None;
+    }
+    let all = engine.run(&["compose", "--file", file.to_str()?, "config", "--environment"]).ok()?;
+    all.lines().find_map(|line| Some(line.strip_prefix("COMPOSE_FILE=")?.to_owned()))
 }
 
 #[cfg(test)]

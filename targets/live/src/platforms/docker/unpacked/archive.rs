@@ -15,19 +15,36 @@ const MAX_DEPTH: usize = 4;
 /// The annotations with the name of an image.
 const NAMES: [&str; 2] = ["io.containerd.image.name", "org.opencontainers.image.ref.name"];
 
+/// The size of a header of tar.
+const TAR_HEADER_SIZE: usize = 512;
+/// Where such a header has the word `ustar`.
+const TAR_MAGIC_OFFSET: u64 = 257;
+/// The error for a file that cannot be read as tar.
+const DAMAGED: &str = "it is cut off, or is no archive of images; save it again";
+
 pub enum Archive {
     Directory(PathBuf),
-    /// With the offset and the length of each member.
-    Tar(File, BTreeMap<PathBuf, (u64, u64)>),
+    Tar(File, BTreeMap<PathBuf, Extent>),
+}
+
+/// Where the content of a member is in an archive.
+#[derive(Clone, Copy)]
+pub struct Extent {
+    offset: u64,
+    length: u64,
 }
 
 /// Writes all that is read into a file.
-struct Copying<'f, R>(R, &'f File);
+struct Copying<'f, R> {
+    source: R,
+    copy: &'f File,
+}
 
 impl<R: Read> Read for Copying<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.0.read(buffer)?;
-        io::Write::write_all(&mut self.1, &buffer[..length]).map(|()| length)
+        let length = self.source.read(buffer)?;
+        io::Write::write_all(&mut self.copy, &buffer[..length])?;
+        Ok(length)
     }
 }
 
@@ -44,13 +61,62 @@ fn items(list: &Value) -> &[Value] {
 
 /// Returns the name of an image without the parts that are implied.
 fn shortened(name: &str) -> &str {
-    let name = name.split('@').next().unwrap_or(name);
-    let name = ["docker.io/", "library/", "localhost/"]
-        .iter()
-        .fold(name, |name, it| name.strip_prefix(it).unwrap_or(name));
+    let mut name = name.split('@').next().unwrap_or(name);
+    for prefix in ["docker.io/", "library/", "localhost/"] {
+        name = name.strip_prefix(prefix).unwrap_or(name);
+    }
     name.strip_suffix(":latest").unwrap_or(name)
 }
 
+/// Returns whether one of the names of an image is the `wanted` one. `None` wants any image.
+fn is_named(names: &[Value], wanted: Option<&str>) -> bool {
+    let Some(wanted) = wanted else { return true };
+    names.iter().filter_map(Value::as_str).any(|name| shortened(name) == shortened(wanted))
+}
+
+/// Returns whether an entry of an index is for this processor, or for any.
+fn is_runnable(descriptor: &Value) -> bool {
+    descriptor["platform"].is_null() || descriptor["platform"]["architecture"] == "amd64"
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+fn is_tar(file: &File) -> bool {
+    let mut magic = [0; 5];
+    file.read_exact_at(&mut magic, TAR_MAGIC_OFFSET).is_ok() && magic == *b"ustar"
+}
+
+/// Decompresses an archive into a temporary file.
+fn decompress(packed: File) -> io::Result<File> {
+    let mut file = tempfile::tempfile()?;
+    let mut content = decompressed(packed)?;
+    io::copy(&mut content.by_ref().take(TAR_HEADER_SIZE as u64), &mut file)?;
+    if !is_tar(&file) {
+        return Err(io::Error::other(DAMAGED));
+    }
+
+    let file_system = nix::sys::statvfs::fstatvfs(&file)?;
+    let room = file_system.blocks_available() * file_system.fragment_size() / 2;
+    let mut head = vec![0; TAR_HEADER_SIZE];
+    file.read_exact_at(&mut head, 0)?;
+
+    // Reading the members copies them. The archive ends with its last member, whatever follows that.
+    let rest = Copying { source: content, copy: &file };
+    for member in tar::Archive::new(io::Cursor::new(head).chain(rest)).entries()? {
+        let member = member?;
+        if member.raw_file_position().saturating_add(member.size()) > room {
+            return Err(io::Error::other(
+                "it would fill more than half of the free space for temporary files; unpack it",
+            ));
+        }
+    }
+    file.rewind()?;
+    Ok(file)
+}
+
+/// Returns the member that has the content for an entry of an index or a manifest.
 fn blob(descriptor: &Value) -> String {
     format!("blobs/{}", descriptor["digest"].as_str().unwrap_or_default().replace(':', "/"))
 }
@@ -61,35 +127,14 @@ impl Archive {
             return path.canonicalize().map(Archive::Directory);
         }
         let mut file = File::open(path)?;
-        let mut mark = [0; 5];
-        if file.read_exact_at(&mut mark, 257).is_err() || mark != *b"ustar" {
-            let packed = std::mem::replace(&mut file, tempfile::tempfile()?);
-            let mut content = decompressed(packed)?;
-            io::copy(&mut content.by_ref().take(512), &mut file)?;
-            if file.read_exact_at(&mut mark, 257).is_err() || mark != *b"ustar" {
-                return Err(io::Error::other("it is cut off, or is no archive of images; save it again"));
-            }
-
-            // The archive ends with its last member, whatever follows that.
-            let room = nix::sys::statvfs::fstatvfs(&file)
-                .map(|it| it.blocks_available() * it.fragment_size() / 2)?;
-            let mut head = vec![0; 512];
-            file.read_exact_at(&mut head, 0)?;
-            for member in tar::Archive::new(io::Cursor::new(head).chain(Copying(content, &file))).entries()? {
-                if member.map(|it| it.raw_file_position().saturating_add(it.size()))? > room {
-                    return Err(io::Error::other(
-                        "it would fill more than half of the free space for temporary files; unpack it",
-                    ));
-                }
-            }
-            file.rewind()?;
+        if !is_tar(&file) {
+            file = decompress(file)?;
         }
-
-        let damaged = |_| io::Error::other("it is cut off, or is no archive of images; save it again");
-        Archive::members(&file).map(|members| Archive::Tar(file, members)).map_err(damaged)
+        let members = Archive::members(&file).map_err(|_| io::Error::other(DAMAGED))?;
+        Ok(Archive::Tar(file, members))
     }
 
-    fn members(file: &File) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
+    fn members(file: &File) -> io::Result<BTreeMap<PathBuf, Extent>> {
         let mut members = BTreeMap::new();
         let mut links = Vec::new();
         let length = file.metadata()?.len();
@@ -101,33 +146,40 @@ impl Archive {
             match (below(&entry.path()?)?, entry.link_name()?) {
                 // Docker writes a repeated layer as a link to `../ID/layer.tar`.
                 (name, Some(to)) => links.push((name, to.strip_prefix("..").unwrap_or(&to).to_owned())),
-                (name, None) => _ = members.insert(name, (entry.raw_file_position(), entry.size())),
+                (name, None) => {
+                    members.insert(name, Extent { offset: entry.raw_file_position(), length: entry.size() });
+                }
             }
         }
 
         for (name, to) in links {
-            members.extend(members.get(&to).map(|place| (name, *place)));
+            if let Some(extent) = members.get(&to).copied() {
+                members.insert(name, extent);
+            }
         }
         Ok(members)
     }
 
     fn member(&self, name: &str) -> io::Result<Take<File>> {
-        let missing = || {
-            io::Error::other(format!("it has no {name:?}, so it is cut off or has no images; save it again"))
-        };
-        match (self, below(Path::new(name))?) {
-            (Archive::Directory(top), name) => {
-                let path =
-                    top.join(name).canonicalize().ok().filter(|it| it.starts_with(top) && it.is_file());
-                Ok(File::open(path.ok_or_else(missing)?)?.take(u64::MAX))
+        let path = below(Path::new(name))?;
+        match self {
+            Archive::Directory(top) => {
+                if let Ok(path) = top.join(path).canonicalize()
+                    && path.starts_with(top)
+                    && path.is_file()
+                {
+                    return Ok(File::open(path)?.take(u64::MAX));
+                }
             }
-            (Archive::Tar(file, members), name) => {
+            Archive::Tar(file, members) => {
                 let mut file = file.try_clone()?;
-                let (offset, length) = members.get(&name).ok_or_else(missing)?;
-                file.seek(SeekFrom::Start(*offset))?;
-                Ok(file.take(*length))
+                if let Some(extent) = members.get(&path) {
+                    file.seek(SeekFrom::Start(extent.offset))?;
+                    return Ok(file.take(extent.length));
+                }
             }
         }
+        Err(io::Error::other(format!("it has no {name:?}, so it is cut off or has no images; save it again")))
     }
 
     fn json(&self, name: &str) -> io::Result<Value> {
@@ -137,43 +189,35 @@ impl Archive {
 
     /// Returns the image with this name, or with `None` the first.
     pub fn find(&self, name: Option<&str>) -> io::Result<Option<Manifest>> {
-        let is_it = |names: &[Value]| {
-            name.is_none_or(|name| names.iter().any(|it| it.as_str().map(shortened) == Some(shortened(name))))
-        };
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-
         // Only an OCI layout has the digests by which an image can be pinned.
-        let digest = name.and_then(|it| it.split_once('@')).map(|(_, digest)| digest);
+        let digest = name.and_then(|name| name.split_once('@')).map(|(_, digest)| digest);
         if digest.is_some() && self.member("index.json").is_err() {
             return Ok(None);
         }
         if digest.is_none() && self.member("manifest.json").is_ok() {
             let all = self.json("manifest.json")?;
-            let Some(image) = items(&all).iter().find(|it| is_it(items(&it["RepoTags"]))) else {
+            let Some(image) = items(&all).iter().find(|image| is_named(items(&image["RepoTags"]), name))
+            else {
                 return Ok(None);
             };
             let layers = items(&image["Layers"]).iter().map(text).collect();
             return Ok(Some(Manifest { config: self.json(&text(&image["Config"]))?, layers }));
         }
 
-        let is_runnable = |it: &&Value| it["platform"].is_null() || it["platform"]["architecture"] == "amd64";
         let index = self.json("index.json")?;
-        let mut runnable = items(&index["manifests"]).iter().filter(is_runnable);
-        let is_wanted = |it: &&Value| {
-            digest.map_or_else(
-                || is_it(&NAMES.map(|key| it["annotations"][key].clone())),
-                |digest| it["digest"] == digest,
-            )
-        };
-        let Some(named) = runnable.find(is_wanted) else {
-            return Ok(None);
-        };
+        let mut runnable = items(&index["manifests"]).iter().filter(|descriptor| is_runnable(descriptor));
+        let named = runnable.find(|descriptor| match digest {
+            Some(digest) => descriptor["digest"] == digest,
+            None => is_named(&NAMES.map(|key| descriptor["annotations"][key].clone()), name),
+        });
+        let Some(named) = named else { return Ok(None) };
+
         let mut image = self.json(&blob(named))?;
         for _ in 0..MAX_DEPTH {
             let Some(all) = image.get("manifests") else { break };
             let next = items(all)
                 .iter()
-                .find(is_runnable)
+                .find(|descriptor| is_runnable(descriptor))
                 .ok_or_else(|| io::Error::other("the image is not for linux/amd64"))?;
             image = self.json(&blob(next))?;
         }
@@ -185,11 +229,12 @@ impl Archive {
 
     /// Unpacks an image into an empty directory, whose path has no links.
     pub fn unpack(&self, image: &Manifest, to: &Path) -> io::Result<()> {
-        let apply = |name: &String| {
-            layer::apply(self.member(name)?, to)
-                .map_err(|why| io::Error::other(format!("the layer {name:?}: {why}")))
-        };
-        let digests = image.layers.iter().map(apply).collect::<io::Result<Vec<String>>>()?;
+        let mut digests = Vec::new();
+        for name in &image.layers {
+            let digest = layer::apply(self.member(name)?, to)
+                .map_err(|why| io::Error::other(format!("the layer {name:?}: {why}")))?;
+            digests.push(digest);
+        }
 
         // The cache knows an image only by these.
         if items(&image.config["rootfs"]["diff_ids"]) != digests {

@@ -20,14 +20,15 @@ fn path() -> Option<PathBuf> {
 /// Returns the cache, and keeps [`clean`] away from it until this process ends.
 pub fn directory() -> io::Result<PathBuf> {
     static IN_USE: OnceLock<File> = OnceLock::new();
-    let failed =
-        |why: String| io::Error::other(format!("{why}; set XDG_CACHE_HOME to a directory for images"));
-    let path = path().ok_or_else(|| failed("there is no home directory".to_owned()))?;
+    const ADVICE: &str = "set XDG_CACHE_HOME to a directory for images";
+    let path = path().ok_or_else(|| io::Error::other(format!("there is no home directory; {ADVICE}")))?;
 
     // Images have directories in which anyone may write.
     let opened = DirBuilder::new().recursive(true).mode(0o700).create(&path).and_then(|()| File::open(&path));
-    let opened = opened.map_err(|error| failed(format!("{}: {error}", path.display())))?;
-    IN_USE.get_or_init(|| opened).lock_shared().map(|()| path)
+    let opened =
+        opened.map_err(|error| io::Error::other(format!("{}: {error}; {ADVICE}", path.display())))?;
+    IN_USE.get_or_init(|| opened).lock_shared()?;
+    Ok(path)
 }
 
 /// Returns the directory of the image with these digests of layers. If it is missing, `unpack` fills an empty
@@ -39,7 +40,13 @@ pub fn entry(
 ) -> io::Result<PathBuf> {
     let entry = cache.join(hex(&Sha256::digest(layers.to_string())));
     let lock = File::create(cache.join(LOCK))?;
-    if !entry.exists() && lock.lock().map(|()| !entry.exists())? {
+    if entry.exists() {
+        return Ok(entry);
+    }
+
+    // Another process may unpack the same image while this one waits for the lock.
+    lock.lock()?;
+    if !entry.exists() {
         let draft = tempfile::tempdir_in(cache)?;
         let files = draft.path().canonicalize()?.join("files");
         fs::create_dir(&files)?;
@@ -60,19 +67,26 @@ pub fn cached_files(key: &Value, make: impl FnOnce(&Path) -> io::Result<()>) -> 
 
 /// Removes all images unless a run uses one, and returns a line for each.
 pub fn clean() -> Vec<Result<String, String>> {
-    let unused =
-        path().and_then(|path| Some((File::open(&path).ok().filter(|it| it.try_lock().is_ok())?, path)));
-    let Some((_lock, path)) = unused else { return Vec::new() };
+    let Some(path) = path() else { return Vec::new() };
+    let Ok(lock) = File::open(&path) else { return Vec::new() };
+    if lock.try_lock().is_err() {
+        return Vec::new();
+    }
 
-    let remove = |image: PathBuf| match fs::remove_dir_all(&image) {
+    let all: Vec<_> = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    all.into_iter().filter(|entry| entry.is_dir()).map(remove_image).collect()
+}
+
+/// Removes an unpacked image, and returns a line that says so.
+fn remove_image(mut image: PathBuf) -> Result<String, String> {
+    // Half an image must not be taken for a whole one, so it loses its name first.
+    let old = image.with_extension("old");
+    if fs::rename(&image, &old).is_ok() {
+        image = old;
+    }
+
+    match fs::remove_dir_all(&image) {
         Ok(()) => Ok(format!("removed the unpacked image {}", image.display())),
         Err(error) => Err(format!("cannot remove {}: {error}", image.display())),
-    };
-    // Half an image must not be taken for a whole one.
-    let withdraw = |image: PathBuf| {
-        let old = image.with_extension("old");
-        fs::rename(&image, &old).map_or(image, |()| old)
-    };
-    let all: Vec<_> = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
-    all.into_iter().filter(|it| it.is_dir()).map(withdraw).map(remove).collect()
+    }
 }

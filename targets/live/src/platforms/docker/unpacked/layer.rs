@@ -15,11 +15,17 @@ use tar::EntryType;
 const WHITEOUT: &str = ".wh.";
 const OPAQUE: &str = ".wh..opq";
 
-struct Hashing<R>(R, Sha256);
+/// Calculates the digest of all that is read.
+struct Hashing<R> {
+    source: R,
+    digest: Sha256,
+}
 
 impl<R: Read> Read for Hashing<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read(buffer).inspect(|length| self.1.update(&buffer[..*length]))
+        let length = self.source.read(buffer)?;
+        self.digest.update(&buffer[..length]);
+        Ok(length)
     }
 }
 
@@ -55,12 +61,14 @@ fn locate(root: &Path, path: &Path) -> io::Result<PathBuf> {
                 return Err(leads_outside(path));
             }
             place.pop();
-        } else if let Some(target) = place.join(&part).read_link().ok().filter(|_| !rest.is_empty()) {
+        } else if let Ok(target) = place.join(&part).read_link()
+            && !rest.is_empty()
+        {
             links += 1;
             if links > MAX_LINKS {
                 return Err(leads_outside(path));
             }
-            rest.extend(target.iter().rev().filter(|it| *it != ".").map(ToOwned::to_owned));
+            rest.extend(target.iter().rev().filter(|part| *part != ".").map(ToOwned::to_owned));
         } else {
             place.push(part);
             if !rest.is_empty() && !place.exists() {
@@ -73,38 +81,47 @@ fn locate(root: &Path, path: &Path) -> io::Result<PathBuf> {
 
 /// An ordinary user must be able to fill and to remove it.
 fn make_directory(path: &Path, mode: u32) -> io::Result<()> {
-    fs::create_dir_all(path)
-        .and_then(|()| fs::set_permissions(path, Permissions::from_mode(mode & 0o1777 | 0o700)))
+    fs::create_dir_all(path)?;
+    fs::set_permissions(path, Permissions::from_mode((mode & 0o1777) | 0o700))
 }
 
 /// Removes what is at and below a path, apart from `kept`. It follows no link.
 fn remove(path: &Path, kept: &BTreeSet<PathBuf>) -> io::Result<()> {
-    match (fs::symlink_metadata(path).map(|it| it.is_dir()), kept.contains(path)) {
-        (Ok(true), true) => fs::read_dir(path)?.try_for_each(|entry| remove(&entry?.path(), kept)),
-        (Ok(true), false) => fs::remove_dir_all(path),
-        (Ok(false), false) => fs::remove_file(path),
-        _ => Ok(()),
+    let Ok(metadata) = fs::symlink_metadata(path) else { return Ok(()) };
+    if !kept.contains(path) {
+        return if metadata.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     }
+
+    if metadata.is_dir() {
+        for entry in fs::read_dir(path)? {
+            remove(&entry?.path(), kept)?;
+        }
+    }
+    Ok(())
 }
 
 /// Applies a layer, and returns its digest. Owners, set-user-ID bits and devices are left out.
 pub fn apply(layer: impl Read + Send, root: &Path) -> io::Result<String> {
-    let mut archive = tar::Archive::new(Hashing(decompressed(layer)?, Sha256::new()));
+    let mut archive = tar::Archive::new(Hashing { source: decompressed(layer)?, digest: Sha256::new() });
     // A layer deletes only what is from lower ones.
-    let mut own = BTreeSet::new();
+    let mut of_this_layer = BTreeSet::new();
 
     for entry in archive.entries()? {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
         let kind = entry.header().entry_type();
         let place = locate(root, &path)?;
-        let Some(directory) = place.parent().filter(|_| place != root) else { continue };
-        own.extend(place.ancestors().take_while(|it| it.starts_with(root)).map(Path::to_owned));
+        if place == root {
+            continue;
+        }
+        let Some(directory) = place.parent() else { continue };
+        of_this_layer
+            .extend(place.ancestors().take_while(|ancestor| ancestor.starts_with(root)).map(Path::to_owned));
 
         match (place.file_name().and_then(|name| name.to_str()?.strip_prefix(WHITEOUT)), kind) {
             (Some("" | "." | ".."), _) => return Err(leads_outside(&path)),
-            (Some(OPAQUE), _) => remove(directory, &own)?,
-            (Some(name), _) => remove(&directory.join(name), &own)?,
+            (Some(OPAQUE), _) => remove(directory, &of_this_layer)?,
+            (Some(name), _) => remove(&directory.join(name), &of_this_layer)?,
             (None, EntryType::Char | EntryType::Block | EntryType::XGlobalHeader) => {}
             (None, _) => {
                 if !kind.is_dir() || place.is_symlink() || !place.is_dir() {
@@ -116,7 +133,9 @@ pub fn apply(layer: impl Read + Send, root: &Path) -> io::Result<String> {
                         fs::hard_link(locate(root, &entry.link_name()?.unwrap_or_default())?, &place)?
                     }
                     EntryType::Fifo => nix::unistd::mkfifo(&place, nix::sys::stat::Mode::S_IRWXU)?,
-                    _ => _ = entry.unpack(&place)?,
+                    _ => {
+                        entry.unpack(&place)?;
+                    }
                 }
             }
         }
@@ -124,7 +143,7 @@ pub fn apply(layer: impl Read + Send, root: &Path) -> io::Result<String> {
 
     let mut rest = archive.into_inner();
     io::copy(&mut rest, &mut io::sink())?;
-    Ok(format!("sha256:{}", hex(&rest.1.finalize())))
+    Ok(format!("sha256:{}", hex(&rest.digest.finalize())))
 }
 
 /// Gives all directories one time, so that runs do not depend on when an image was unpacked.

@@ -31,14 +31,15 @@ impl Image {
     /// Returns the image with this name from the first archive that has it.
     pub fn of_archives(name: &str) -> Result<Option<Image>, String> {
         let list = std::env::var_os(ARCHIVES).unwrap_or_default();
-        let found =
-            std::env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()).find_map(|path| {
-                let image = cache::directory().and_then(|cache| Image::of_archive(&path, name, &cache));
-                image
-                    .map_err(|why| format!("cannot unpack {}, which {ARCHIVES} names: {why}", path.display()))
-                    .transpose()
-            });
-        found.transpose()
+        for path in std::env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()) {
+            let image = cache::directory()
+                .and_then(|cache| Image::of_archive(&path, name, &cache))
+                .map_err(|why| format!("cannot unpack {}, which {ARCHIVES} names: {why}", path.display()))?;
+            if image.is_some() {
+                return Ok(image);
+            }
+        }
+        Ok(None)
     }
 
     fn of_archive(path: &Path, name: &str, cache: &Path) -> io::Result<Option<Image>> {
@@ -47,7 +48,7 @@ impl Image {
         // `skopeo copy docker://redis:7 oci:redis:7`.
         let last = name.rsplit('/').next().unwrap_or(name);
         let (image, tag) = last.split_once(':').unwrap_or((last, "latest"));
-        let stem = path.file_name().and_then(|it| it.to_str()?.split('.').next());
+        let stem = path.file_name().and_then(|file_name| file_name.to_str()?.split('.').next());
         let found = match archive.find(Some(name))? {
             None if stem == Some(image) => archive.find(Some(tag))?,
             found => found,
@@ -66,13 +67,17 @@ impl Image {
         name: &str,
         obtain: impl FnOnce() -> Result<(), String>,
     ) -> Result<Image, String> {
-        let inspect = || engine.run(&["image", "inspect", "--", name]);
-        let described = inspect().or_else(|_| {
-            engine
-                .check_running()
-                .map_err(|why| format!("{why}; or name an archive with the image in {ARCHIVES}"))?;
-            obtain().and_then(|()| inspect())
-        })?;
+        let inspect = ["image", "inspect", "--", name];
+        let described = match engine.run(&inspect) {
+            Ok(described) => described,
+            Err(_) => {
+                engine
+                    .check_running()
+                    .map_err(|why| format!("{why}; or name an archive with the image in {ARCHIVES}"))?;
+                obtain()?;
+                engine.run(&inspect)?
+            }
+        };
         Image::of_description(engine, &described).map_err(|error| error.to_string())
     }
 
@@ -105,14 +110,17 @@ pub(super) fn unpack_saved(engine: &Engine, image: &Value, to: &Path) -> io::Res
 /// # Errors
 /// If it is no layer.
 pub fn unpack_any(file: &Path, to: &Path) -> io::Result<()> {
-    let _refused = Archive::open(file)
-        .and_then(|archive| archive.find(None)?.map_or(Ok(()), |it| archive.unpack(&it, to)));
+    if let Ok(archive) = Archive::open(file)
+        && let Ok(Some(image)) = archive.find(None)
+    {
+        let _refused = archive.unpack(&image, to);
+    }
     layer::apply(std::fs::File::open(file)?, to).map(drop)
 }
 
 fn require_platform(system: &Value, processor: &Value) -> io::Result<()> {
-    match system == "linux" && processor == "amd64" {
-        true => Ok(()),
-        false => Err(io::Error::other(format!("it is for {system} on {processor}; use one for linux/amd64"))),
+    if system == "linux" && processor == "amd64" {
+        return Ok(());
     }
+    Err(io::Error::other(format!("it is for {system} on {processor}; use one for linux/amd64")))
 }

@@ -16,7 +16,7 @@ const WITHOUT_EFFECT: &str = "blkio_config cap_add cap_drop cgroup_parent cpu_co
     oom_score_adj pids_limit pre_stop security_opt shm_size storage_opt sysctls ulimits";
 
 fn is_among(list: &str, key: &str) -> bool {
-    list.split(' ').any(|it| it == key)
+    list.split(' ').any(|word| word == key)
 }
 
 /// Returns a sentence for each key without effect, or else one with all that are refused.
@@ -34,10 +34,13 @@ pub fn check(file: &Value) -> Result<Vec<String>, String> {
             if object["external"] == true {
                 refusals.push(format!("`external` of {kind}.{name}"));
             }
-            let has_driver = object["driver"].as_str().is_some_and(|it| !is_among("local bridge", it));
-            let keys = ["driver_opts", "enable_ipv6"].into_iter().filter(|key| !object[key].is_null());
-            for key in keys.chain(has_driver.then_some("driver")) {
-                idle.entry(key).or_default().push(name);
+            for key in ["driver_opts", "enable_ipv6"] {
+                if !object[key].is_null() {
+                    idle.entry(key).or_default().push(name);
+                }
+            }
+            if object["driver"].as_str().is_some_and(|driver| !is_among("local bridge", driver)) {
+                idle.entry("driver").or_default().push(name);
             }
         }
     }
@@ -54,22 +57,32 @@ pub fn check(file: &Value) -> Result<Vec<String>, String> {
         .collect())
 }
 
+fn is_known(key: &str) -> bool {
+    is_among(APPLIED, key) || is_among(WITHOUT_EFFECT, key) || key.starts_with("x-")
+}
+
+/// Returns whether a path leads to the kernel or to a program of this machine, and not just to files.
+fn is_of_machine(source: &Path) -> bool {
+    ["/dev", "/proc", "/sys"].iter().any(|directory| source.starts_with(directory))
+        || source == Path::new("/")
+        || source.extension().is_some_and(|extension| extension == "sock")
+        || source.metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
+}
+
+/// Describes the keys of a service that the simulator does not support.
 fn refused(service: &Value) -> Vec<String> {
-    let is_known =
-        |key: &str| is_among(APPLIED, key) || is_among(WITHOUT_EFFECT, key) || key.starts_with("x-");
-    let mut keys =
-        Vec::from_iter(fields(service).filter(|(key, _)| !is_known(key)).map(|(key, _)| format!("`{key}`")));
-    keys.extend(service.pointer("/deploy/resources/reservations/devices").map(|_| "`devices`".to_owned()));
+    let mut keys: Vec<String> =
+        fields(service).filter(|(key, _)| !is_known(key)).map(|(key, _)| format!("`{key}`")).collect();
+    if service.pointer("/deploy/resources/reservations/devices").is_some() {
+        keys.push("`devices`".to_owned());
+    }
 
     for mount in items(&service["volumes"]) {
         let kind = text(&mount["type"]);
         let source = Path::new(mount["source"].as_str().unwrap_or_default());
-        let is_of_machine = ["/dev", "/proc", "/sys"].iter().any(|it| source.starts_with(it))
-            || source == Path::new("/")
-            || source.extension().is_some_and(|it| it == "sock")
-            || source.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir());
+        let leads_to_machine = is_of_machine(source);
         if !is_among("bind volume tmpfs", &kind)
-            || kind == "bind" && is_of_machine
+            || (kind == "bind" && leads_to_machine)
             || mount["volume"]["subpath"].is_string()
         {
             keys.push(format!("{} in `volumes`", source.display()));
@@ -78,21 +91,30 @@ fn refused(service: &Value) -> Vec<String> {
     keys
 }
 
-fn without_effect(service: &Value) -> impl Iterator<Item = &str> {
-    let has_limit = text(&service["restart"]).contains(':')
-        || service["deploy"]["restart_policy"]["max_attempts"].is_number();
-    let nested = [
-        ("deploy.resources", fields(&service["deploy"]["resources"]).next().is_some()),
-        ("max_attempts", has_limit),
-        ("host-gateway", service["extra_hosts"].to_string().contains("host-gateway")),
-        ("ports: udp", items(&service["ports"]).any(|it| it["protocol"] == "udp")),
-        (
-            "pull_policy",
-            service["pull_policy"].as_str().is_some_and(|it| !is_among("never missing if_not_present", it)),
-        ),
-    ];
-    let own = fields(service).map(|(key, _)| &**key).filter(|key| is_among(WITHOUT_EFFECT, key));
-    own.chain(nested.into_iter().filter(|it| it.1).map(|it| it.0))
+/// Returns the keys of a service that the simulator ignores.
+fn without_effect(service: &Value) -> Vec<&str> {
+    let mut keys: Vec<&str> =
+        fields(service).map(|(key, _)| key.as_str()).filter(|key| is_among(WITHOUT_EFFECT, key)).collect();
+
+    if fields(&service["deploy"]["resources"]).next().is_some() {
+        keys.push("deploy.resources");
+    }
+    if text(&service["restart"]).contains(':')
+        || service["deploy"]["restart_policy"]["max_attempts"].is_number()
+    {
+        keys.push("max_attempts");
+    }
+    if service["extra_hosts"].to_string().contains("host-gateway") {
+        keys.push("host-gateway");
+    }
+    if items(&service["ports"]).any(|port| port["protocol"] == "udp") {
+        keys.push("ports: udp");
+    }
+    if service["pull_policy"].as_str().is_some_and(|policy| !is_among("never missing if_not_present", policy))
+    {
+        keys.push("pull_policy");
+    }
+    keys
 }
 
 #[cfg(test)]

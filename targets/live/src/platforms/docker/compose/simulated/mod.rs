@@ -47,32 +47,38 @@ impl SimulatedProject {
     /// With each key that prevents it.
     pub fn new(file: ComposeFile, roles: &Roles) -> Result<SimulatedProject, String> {
         // Compose prints a file that it could read again, so it doubles each dollar sign.
-        let model =
-            serde_json::from_str(&file.model.to_string().replace("$$", "$")).map_err(|it| it.to_string())?;
+        let model = serde_json::from_str(&file.model.to_string().replace("$$", "$"))
+            .map_err(|error| error.to_string())?;
         let notes = keys::check(&model)?.into_iter().chain(file.notes.clone()).collect();
         let names: Vec<_> = roles.iter().map(|(role, _)| role.to_owned()).collect();
         file.check(names.iter())?;
 
         let services = file.services();
-        let nodes =
-            roles.iter().flat_map(|(role, nodes)| nodes.iter().map(move |it| (role, format!("n{}", it.0))));
-        let others = services.iter().filter(|it| !names.contains(&it.name));
-        let others = others
-            .flat_map(|it| (1..=it.replicas).map(|at| (&*it.name, format!("service-{}-{at}", it.name))));
-        let container = |((name, directory), host): ((&str, String), u16)| Container {
-            host,
-            name: name.to_owned(),
-            directory: format!("nodes/{directory}").into(),
-            is_bystander: names.iter().all(|it| it != name),
-            addresses: fields(&file.model["services"][name]["networks"])
-                .filter_map(|(_, it)| it["ipv4_address"].as_str()?.parse().ok())
-                .collect(),
-            ports: services.iter().filter(|it| it.name == name).flat_map(|it| it.ports.clone()).collect(),
-            ..Container::default()
-        };
+        let nodes = roles
+            .iter()
+            .flat_map(|(role, nodes)| nodes.iter().map(move |node| (role, format!("n{}", node.0))));
+        let bystanders =
+            services.iter().filter(|service| !names.contains(&service.name)).flat_map(|service| {
+                (1..=service.replicas)
+                    .map(|number| (&*service.name, format!("service-{}-{number}", service.name)))
+            });
 
-        let containers: Vec<_> =
-            nodes.chain(others).zip(1..).take(MAX_CONTAINERS + 1).map(container).collect();
+        let mut containers = Vec::new();
+        for ((name, directory), host) in nodes.chain(bystanders).zip(1..).take(MAX_CONTAINERS + 1) {
+            let networks = fields(&file.model["services"][name]["networks"]);
+            let service = services.iter().find(|service| service.name == name);
+            containers.push(Container {
+                host,
+                name: name.to_owned(),
+                directory: format!("nodes/{directory}").into(),
+                is_bystander: names.iter().all(|role| role != name),
+                addresses: networks
+                    .filter_map(|(_, network)| network["ipv4_address"].as_str()?.parse().ok())
+                    .collect(),
+                ports: service.iter().flat_map(|service| service.ports.clone()).collect(),
+                ..Container::default()
+            });
+        }
         if containers.len() > MAX_CONTAINERS {
             return Err(format!("it has more than {MAX_CONTAINERS} containers; lower `replicas`"));
         }
@@ -92,7 +98,7 @@ impl SimulatedProject {
                 runs_suite: true,
                 ..Container::default()
             });
-        } else if let Some(first) = self.containers.iter_mut().find(|it| it.name == service) {
+        } else if let Some(first) = self.containers.iter_mut().find(|container| container.name == service) {
             first.runs_suite = true;
         }
         self
@@ -108,19 +114,15 @@ impl SimulatedProject {
     /// a database to read.
     pub fn own_services(&self) -> Vec<String> {
         let all = fields(&self.model["services"]);
-        let built = Vec::from_iter(
-            all.clone().filter(|(_, it)| it["build"].is_object()).map(|(name, _)| self.name_of_image(name)),
-        );
-        let has_code = |volume: &Value| {
-            let is_for_stock = ["/docker-entrypoint", "/etc", "/usr/local/etc", "/var/lib", "/data"]
-                .iter()
-                .any(|it| text(&volume["target"]).starts_with(it));
-            volume["type"] == "bind" && !is_for_stock
-        };
-        let own = all.filter(|(name, it)| {
-            built.contains(&self.name_of_image(name)) || items(&it["volumes"]).any(has_code)
+        let built_images: Vec<String> = all
+            .clone()
+            .filter(|(_, service)| service["build"].is_object())
+            .map(|(name, _)| self.name_of_image(name))
+            .collect();
+        let custom = all.filter(|(name, service)| {
+            built_images.contains(&self.name_of_image(name)) || items(&service["volumes"]).any(may_have_code)
         });
-        own.map(|(name, _)| name.clone()).collect()
+        custom.map(|(name, _)| name.clone()).collect()
     }
 
     /// Unpacks the images that the cache lacks. Returns the containers, and what differs from
@@ -131,7 +133,9 @@ impl SimulatedProject {
     pub fn load(&self, engine_command: &str) -> Result<(Containers, BTreeSet<String>), String> {
         let engine = Engine::new(engine_command);
         let mut notes = self.notes.clone();
-        notes.extend(self.file.inactive_profiles(&engine));
+        if let Some(note) = self.file.inactive_profiles(&engine) {
+            notes.insert(note);
+        }
         let mut all = Containers::default();
         let mut images = BTreeMap::new();
 
@@ -155,12 +159,14 @@ impl SimulatedProject {
             container.is_client = container.is_bystander && purpose == Purpose::Client;
             container.is_job = container.is_bystander && purpose == Purpose::Job;
 
-            for port in
-                items(&service["ports"]).filter(|port| port["protocol"] != "udp" && !container.is_idle)
-            {
-                let number = |key| text(&port[key]).split('-').next()?.parse().ok();
-                if let Some((published, own)) = number("published").zip(number("target")) {
-                    all.published.entry(published).or_insert((container.host, own));
+            for port in items(&service["ports"]) {
+                if port["protocol"] == "udp" || container.is_idle {
+                    continue;
+                }
+                if let (Some(published), Some(target)) =
+                    (first_port(&port["published"]), first_port(&port["target"]))
+                {
+                    all.published.entry(published).or_insert((container.host, target));
                 }
             }
             all.machines.insert(container.host, container);
@@ -180,33 +186,39 @@ impl SimulatedProject {
         nodes: u16,
     ) -> Result<Containers, String> {
         let engine = Engine::new(engine_command);
-        let of_engine = || {
-            Image::of_engine(&engine, name, || pull_if_missing(&engine, name).map_err(|it| it.to_string()))
+        let image = match Image::of_archives(name)? {
+            Some(image) => image,
+            None => Image::of_engine(&engine, name, || {
+                pull_if_missing(&engine, name).map_err(|error| error.to_string())
+            })?,
         };
-        let image = Image::of_archives(name)?.map_or_else(of_engine, Ok)?;
 
-        let mounts = [(RUN, Mount::Volume(".".into(), false))]
-            .into_iter()
-            .chain(home.map(|_| (PROJECT, Mount::Bind(1))));
+        let environment = process::environment(&image.config);
+        let mut sources = vec![image.files];
+        let mut mounts = vec![(RUN, Mount::Volume(".".into(), false))];
+        if let Some(home) = home {
+            mounts.push((PROJECT, Mount::Bind(sources.len())));
+            sources.push(home.to_owned());
+        }
         let common = Container {
-            environment: process::environment(&image.config),
-            sources: [image.files].into_iter().chain(home.map(Path::to_owned)).collect(),
-            mounts: mounts.map(|(path, mount)| (path.into(), (mount, false))).collect(),
+            environment,
+            sources,
+            mounts: mounts.into_iter().map(|(path, mount)| (path.into(), (mount, false))).collect(),
             working_directory: linux::virtual_time::internal::HOME.into(),
             ..Container::default()
         };
-        let machine = |host| {
-            (
+
+        let mut all = Containers::default();
+        for host in 1..=nodes {
+            let machine = Container {
                 host,
-                Container {
-                    host,
-                    name: format!("n{host}"),
-                    directory: format!("nodes/n{host}").into(),
-                    ..common.clone()
-                },
-            )
-        };
-        Ok(Containers { machines: (1..=nodes).map(machine).collect(), ..Containers::default() })
+                name: format!("n{host}"),
+                directory: format!("nodes/n{host}").into(),
+                ..common.clone()
+            };
+            all.machines.insert(host, machine);
+        }
+        Ok(all)
     }
 
     fn service(&self, container: &Container) -> &Value {
@@ -214,9 +226,10 @@ impl SimulatedProject {
     }
 
     fn name_of_image(&self, service: &str) -> String {
-        self.model["services"][service]
-            .get("image")
-            .map_or_else(|| format!("{}-{service}", text(&self.model["name"])), text)
+        match self.model["services"][service].get("image") {
+            Some(image) => text(image),
+            None => format!("{}-{service}", text(&self.model["name"])),
+        }
     }
 
     fn image(
@@ -231,28 +244,16 @@ impl SimulatedProject {
         }
 
         let mut services = fields(&self.file.model["services"]);
-        let builder =
-            services.find(|(other, it)| it["build"].is_object() && self.name_of_image(other) == name);
-        notes.extend(builder.map(|_| {
-            "images are built only if they are missing; after a change, run `docker compose build`".to_owned()
-        }));
+        let builder = services
+            .find(|(other, service)| service["build"].is_object() && self.name_of_image(other) == name);
+        if builder.is_some() {
+            notes.insert(
+                "images are built only if they are missing; after a change, run `docker compose build`"
+                    .to_owned(),
+            );
+        }
         Image::of_engine(engine, name, || match builder {
-            Some((_, builder)) => {
-                // These would replace other images and caches of the user.
-                let mut build = builder["build"].clone();
-                for key in ["tags", "cache_to"] {
-                    drop(remove(&mut build, key));
-                }
-                let secrets = self.file.model.get("secrets").cloned().unwrap_or(json!({}));
-                let file = json!({"name": self.model["name"], "secrets": secrets, "services": {"image": {"image": name, "build": build}}});
-                engine
-                    .run_tethered(
-                        &["compose", "--file", "-", "build"],
-                        Cursor::new(file.to_string()),
-                        ENGINE_TIMEOUT,
-                    )
-                    .map(drop)
-            }
+            Some((_, builder)) => self.build_image(engine, name, builder["build"].clone()),
             None if service["pull_policy"] == "never" => {
                 Err("the engine lacks it, and `pull_policy` is never".to_owned())
             }
@@ -260,69 +261,121 @@ impl SimulatedProject {
         })
     }
 
+    /// Lets Compose build the image with this name, by the key `build` of a service.
+    fn build_image(&self, engine: &Engine, name: &str, mut build: Value) -> Result<(), String> {
+        // These would replace other images and caches of the user.
+        for key in ["tags", "cache_to"] {
+            remove(&mut build, key);
+        }
+
+        let secrets = self.file.model.get("secrets").cloned().unwrap_or(json!({}));
+        let file = json!({
+            "name": self.model["name"],
+            "secrets": secrets,
+            "services": {"image": {"image": name, "build": build}},
+        });
+        engine.run_tethered(
+            &["compose", "--file", "-", "build"],
+            Cursor::new(file.to_string()),
+            ENGINE_TIMEOUT,
+        )?;
+        Ok(())
+    }
+
     /// Gives a container the names of those in its networks, and its dependencies.
     fn connect(&self, container: &mut Container) {
         let service = self.service(container);
         let mut lines =
             vec!["127.0.0.1 localhost".to_owned(), "::1 localhost ip6-localhost ip6-loopback".to_owned()];
-        lines.extend(items(&service["extra_hosts"]).filter_map(|it| {
-            it.as_str()?
-                .split_once(['=', ':'])
-                .filter(|it| it.1 != "host-gateway")
-                .map(|(name, address)| format!("{address} {name}"))
-        }));
+        for entry in items(&service["extra_hosts"]).filter_map(Value::as_str) {
+            if let Some((name, address)) = entry.split_once(['=', ':'])
+                && address != "host-gateway"
+            {
+                lines.push(format!("{address} {name}"));
+            }
+        }
 
         if container.is_idle {
             lines.push(format!("{} n{}", address_of(container.host), container.host));
         }
-        for other in self.containers.iter().filter(|it| !it.is_idle) {
-            let of_other = self.service(other);
-            let shared =
-                fields(&of_other["networks"]).filter(|(name, _)| service["networks"].get(name).is_some());
-            let aliases = shared.clone().flat_map(|(_, network)| items(&network["aliases"]));
-            let written = [&of_other["container_name"]].into_iter().chain(aliases).filter_map(Value::as_str);
-            let linked = items(&service["links"])
-                .filter_map(|it| it.as_str()?.strip_prefix(&other.name)?.strip_prefix(':'));
 
-            let number =
-                self.containers.iter().filter(|it| it.name == other.name && it.host <= other.host).count();
-            let name = &other.name;
-            let project = text(&self.model["name"]);
-            let mut names: Vec<_> =
-                [&**name].into_iter().chain(written).chain(linked).map(str::to_owned).collect();
-            names.push(format!("{project}-{name}-{number}"));
-            let networks = shared.clone().map(|(key, _)| text(&self.model["networks"][key]["name"]));
-            let qualified: Vec<_> =
-                networks.flat_map(|network| names.iter().map(move |it| format!("{it}.{network}"))).collect();
-
-            // The first name is the full name of a machine, which servers announce to their peers.
-            let usual = if other.is_bystander { name.clone() } else { format!("n{}", other.host) };
-            let own = of_other["hostname"].as_str().unwrap_or(&usual);
-            let fixed =
-                shared.clone().find_map(|(_, network)| network["ipv4_address"].as_str()?.parse().ok());
-            let has_twin =
-                self.containers.iter().any(|it| it.name == *name && it.host != other.host && !it.is_idle);
-            if shared.count() > 0 {
-                let address = fixed.unwrap_or(address_of(other.host));
-                let mark = if has_twin { REPLICA } else { "" };
-                lines.push(format!(
-                    "{address} {own} {} {} n{}{mark}",
-                    names.join(" "),
-                    qualified.join(" "),
-                    other.host
-                ));
+        for other in self.containers.iter().filter(|other| !other.is_idle) {
+            if let Some(line) = self.hosts_line(service, other) {
+                lines.push(line);
             }
-            let is_required = service["depends_on"][name]["required"] != false;
 
-            let condition = service["depends_on"].get(name).map(|how| match how["condition"].as_str() {
+            let Some(dependency) = service["depends_on"].get(&other.name) else { continue };
+            let condition = match dependency["condition"].as_str() {
                 Some("service_healthy") => Condition::Healthy,
                 Some("service_completed_successfully") => Condition::Completed,
                 _ => Condition::Started,
-            });
-            container
-                .dependencies
-                .extend(condition.map(|it| (name.clone(), other.directory.clone(), it, is_required)));
+            };
+            let is_required = dependency["required"] != false;
+            container.dependencies.push((
+                other.name.clone(),
+                other.directory.clone(),
+                condition,
+                is_required,
+            ));
         }
         container.hosts = lines.join("\n") + "\n";
     }
+
+    /// Returns the line for the container `other` in the hosts file of a service; `None` if they share no
+    /// network.
+    fn hosts_line(&self, service: &Value, other: &Container) -> Option<String> {
+        let name = &other.name;
+        let of_other = self.service(other);
+        let shared_networks: Vec<_> =
+            fields(&of_other["networks"]).filter(|(key, _)| service["networks"].get(key).is_some()).collect();
+        if shared_networks.is_empty() {
+            return None;
+        }
+
+        let aliases = shared_networks.iter().flat_map(|(_, network)| items(&network["aliases"]));
+        let written = [&of_other["container_name"]].into_iter().chain(aliases).filter_map(Value::as_str);
+        let linked =
+            items(&service["links"]).filter_map(|link| link.as_str()?.strip_prefix(name)?.strip_prefix(':'));
+        let mut names: Vec<_> =
+            [name.as_str()].into_iter().chain(written).chain(linked).map(str::to_owned).collect();
+
+        let replicas: Vec<&Container> =
+            self.containers.iter().filter(|replica| replica.name == *name).collect();
+        let number = replicas.iter().filter(|replica| replica.host <= other.host).count();
+        let project = text(&self.model["name"]);
+        names.push(format!("{project}-{name}-{number}"));
+
+        let mut qualified = Vec::new();
+        for (key, _) in &shared_networks {
+            let network = text(&self.model["networks"][key]["name"]);
+            qualified.extend(names.iter().map(|name| format!("{name}.{network}")));
+        }
+
+        // The first name is the full name of a machine, which servers announce to their peers.
+        let usual = if other.is_bystander { name.clone() } else { format!("n{}", other.host) };
+        let host_name = of_other["hostname"].as_str().unwrap_or(&usual);
+        let fixed =
+            shared_networks.iter().find_map(|(_, network)| network["ipv4_address"].as_str()?.parse().ok());
+        let address = fixed.unwrap_or(address_of(other.host));
+        let has_twin = replicas.iter().any(|replica| replica.host != other.host && !replica.is_idle);
+        let mark = if has_twin { REPLICA } else { "" };
+        Some(format!(
+            "{address} {host_name} {} {} n{}{mark}",
+            names.join(" "),
+            qualified.join(" "),
+            other.host
+        ))
+    }
+}
+
+/// Returns whether a volume binds a directory that is not just configuration or data for a stock image.
+fn may_have_code(volume: &Value) -> bool {
+    const FOR_STOCK_IMAGES: [&str; 5] = ["/docker-entrypoint", "/etc", "/usr/local/etc", "/var/lib", "/data"];
+    let target = text(&volume["target"]);
+    volume["type"] == "bind" && !FOR_STOCK_IMAGES.iter().any(|prefix| target.starts_with(prefix))
+}
+
+/// Returns a port, or the first of a range such as `8000-8002`.
+fn first_port(ports: &Value) -> Option<u16> {
+    text(ports).split('-').next()?.parse().ok()
 }

@@ -15,7 +15,30 @@ fn folder(name: &str) -> String {
 
 /// Compose writes a mode as a number, or as an octal text.
 fn mode(value: &Value) -> Option<u32> {
-    value.as_u64().map(|it| it as u32).or_else(|| u32::from_str_radix(value.as_str()?, 8).ok())
+    match value.as_u64() {
+        Some(number) => Some(number as u32),
+        None => u32::from_str_radix(value.as_str()?, 8).ok(),
+    }
+}
+
+/// Returns whether a directory is missing or empty.
+fn is_unfilled(path: &str) -> bool {
+    match fs::read_dir(path) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
+}
+
+/// Returns the mount for the key `tmpfs` of a volume.
+fn in_memory(tmpfs: &Value) -> Mount {
+    let mut options = Vec::new();
+    if let Some(size) = tmpfs.get("size") {
+        options.push(format!("size={}", text(size)));
+    }
+    if let Some(mode) = mode(&tmpfs["mode"]) {
+        options.push(format!("mode={mode:o}"));
+    }
+    Mount::Memory(options.join(","))
 }
 
 fn bind(container: &mut Container, source: &str) -> Result<Mount, String> {
@@ -41,8 +64,11 @@ impl SimulatedProject {
         }
         for written in items(&service["tmpfs"]).map(text) {
             let (path, options) = written.split_once(':').unwrap_or((&written, ""));
-            let options = options.split(',').filter(|it| it.starts_with("size=") || it.starts_with("mode="));
-            mounts.push((path.into(), Mount::Memory(Vec::from_iter(options).join(",")), false));
+            let options: Vec<&str> = options
+                .split(',')
+                .filter(|option| option.starts_with("size=") || option.starts_with("mode="))
+                .collect();
+            mounts.push((path.into(), Mount::Memory(options.join(",")), false));
         }
         for volume in items(&service["volumes"]) {
             mounts.push((
@@ -85,27 +111,20 @@ impl SimulatedProject {
         notes: &mut BTreeSet<String>,
     ) -> Result<Mount, String> {
         let source = volume["source"].as_str();
-        let uses = |other: &&Container| {
-            items(&self.service(other)["volumes"]).any(|it| it["source"] == volume["source"])
-        };
-        let is_shared = source.is_some() && self.containers.iter().filter(uses).count() > 1;
+        let users = self.containers.iter().filter(|other| {
+            items(&self.service(other)["volumes"]).any(|used| used["source"] == volume["source"])
+        });
+        let is_shared = source.is_some() && users.count() > 1;
 
-        // A directory that is yet to be filled is meant for data. Its path must not change the run, so it is
-        // known by its first use.
-        let is_unfilled = |path| {
-            fs::read_dir(path)
-                .map_or_else(|it| it.kind() == std::io::ErrorKind::NotFound, |mut it| it.next().is_none())
-        };
         let name = match (volume["type"].as_str(), source) {
-            (Some("tmpfs"), _) => {
-                let size = volume["tmpfs"].get("size").map(|it| format!("size={}", text(it)));
-                let mode = mode(&volume["tmpfs"]["mode"]).map(|it| format!("mode={it:o}"));
-                return Ok(Mount::Memory(size.into_iter().chain(mode).collect::<Vec<_>>().join(",")));
-            }
+            (Some("tmpfs"), _) => return Ok(in_memory(&volume["tmpfs"])),
+            // A directory that is yet to be filled is meant for data. Its path must not change the run, so it
+            // is known by its first use.
             (Some("bind"), Some(path)) if is_unfilled(path) => {
                 notes.insert(format!("{path} is missing or empty, so an empty volume takes its place"));
-                let mut all = fields(&self.model["services"]).flat_map(|(_, it)| items(&it["volumes"]));
-                format!("bind={}", all.position(|it| it["source"] == path).unwrap_or_default())
+                let mut all =
+                    fields(&self.model["services"]).flat_map(|(_, service)| items(&service["volumes"]));
+                format!("bind={}", all.position(|used| used["source"] == path).unwrap_or_default())
             }
             (Some("bind"), Some(path)) => {
                 let is_changed = is_shared && volume["read_only"] != true;
@@ -119,11 +138,11 @@ impl SimulatedProject {
             _ => folder(source.unwrap_or(&text(&volume["target"]))),
         };
 
-        notes.extend(
-            source.filter(|_| is_shared).map(|it| {
-                format!("several containers have the volume {it}, so no fault of a disk affects it")
-            }),
-        );
+        if is_shared && let Some(source) = source {
+            notes.insert(format!(
+                "several containers have the volume {source}, so no fault of a disk affects it"
+            ));
+        }
         let disk = if is_shared { "nodes/volumes".into() } else { container.directory.join("data") };
         Ok(Mount::Volume(disk.join(name), volume["type"] == "volume" && volume["volume"]["nocopy"] != true))
     }

@@ -12,22 +12,27 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 const GRACE: Duration = Duration::from_secs(10);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Returns a text that a service sets, or else its image; `None` if that is empty.
+fn setting<'v>(of_service: &'v Value, of_image: &'v Value) -> Option<&'v str> {
+    of_service.as_str().or(of_image.as_str()).filter(|setting| !setting.is_empty())
+}
+
+/// Fills in how a container runs. `image` is the configuration of its image.
 pub fn describe(container: &mut Container, service: &Value, image: &Value) -> Result<(), String> {
-    let either = |key: &str, of_image: &str| {
-        service[key].as_str().or(image[of_image].as_str()).filter(|it| !it.is_empty())
-    };
-    container.user = either("user", "User").unwrap_or_default().to_owned();
-    container.working_directory = either("working_dir", "WorkingDir").unwrap_or("/").into();
+    container.user = setting(&service["user"], &image["User"]).unwrap_or_default().to_owned();
+    container.working_directory =
+        setting(&service["working_dir"], &image["WorkingDir"]).unwrap_or("/").into();
     container.host_name = service["hostname"].as_str().map(str::to_owned);
     container.is_read_only = service["read_only"] == true;
-    container.ports_of_image =
-        fields(&image["ExposedPorts"]).filter_map(|it| it.0.trim_end_matches("/tcp").parse().ok()).collect();
+    container.ports_of_image = fields(&image["ExposedPorts"])
+        .filter_map(|(port, _)| port.trim_end_matches("/tcp").parse().ok())
+        .collect();
 
     // Another entry point does not get the arguments of the image's.
     let parts = match (&service["entrypoint"], &service["command"]) {
         (Value::Null, Value::Null) => [&image["Entrypoint"], &image["Cmd"]],
         (Value::Null, command) => [&image["Entrypoint"], command],
-        both => both.into(),
+        (entry_point, command) => [entry_point, command],
     };
     container.command = parts.into_iter().flat_map(items).map(text).skip_while(String::is_empty).collect();
     container.entry_point = items(parts[0]).map(text).skip_while(String::is_empty).count();
@@ -45,16 +50,25 @@ pub fn describe(container: &mut Container, service: &Value, image: &Value) -> Re
         };
     }
 
-    let policy = service["deploy"].get("restart_policy").map(|it| it["condition"].as_str().unwrap_or("any"));
-    container.restart = match policy.or(service["restart"].as_str()).and_then(|it| it.split(':').next()) {
+    container.restart = restart_policy(service);
+    container.health_check = health_check(&service["healthcheck"], &image["Healthcheck"]);
+    let grace = duration(&service["stop_grace_period"]).unwrap_or(GRACE);
+    let stop_signal = setting(&service["stop_signal"], &image["StopSignal"]).unwrap_or("TERM");
+    container.stop = (signal(stop_signal)? as i32, grace);
+    Ok(())
+}
+
+fn restart_policy(service: &Value) -> Restart {
+    let policy = match service["deploy"].get("restart_policy") {
+        Some(policy) => policy["condition"].as_str().unwrap_or("any"),
+        None => service["restart"].as_str().unwrap_or("no"),
+    };
+    // A limit of attempts may follow a colon.
+    match policy.split(':').next() {
         Some("always" | "unless-stopped" | "any") => Restart::Always,
         Some("on-failure") => Restart::OnFailure,
         _ => Restart::Never,
-    };
-    container.health_check = health_check(&service["healthcheck"], &image["Healthcheck"]);
-    let grace = duration(&service["stop_grace_period"]).unwrap_or(GRACE);
-    container.stop = (signal(either("stop_signal", "StopSignal").unwrap_or("TERM"))? as i32, grace);
-    Ok(())
+    }
 }
 
 fn hook(written: &Value) -> Execution {
@@ -70,14 +84,24 @@ fn hook(written: &Value) -> Execution {
 }
 
 pub fn environment(image: &Value) -> std::collections::BTreeMap<String, String> {
-    let own = items(&image["Env"]).filter_map(|it| it.as_str()?.split_once('='));
-    [("PATH", PATH)].into_iter().chain(own).map(|(name, it)| (name.to_owned(), it.to_owned())).collect()
+    let of_image = items(&image["Env"]).filter_map(|variable| variable.as_str()?.split_once('='));
+    [("PATH", PATH)]
+        .into_iter()
+        .chain(of_image)
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
-fn health_check(own: &Value, of_image: &Value) -> Option<(Vec<String>, Duration)> {
-    let limit = duration(&own["timeout"]).or(duration(&of_image["Timeout"])).filter(|it| !it.is_zero());
-    let mut words = items(own.get("test").unwrap_or(&of_image["Test"])).map(text);
-    let words = match &*words.next().filter(|_| own["disable"] != true)? {
+/// Returns the command of a health check and its time limit.
+fn health_check(of_service: &Value, of_image: &Value) -> Option<(Vec<String>, Duration)> {
+    if of_service["disable"] == true {
+        return None;
+    }
+
+    let limit =
+        duration(&of_service["timeout"]).or(duration(&of_image["Timeout"])).filter(|limit| !limit.is_zero());
+    let mut words = items(of_service.get("test").unwrap_or(&of_image["Test"])).map(text);
+    let words = match words.next()?.as_str() {
         "CMD" => words.collect(),
         "CMD-SHELL" => ["/bin/sh", "-c"].map(str::to_owned).into_iter().chain(words).collect(),
         _ => return None,
@@ -87,12 +111,17 @@ fn health_check(own: &Value, of_image: &Value) -> Option<(Vec<String>, Duration)
 
 /// Compose writes texts such as `1m30s`, and images have nanoseconds.
 fn duration(value: &Value) -> Option<Duration> {
-    let of_text = || Some(value.as_str()?.parse::<jiff::SignedDuration>().ok()?.unsigned_abs());
-    value.as_u64().map(Duration::from_nanos).or_else(of_text)
+    if let Some(nanoseconds) = value.as_u64() {
+        return Some(Duration::from_nanos(nanoseconds));
+    }
+    let duration: jiff::SignedDuration = value.as_str()?.parse().ok()?;
+    Some(duration.unsigned_abs())
 }
 
 fn signal(name: &str) -> Result<Signal, String> {
-    let by_name = |_| format!("SIG{}", name.to_uppercase().trim_start_matches("SIG")).parse();
-    let signal = name.parse::<i32>().map_or_else(by_name, Signal::try_from);
+    let signal = match name.parse::<i32>() {
+        Ok(number) => Signal::try_from(number),
+        Err(_) => format!("SIG{}", name.to_uppercase().trim_start_matches("SIG")).parse(),
+    };
     signal.map_err(|_| format!("its `stop_signal` {name:?} is not supported; use one such as SIGTERM"))
 }
