@@ -32,7 +32,10 @@ impl Claim {
     /// # Errors
     /// If it cannot be started.
     pub fn watch(&mut self) -> Result<Arc<Watch>, HarnessError> {
-        let watch = self.watch.clone().map_or_else(|| Watch::start(&self.footprint.kubectl), Ok)?;
+        let watch = match &self.watch {
+            Some(watch) => Arc::clone(watch),
+            None => Watch::start(&self.footprint.kubectl)?,
+        };
         Ok(Arc::clone(self.watch.insert(watch)))
     }
 
@@ -61,11 +64,12 @@ impl Claim {
         Ok(())
     }
 
-    /// Their policy is the decision of an administrator, so the run does not delete them.
+    /// Warns of the volumes that stay. Their policy is the decision of an administrator, so the run does not
+    /// delete them.
     fn name_retained_volumes(&self) {
-        let names =
-            Storage::of(&self.footprint.kubectl).map(|it| it.retained(&self.footprint.run).join(", "));
-        if let Some(names) = names.ok().filter(|names| !names.is_empty()) {
+        let Ok(storage) = Storage::of(&self.footprint.kubectl) else { return };
+        let names = storage.retained(&self.footprint.run).join(", ");
+        if !names.is_empty() {
             tracing::warn!(
                 "these PersistentVolumes of the run stay, because their policy is Retain: {names}"
             );

@@ -2,6 +2,7 @@
 //! be shown or refused as a whole.
 
 use super::confinement::{Confined, Destination};
+use super::footprint::Footprint;
 use super::helper_pods::HelperPods;
 use super::kubectl::Kubectl;
 use super::manifests::Manifests;
@@ -29,18 +30,11 @@ impl Deployment {
     /// Plans the namespaces and the PriorityClass of a run. `allowed` is what the user allows.
     pub fn new(pods: &HelperPods, is_privileged: bool, allowed: &[String]) -> Deployment {
         let footprint = &pods.footprint;
-        let namespace = |name: &str, standard: Option<&str>| {
-            let mut namespace =
-                json!({"apiVersion": "v1", "kind": "Namespace", "metadata": footprint.metadata(name)});
-            for standard in standard {
-                namespace["metadata"]["labels"][ENFORCE] = standard.into();
-            }
-            namespace
-        };
+        let mut dependents = Vec::new();
+        if is_privileged {
+            dependents.push(namespace(footprint, footprint.of_helpers().namespace(), Some("privileged")));
+        }
 
-        let mut dependents = Vec::from_iter(
-            is_privileged.then(|| namespace(footprint.of_helpers().namespace(), Some("privileged"))),
-        );
         let mut copy = Confined::default();
         match pods.priority {
             Priority::Own(value) => dependents.push(json!({
@@ -61,7 +55,7 @@ impl Deployment {
         // the label.
         let standard = if is_privileged && allowed.is_empty() { Some("baseline") } else { None };
         Deployment {
-            namespace: namespace(&footprint.run, standard),
+            namespace: namespace(footprint, &footprint.run, standard),
             dependents,
             pull_secrets: Vec::new(),
             copy,
@@ -95,15 +89,17 @@ impl Deployment {
             copy.changes
                 .push(format!("the pods get the PriorityClass {class}, with which they preempt no others"));
         }
-        if !copy.meets_baseline() {
-            self.namespace["metadata"]["labels"].as_object_mut().map(|labels| labels.remove(ENFORCE));
+        if !copy.meets_baseline()
+            && let Some(labels) = self.namespace["metadata"]["labels"].as_object_mut()
+        {
+            labels.remove(ENFORCE);
         }
 
         if self.dependents.iter().any(|object| object["kind"] == "Namespace") {
-            let is_needed = |it: &&Value| {
-                it["kind"] == "Secret" && pods.pull_secrets.iter().any(|name| it["metadata"]["name"] == *name)
-            };
-            self.pull_secrets = copy.objects.iter().filter(is_needed).cloned().collect();
+            let secrets = copy.objects.iter().filter(|object| object["kind"] == "Secret");
+            let needed = secrets
+                .filter(|secret| pods.pull_secrets.iter().any(|name| secret["metadata"]["name"] == *name));
+            self.pull_secrets = needed.cloned().collect();
             for secret in &mut self.pull_secrets {
                 secret["metadata"]["namespace"] = pods.footprint.of_helpers().namespace().into();
             }
@@ -127,16 +123,12 @@ impl Deployment {
 
     /// Returns the titles of all objects.
     pub fn titles(&self) -> Vec<String> {
-        let describe = |object: &Value| match object["metadata"]["labels"][ENFORCE].as_str() {
-            Some(standard) => format!("{}, with the Pod Security Standard {standard}", title(object)),
-            None => title(object),
-        };
         let secrets = self.pull_secrets.iter().map(|secret| format!("{}, for the helpers", title(secret)));
         [&self.namespace]
             .into_iter()
             .chain(&self.dependents)
             .chain(&self.copy.objects)
-            .map(describe)
+            .map(title_with_standard)
             .chain(secrets)
             .collect()
     }
@@ -146,9 +138,12 @@ impl Deployment {
     /// # Errors
     /// If they are refused here or by the cluster.
     pub fn create(mut self, pods: &HelperPods) -> Result<(), HarnessError> {
-        self.refusal().map_or(Ok(()), Err)?;
+        if let Some(refusal) = self.refusal() {
+            return Err(refusal);
+        }
+
         let Confined { objects, changes, left_out, warnings, .. } = self.copy;
-        for note in left_out.iter() {
+        for note in &left_out {
             tracing::warn!("the run leaves out {note}");
         }
         for note in changes.iter().chain(&warnings) {
@@ -161,26 +156,46 @@ impl Deployment {
         let created = footprint.kubectl.json(&doing, &unchecked, &self.namespace.to_string())?;
 
         let owner = json!({"apiVersion": "v1", "kind": "Namespace", "name": footprint.run, "uid": created["metadata"]["uid"]});
-        for object in self.dependents.iter_mut() {
+        for object in &mut self.dependents {
             object["metadata"]["ownerReferences"] = json!([owner]);
         }
-        let create =
-            |kubectl: &Kubectl, doing: &str, arguments: &[&str], items: Vec<Value>| match items.is_empty() {
-                true => Ok(()),
-                false => kubectl
-                    .text(
-                        doing,
-                        arguments,
-                        &json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string(),
-                    )
-                    .map(drop),
-            };
 
         // Separate calls, since kubectl goes on after an error: no pod may be created without its class.
-        create(&footprint.kubectl, &doing, &unchecked, self.dependents)?;
-        create(&footprint.of_helpers(), "apply the manifests", &unchecked, self.pull_secrets)?;
-        create(&footprint.kubectl, "apply the manifests", &["create", "--filename=-"], objects)
+        create_all(&footprint.kubectl, &doing, &unchecked, self.dependents)?;
+        create_all(&footprint.of_helpers(), "apply the manifests", &unchecked, self.pull_secrets)?;
+        create_all(&footprint.kubectl, "apply the manifests", &["create", "--filename=-"], objects)
     }
+}
+
+/// Returns a namespace of a run, which may enforce a Pod Security Standard.
+fn namespace(footprint: &Footprint, name: &str, standard: Option<&str>) -> Value {
+    let mut namespace =
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": footprint.metadata(name)});
+    if let Some(standard) = standard {
+        namespace["metadata"]["labels"][ENFORCE] = standard.into();
+    }
+    namespace
+}
+
+fn title_with_standard(object: &Value) -> String {
+    match object["metadata"]["labels"][ENFORCE].as_str() {
+        Some(standard) => format!("{}, with the Pod Security Standard {standard}", title(object)),
+        None => title(object),
+    }
+}
+
+/// Passes these objects to one call of kubectl, unless there are none.
+fn create_all(
+    kubectl: &Kubectl,
+    doing: &str,
+    arguments: &[&str],
+    items: Vec<Value>,
+) -> Result<(), HarnessError> {
+    if !items.is_empty() {
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
+        kubectl.text(doing, arguments, &list.to_string())?;
+    }
+    Ok(())
 }
 
 /// Returns the groups and the kinds of objects that have no namespace.
@@ -188,13 +203,15 @@ fn kinds_of_cluster(kubectl: &Kubectl) -> Result<BTreeSet<(String, String)>, Har
     // With a broken extension of the API, the command fails after it has printed all other kinds.
     let table = kubectl
         .printed("list the kinds of the cluster", &["api-resources", "--namespaced=false", "--no-headers"])?;
-    let kind = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [.., version, _, kind] => {
-            Some((version.split_once('/').unwrap_or_default().0.to_owned(), kind.to_owned()))
+
+    let mut kinds = BTreeSet::new();
+    for line in table.lines() {
+        if let [.., version, _namespaced, kind] = line.split_whitespace().collect::<Vec<_>>()[..] {
+            let (group, _) = version.split_once('/').unwrap_or_default();
+            kinds.insert((group.to_owned(), kind.to_owned()));
         }
-        _ => None,
-    };
-    Ok(table.lines().filter_map(kind).collect())
+    }
+    Ok(kinds)
 }
 
 /// Returns the Services of all namespaces, as `name.namespace`.
@@ -219,15 +236,16 @@ fn check_claims(copy: &mut Confined, kubectl: &Kubectl, allowed: &[String]) {
 
     for (object, claim) in copy.claims() {
         // The rules have refused a claim that names its volume, or the user has allowed it.
-        let is_open = text(&claim["spec"]["volumeName"]).is_empty()
-            && !allowed.iter().any(|it| it == volumes::ALLOWANCE);
-        let danger = storage.as_ref().map_or_else(|why| Some(why.clone()), |storage| storage.danger(claim));
-        refusals.extend(
-            danger
-                .filter(|_| is_open)
-                .map(|it| format!("{object}: its claim {it} (--allow {})", volumes::ALLOWANCE)),
-        );
-        warnings.extend(storage.as_ref().ok().and_then(|storage| storage.retention(claim)));
+        let is_open =
+            text(&claim["spec"]["volumeName"]).is_empty() && !volumes::are_prepared_allowed(allowed);
+        if is_open && let Some(danger) = volumes::danger(&storage, claim) {
+            refusals.push(format!("{object}: its claim {danger} (--allow {})", volumes::ALLOWANCE));
+        }
+        if let Ok(storage) = &storage
+            && let Some(warning) = storage.retention(claim)
+        {
+            warnings.insert(warning);
+        }
     }
 
     refusals.dedup();

@@ -42,6 +42,15 @@ struct Unsettled {
     is_scaled: bool,
 }
 
+/// Returns the nodes of `before` that have no ready pod yet, apart from those in `going`.
+fn not_back(roster: &Roster, before: &BTreeMap<NodeId, Pod>, going: &BTreeSet<String>) -> Vec<NodeId> {
+    let mut nodes: Vec<NodeId> = before.keys().copied().collect();
+    nodes.retain(|node| {
+        !roster.pod(*node).is_some_and(|pod| pod.stays() && pod.is_ready && !going.contains(&pod.uid))
+    });
+    nodes
+}
+
 /// A request that the cluster has executed, or may have.
 struct Sent {
     /// Its effect, in words.
@@ -102,29 +111,36 @@ impl Disruptions {
             return Err(error.to_string());
         }
 
-        let is_back = |roster: &Roster, node| {
-            roster.pod(node).is_some_and(|pod| pod.stays() && pod.is_ready && !going.contains(&pod.uid))
-        };
-        let open = |roster: &Roster| {
-            before.keys().copied().filter(|node| !is_back(roster, *node)).collect::<Vec<_>>()
-        };
+        // The time limit begins anew whenever a node is back.
         let limit = self.patience + before.values().map(|pod| pod.grace).max().unwrap_or_default();
-        let mut waiting = open(&self.watch.roster());
+        let mut waiting = not_back(&self.watch.roster(), &before, &going);
         while let Some(node) = waiting.first().copied() {
-            let fewer =
-                self.watch.wait(limit, |roster| Some(open(roster)).filter(|now| now.len() < waiting.len()));
+            let fewer = self.watch.wait(limit, |roster| {
+                let now = not_back(roster, &before, &going);
+                if now.len() < waiting.len() { Some(now) } else { None }
+            });
             waiting = fewer
                 .ok_or_else(|| format!("{node} has no new pod that is ready after {} s", limit.as_secs()))?;
         }
 
         let roster = self.watch.roster();
-        let replacement = |(node, old): (&NodeId, &Pod)| {
-            let new = roster.pod(*node).filter(|new| new.uid != old.uid)?;
-            let pod = &new.name;
-            let address = new.addresses.first()?;
-            Some(fact!("replaced", "{node} is the new pod {pod} at {address}", node, pod, address))
-        };
-        Ok(before.iter().filter_map(replacement).collect())
+        let mut replacements = Vec::new();
+        for (node, old) in &before {
+            if let Some(new) = roster.pod(*node)
+                && new.uid != old.uid
+                && let Some(address) = new.addresses.first()
+            {
+                let pod = &new.name;
+                replacements.push(fact!(
+                    "replaced",
+                    "{node} is the new pod {pod} at {address}",
+                    node,
+                    pod,
+                    address
+                ));
+            }
+        }
+        Ok(replacements)
     }
 
     fn disrupt(&self, kind: Disruption, node: NodeId, pod: &Pod) -> FaultResult {
@@ -136,7 +152,7 @@ impl Disruptions {
         let requested = match kind {
             Disruption::Rollout => self.restart(&pod.owner),
             Disruption::Scale => until_no_conflict(|| self.scale_down(&pod.owner)),
-            _ => self.delete(kind, pod),
+            Disruption::Delete | Disruption::Force | Disruption::Evict => self.delete(kind, pod),
         };
         let Sent { what, doubt } = match requested {
             Ok(sent) => sent,
@@ -159,16 +175,21 @@ impl Disruptions {
         locked(&self.state).before.extend(affected.clone());
 
         let limit = if doubt.is_some() { LATE_EFFECT.min(self.patience) } else { self.patience };
-        let first = |roster: &Roster| affected.iter().find(|(_, pod)| !roster.stays(&pod.uid));
-        let first = self.watch.wait(limit, first);
+        let first = self.watch.wait(limit, |roster| affected.iter().find(|(_, pod)| !roster.stays(&pod.uid)));
+
         // The repair must not wait for the effect of a request that may never have arrived.
         let all_go = kind != Disruption::Scale && (first.is_some() || doubt.is_none());
-        let going = affected.values().filter(|_| all_go).chain(first.map(|(_, pod)| pod));
-        locked(&self.state).going.extend(going.map(|pod| pod.uid.clone()));
+        if all_go {
+            locked(&self.state).going.extend(affected.values().map(|pod| pod.uid.clone()));
+        } else if let Some((_, pod)) = first {
+            locked(&self.state).going.insert(pod.uid.clone());
+        }
 
         let Some((node, Pod { name: pod, uid, .. })) = first else {
-            let what =
-                doubt.map_or(what, |why| format!("the request for {node} may have been executed ({why})"));
+            let what = match doubt {
+                Some(why) => format!("the request for {node} may have been executed ({why})"),
+                None => what,
+            };
             return FaultResult::Doubtful(format!(
                 "{what}, but no pod was terminated within {} s",
                 limit.as_secs()
@@ -184,29 +205,36 @@ impl Disruptions {
             return Err(skipped(format!("nothing would create its pod {} again", pod.name)));
         }
 
-        let send = |verb: &str, rest: &str, body: &Value, what: String| {
-            let arguments = self.pods.arguments(verb, &format!("/{}{rest}", pod.name));
-            self.send(
-                &arguments.iter().map(String::as_str).chain(["--filename=-"]).collect::<Vec<_>>(),
-                body,
-                what,
-            )
-        };
         let mut options =
             json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": pod.uid}});
         let grace = pod.grace.as_secs();
-        match kind {
-            Disruption::Evict => {
-                let metadata = json!({"name": pod.name});
-                let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": options});
-                send("create", "/eviction", &eviction, format!("evicted with {grace} s of grace"))
-            }
-            _ => {
-                let grace = if kind == Disruption::Force { 0 } else { grace };
-                options["gracePeriodSeconds"] = grace.into();
-                send("delete", "", &options, format!("deleted with {grace} s of grace"))
-            }
+        if kind == Disruption::Evict {
+            let metadata = json!({"name": pod.name});
+            let eviction = json!({
+                "apiVersion": "policy/v1",
+                "kind": "Eviction",
+                "metadata": metadata,
+                "deleteOptions": options,
+            });
+            let path = format!("/{}/eviction", pod.name);
+            return self.send_raw("create", &path, &eviction, format!("evicted with {grace} s of grace"));
         }
+
+        let grace = if kind == Disruption::Force { 0 } else { grace };
+        options["gracePeriodSeconds"] = grace.into();
+        self.send_raw(
+            "delete",
+            &format!("/{}", pod.name),
+            &options,
+            format!("deleted with {grace} s of grace"),
+        )
+    }
+
+    /// Like [`Disruptions::send`], for a request to a path below that of the pods in the API.
+    fn send_raw(&self, verb: &str, path: &str, body: &Value, what: String) -> Result<Sent, HarnessError> {
+        let raw = self.pods.arguments(verb, path);
+        let arguments: Vec<&str> = raw.iter().map(String::as_str).chain(["--filename=-"]).collect();
+        self.send(&arguments, body, what)
     }
 
     fn restart(&self, owner: &Owner) -> Result<Sent, HarnessError> {

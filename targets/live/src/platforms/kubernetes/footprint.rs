@@ -44,9 +44,10 @@ impl Footprint {
     /// Returns kubectl for the privileged helpers. A run with its own namespace has a second one for them, so
     /// that the pods of the system do not get their rights.
     pub fn of_helpers(&self) -> Kubectl {
-        match self.owns_namespace() {
-            true => self.kubectl.in_namespace(&format!("{}-helpers", self.run)),
-            false => self.kubectl.clone(),
+        if self.owns_namespace() {
+            self.kubectl.in_namespace(&format!("{}-helpers", self.run))
+        } else {
+            self.kubectl.clone()
         }
     }
 
@@ -57,24 +58,24 @@ impl Footprint {
 
     /// Notes the run on this machine, so that `tribunal clean` finds it without options.
     pub fn record(&self) {
-        let written = records().map(|directory| {
-            fs::create_dir_all(&directory)
-                .and_then(|()| fs::write(directory.join(&self.run), json!(self).to_string()))
-        });
-        if let Some(Err(why)) = written {
+        let Some(directory) = records() else { return };
+        let written = fs::create_dir_all(&directory)
+            .and_then(|()| fs::write(directory.join(&self.run), json!(self).to_string()));
+        if let Err(why) = written {
             tracing::debug!("cannot note the run for `tribunal clean`: {why}");
         }
     }
 
     /// Returns the command that removes what is left of the run.
     pub fn clean_command(&self) -> String {
-        let context = self.kubectl.context().map(|context| format!(" --kube-context {context}"));
-        let namespace = if !self.owns_namespace() {
-            Some(format!(" --namespace {}", self.kubectl.namespace()))
-        } else {
-            None
-        };
-        format!("tribunal clean{}{}", context.unwrap_or_default(), namespace.unwrap_or_default())
+        let mut command = "tribunal clean".to_owned();
+        if let Some(context) = self.kubectl.context() {
+            command += &format!(" --kube-context {context}");
+        }
+        if !self.owns_namespace() {
+            command += &format!(" --namespace {}", self.kubectl.namespace());
+        }
+        command
     }
 
     /// Removes what the run has created, and restores what it has scaled down. It does not wait until the
@@ -83,26 +84,31 @@ impl Footprint {
     /// # Errors
     /// If the cluster refuses.
     pub fn remove(&self) -> Result<(), HarnessError> {
-        let doing = format!("clean up in {}", self.kubectl.place());
-        let own = format!("--selector={LABEL}={}", self.run);
-        let delete =
-            |what: &[&str]| self.kubectl.text(&doing, &[&["delete", "--wait=false"], what].concat(), "");
-
         if self.owns_namespace() {
             // The name alone proves that it is this run's: it has the start time of the controller.
-            if !delete(&["--ignore-not-found", "namespace", &self.run, self.of_helpers().namespace()])?
-                .is_empty()
-            {
+            let deleted =
+                self.delete(&["--ignore-not-found", "namespace", &self.run, self.of_helpers().namespace()])?;
+            if !deleted.is_empty() {
                 // The next run should not compete with pods that take their time to exit.
-                let _gone_later = delete(&["pods", "--all", "--now"]);
+                let _gone_later = self.delete(&["pods", "--all", "--now"]);
             }
         } else {
+            // The pods are deleted even if the replicas cannot be restored.
             let restored = self.restore_replicas();
-            delete(&["pods", &own]).and(restored)?;
+            self.delete(&["pods", &format!("--selector={LABEL}={}", self.run)])?;
+            restored?;
         }
 
-        let _unrecorded = records().map(|directory| fs::remove_file(directory.join(&self.run)));
+        if let Some(directory) = records() {
+            let _unrecorded = fs::remove_file(directory.join(&self.run));
+        }
         Ok(())
+    }
+
+    /// Runs `kubectl delete` without waiting, and returns its output.
+    fn delete(&self, what: &[&str]) -> Result<String, HarnessError> {
+        let doing = format!("clean up in {}", self.kubectl.place());
+        self.kubectl.text(&doing, &[&["delete", "--wait=false"], what].concat(), "")
     }
 
     /// Gives the workloads that the run has scaled down their replicas again.
@@ -141,16 +147,27 @@ impl Footprint {
     /// machine. A run that `may_be_starting` has no such pod yet.
     fn is_over(&self, may_be_starting: bool) -> bool {
         let Some(run) = RunId::parse(&self.run) else { return false };
-        match self
-            .kubectl
-            .json("read a pod", &["get", "pod", &format!("{}-{RELAY}", self.run)], "")
-            .map(|pod| Pod::of(&pod))
-        {
-            Ok(relay) => relay.has_ended || relay.running().is_none() && run.is_over(),
-            Err(error) => run.is_over() || error.why.contains("(NotFound)") && !may_be_starting,
+        let relay = self.kubectl.json("read a pod", &["get", "pod", &format!("{}-{RELAY}", self.run)], "");
+        match relay.map(|pod| Pod::of(&pod)) {
+            Ok(relay) => relay.has_ended || (relay.running().is_none() && run.is_over()),
+            Err(error) => run.is_over() || (error.why.contains("(NotFound)") && !may_be_starting),
         }
     }
 
+    /// Like [`Footprint::clean`], for a footprint from the records of this machine.
+    fn clean_recorded(self) -> Result<String, HarnessError> {
+        let record = records().unwrap_or_default().join(&self.run);
+        let give_up = format!("If that cluster is gone, delete {}.", record.display());
+        if self.configuration == env::var("KUBECONFIG").ok() {
+            return self.clean().map_err(|error| error.advise(give_up));
+        }
+
+        let why = format!("its run had KUBECONFIG={}", self.configuration.unwrap_or_default());
+        let error = HarnessError::new(format!("clean up in {}", self.kubectl.place()), why);
+        Err(error.advise(format!("Set that, and repeat the command. {give_up}")))
+    }
+
+    /// Removes the footprint, and returns a line that says so.
     fn clean(&self) -> Result<String, HarnessError> {
         let what = if self.owns_namespace() {
             "removed the".to_owned()
@@ -184,17 +201,28 @@ fn labelled(kubectl: &Kubectl, kind: &str, labels: &str) -> Result<Vec<Value>, H
 
 /// Lists each kind of workload. A run scales only those that its user may list.
 fn permitted(of_kind: impl Fn(&str) -> Result<Vec<Value>, HarnessError>) -> Result<Vec<Value>, HarnessError> {
-    let or_none = |kind| {
-        of_kind(kind)
-            .or_else(|error| if error.why.contains("(Forbidden)") { Ok(Vec::new()) } else { Err(error) })
-    };
-    Ok([or_none("statefulsets.apps")?, or_none("deployments.apps")?].concat())
+    let mut workloads = Vec::new();
+    for kind in ["statefulsets.apps", "deployments.apps"] {
+        match of_kind(kind) {
+            Ok(found) => workloads.extend(found),
+            Err(error) if error.why.contains("(Forbidden)") => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(workloads)
 }
 
+/// Returns the directory in which runs are noted for `tribunal clean`.
 fn records() -> Option<PathBuf> {
-    let directory = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let state = directory("XDG_STATE_HOME").or_else(|| Some(directory("HOME")?.join(".local/state")))?;
+    let state = match absolute_path_in("XDG_STATE_HOME") {
+        Some(state) => state,
+        None => absolute_path_in("HOME")?.join(".local/state"),
+    };
     Some(state.join("tribunal/kubernetes"))
+}
+
+fn absolute_path_in(variable: &str) -> Option<PathBuf> {
+    env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute())
 }
 
 /// Cleans up after the ended runs of this user on this machine. Returns a line for each. Without any, no
@@ -204,18 +232,7 @@ pub fn clean_recorded() -> Vec<Result<String, HarnessError>> {
     let recorded =
         files.filter_map(|file| serde_json::from_slice::<Footprint>(&fs::read(file.path()).ok()?).ok());
     let ended = recorded.filter(|footprint| RunId::parse(&footprint.run).is_some_and(RunId::is_over));
-
-    let clean = |footprint: Footprint| {
-        let record = records().unwrap_or_default().join(&footprint.run);
-        let give_up = format!("If that cluster is gone, delete {}.", record.display());
-        if footprint.configuration == env::var("KUBECONFIG").ok() {
-            return footprint.clean().map_err(|error| error.advise(give_up));
-        }
-        let why = format!("its run had KUBECONFIG={}", footprint.configuration.unwrap_or_default());
-        let error = HarnessError::new(format!("clean up in {}", footprint.kubectl.place()), why);
-        Err(error.advise(format!("Set that, and repeat the command. {give_up}")))
-    };
-    ended.map(clean).collect()
+    ended.map(Footprint::clean_recorded).collect()
 }
 
 /// Cleans up after the ended runs of any machine: those with namespaces of their own, or those in the given
@@ -246,9 +263,12 @@ pub fn clean_context(
         }
     }
 
-    let clean = |(run, may_be_starting): (&str, bool)| {
+    let mut lines = Vec::new();
+    for (run, may_be_starting) in runs {
         let footprint = Footprint::new(kubectl.in_namespace(namespace.unwrap_or(run)), run.to_owned());
-        if footprint.is_over(may_be_starting) { Some(footprint.clean()) } else { None }
-    };
-    Ok(runs.into_iter().filter_map(clean).collect())
+        if footprint.is_over(may_be_starting) {
+            lines.push(footprint.clean());
+        }
+    }
+    Ok(lines)
 }

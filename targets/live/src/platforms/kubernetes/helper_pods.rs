@@ -3,7 +3,7 @@
 
 use super::footprint::{Footprint, RELAY};
 use super::kubectl::Kubectl;
-use super::objects::{self, Pod};
+use super::objects;
 use super::priority::Priority;
 use super::programs::{COMMAND, LEASE};
 use super::roster::Roster;
@@ -51,8 +51,11 @@ pub fn without_rights() -> Value {
 impl HelperPods {
     /// Returns the helper for a machine, or without one the relay.
     pub fn manifest(&self, machine: Option<&str>) -> Value {
-        let what =
-            machine.map_or(RELAY.to_owned(), |machine| format!("{:08x}", xxh3_64(machine.as_bytes()) >> 32));
+        let what = match machine {
+            Some(machine) => format!("{:08x}", xxh3_64(machine.as_bytes()) >> 32),
+            None => RELAY.to_owned(),
+        };
+        let pull_secrets: Vec<Value> = self.pull_secrets.iter().map(|name| json!({"name": name})).collect();
         let mut pod = json!({
             "apiVersion": "v1",
             "kind": "Pod",
@@ -61,7 +64,7 @@ impl HelperPods {
                 "restartPolicy": "Never",
                 "automountServiceAccountToken": false,
                 "enableServiceLinks": false,
-                "imagePullSecrets": Vec::from_iter(self.pull_secrets.iter().map(|name| json!({"name": name}))),
+                "imagePullSecrets": pull_secrets,
                 "containers": [{
                     "name": "tribunal",
                     "image": self.image,
@@ -80,10 +83,11 @@ impl HelperPods {
 
         if let Some(machine) = machine {
             let spec = &mut pod["spec"];
-            (spec["nodeName"], spec["hostPID"]) = (machine.into(), true.into());
+            spec["nodeName"] = machine.into();
+            spec["hostPID"] = true.into();
             spec["tolerations"] = json!([{"operator": "Exists"}]);
             spec["containers"][0]["securityContext"] = json!({"privileged": true, "runAsUser": 0});
-            // With control groups v1, even a privileged container sees only its own.
+            // With cgroup v1, even a privileged container sees only its own.
             spec["volumes"] = json!([{"name": "groups", "hostPath": {"path": "/sys/fs/cgroup"}}]);
             spec["containers"][0]["volumeMounts"] =
                 json!([{"name": "groups", "mountPath": "/sys/fs/cgroup"}]);
@@ -124,7 +128,8 @@ impl HelperPods {
         let watch = Watch::start(&kubectl)?;
         let connected = self.connect(&kubectl, objects::name(&manifest), &watch);
         watch.end();
-        Ok(connected?.0)
+        let (helper, _address) = connected?;
+        Ok(helper)
     }
 
     fn connect(
@@ -134,12 +139,11 @@ impl HelperPods {
         watch: &Watch,
     ) -> Result<(Arc<Helper>, IpAddr), HarnessError> {
         let doing = format!("start the pod {name}");
-        let address = |pod: &Pod| pod.running().and(pod.addresses.first().copied());
-        let started = |roster: &Roster| roster.pods().find(|pod| pod.name == name).and_then(address);
         let wanted =
             startup::Wanted { patience: self.patience, concerns: &|pod| pod.name == name, is_tribunal: true };
-        let address =
-            wanted.wait(kubectl, watch, |roster| started(roster).ok_or(format!("{name} does not run")))?;
+        let address = wanted.wait(kubectl, watch, |roster| {
+            address_if_running(roster, name).ok_or(format!("{name} does not run"))
+        })?;
 
         let command = kubectl.command(&[
             "exec",
@@ -162,6 +166,11 @@ impl HelperPods {
         keep_alive(&helper);
         Ok((helper, address))
     }
+}
+
+fn address_if_running(roster: &Roster, name: &str) -> Option<IpAddr> {
+    let pod = roster.pods().find(|pod| pod.name == name)?;
+    if pod.running().is_some() { pod.addresses.first().copied() } else { None }
 }
 
 fn create(kubectl: &Kubectl, mut manifest: Value) -> Result<(), HarnessError> {

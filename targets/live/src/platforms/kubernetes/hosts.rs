@@ -60,6 +60,15 @@ pub struct Setting {
     pub seed: u64,
 }
 
+/// The Service through which clients connect.
+#[derive(Clone, Copy)]
+struct Front {
+    /// Its address in the cluster.
+    service: SocketAddr,
+    /// The address of this machine that leads there.
+    entrance: SocketAddr,
+}
+
 /// The pods of a running cluster.
 pub struct PodHosts {
     this: Weak<PodHosts>,
@@ -71,8 +80,7 @@ pub struct PodHosts {
     mirror: Mirror,
     /// The address that commands get for each node. It stays when the pod is replaced.
     shown: BTreeMap<NodeId, IpAddr>,
-    /// The Service of the clients: its address, and the port of this machine for it.
-    front: Option<(SocketAddr, SocketAddr)>,
+    front: Option<Front>,
     environment: Vec<(String, String)>,
     /// The nodes whose present processes are ready.
     ready: Mutex<BTreeSet<NodeId>>,
@@ -82,26 +90,28 @@ pub struct PodHosts {
 }
 
 impl PodHosts {
-    /// Takes over the pods, which must have their seats. `relay` is the pod of the clients, with its address.
+    /// Takes over the pods, which must have their seats. `relay` is the pod of the clients, and `clients` its
+    /// address.
     ///
     /// # Errors
     /// If a helper does not start, or a Service or a port of this machine is missing.
     pub fn new(
         mut claim: Claim,
-        (relay, clients): (Arc<Helper>, IpAddr),
+        relay: Arc<Helper>,
+        clients: IpAddr,
         setting: Setting,
     ) -> Result<Arc<PodHosts>, HarnessError> {
         let watch = claim.watch()?;
         let footprint = claim.footprint.clone();
-        let machines =
-            Machines::new(setting.is_privileged.then(|| setting.helpers.clone()), setting.seed, clients);
+        let helpers = if setting.is_privileged { Some(setting.helpers.clone()) } else { None };
+        let machines = Machines::new(helpers, setting.seed, clients);
         let pods: BTreeMap<NodeId, Pod> = setting
             .nodes
             .keys()
             .filter_map(|node| Some((*node, watch.roster().pod(*node)?.clone())))
             .collect();
         for pod in pods.values() {
-            machines.helper(&pod.machine).map(drop)?;
+            machines.helper(&pod.machine)?;
         }
 
         let mirror = Mirror::new(&relay);
@@ -110,14 +120,16 @@ impl PodHosts {
         let mut environment = services::open(&all, &mirror)
             .map_err(|why| HarnessError::new("open ports for the Services", why))?;
         environment.push(("TRIBUNAL_NAMESPACE".to_owned(), footprint.kubectl.namespace().to_owned()));
-        environment.extend(
-            footprint
-                .kubectl
-                .context()
-                .map(|context| ("TRIBUNAL_KUBE_CONTEXT".to_owned(), context.to_owned())),
-        );
-        let front =
-            setting.service.as_ref().map(|name| front(name, &all, &setting.nodes, &mirror)).transpose()?;
+        if let Some(context) = footprint.kubectl.context() {
+            environment.push(("TRIBUNAL_KUBE_CONTEXT".to_owned(), context.to_owned()));
+        }
+        let front = match &setting.service {
+            Some(name) => Some(
+                front(name, &all, &setting.nodes, &mirror)
+                    .map_err(|why| HarnessError::new(format!("use service = {name:?} in [client]"), why))?,
+            ),
+            None => None,
+        };
 
         let mut logs = Logs::new(&footprint, claim.logs.clone(), &watch);
         let hosts = Arc::new_cyclic(|this| PodHosts {
@@ -138,23 +150,29 @@ impl PodHosts {
         let following = Arc::downgrade(&hosts);
         *locked(&hosts.follower) = Some(thread::spawn(move || {
             while !watch.is_over() {
-                for hosts in following.upgrade().iter() {
+                if let Some(hosts) = following.upgrade() {
                     hosts.follow(&mut logs);
                 }
                 sleep(POLL_INTERVAL);
             }
         }));
 
-        // A new Service leads to its pods a moment after they are ready. One may also have none.
+        if footprint.owns_namespace() {
+            hosts.await_services(&all);
+        }
+        Ok(hosts)
+    }
+
+    /// Waits until new Services accept connections, which is a moment after their pods are ready. One may
+    /// also have no pods.
+    fn await_services(&self, services: &[Service]) {
         let begin = Instant::now();
-        for service in all.iter().filter(|_| footprint.owns_namespace()) {
-            while !hosts.connects(SocketAddr::new(service.address, service.ports[0].number))
-                && begin.elapsed() < SERVICE_TIME
-            {
+        for service in services {
+            let address = SocketAddr::new(service.address, service.ports[0].number);
+            while !self.connects(address) && begin.elapsed() < SERVICE_TIME {
                 sleep(POLL_INTERVAL);
             }
         }
-        Ok(hosts)
     }
 
     fn pod(&self, node: NodeId) -> Option<Pod> {
@@ -172,23 +190,33 @@ impl PodHosts {
 
     /// The address of a pod that is gone may become that of a stranger, so it is withdrawn at once.
     fn publish_addresses(&self) -> Result<(), String> {
-        let of_node = |node: &NodeId| {
-            let addresses = self.pod(*node).map(|pod| pod.addresses).unwrap_or_default();
-            self.mirror.lead(node.0 as u8, addresses.first().copied());
+        self.processes.machines.readdress(|| {
+            let mut all = BTreeMap::new();
+            for node in self.shown.keys() {
+                let addresses = self.pod(*node).map(|pod| pod.addresses).unwrap_or_default();
+                self.mirror.lead(node.0 as u8, addresses.first().copied());
 
-            // Replies through a Service have its address.
-            let service = self.setting.own_services.as_ref().and_then(|services| services.get(node));
-            (*node, addresses.iter().chain(service).copied().collect())
-        };
-        self.processes.machines.readdress(|| self.shown.keys().map(of_node).collect())
+                // Replies through a Service have its address.
+                let service = self.setting.own_services.as_ref().and_then(|services| services.get(node));
+                all.insert(*node, addresses.iter().chain(service).copied().collect());
+            }
+            all
+        })
+    }
+
+    /// Returns the node whose pod has this address.
+    fn node_at(&self, address: IpAddr) -> Option<NodeId> {
+        self.shown
+            .keys()
+            .copied()
+            .find(|node| self.pod(*node).is_some_and(|pod| pod.addresses.contains(&address)))
     }
 
     fn client_port(&self, node: NodeId) -> Option<u16> {
-        self.setting
-            .own_services
-            .as_ref()
-            .map(|_| PORTS.clients)
-            .or_else(|| self.setting.nodes.get(&node)?.client_port)
+        if self.setting.own_services.is_some() {
+            return Some(PORTS.clients);
+        }
+        self.setting.nodes.get(&node)?.client_port
     }
 
     fn connects(&self, server: SocketAddr) -> bool {
@@ -205,7 +233,9 @@ impl PodHosts {
 
     fn loss(&self) -> Option<String> {
         let Processes { watch, machines, .. } = &*self.processes;
-        watch.loss().or_else(|| self.relay.loss()).or_else(|| machines.loss()).filter(|_| !watch.is_over())
+        let loss = watch.loss().or_else(|| self.relay.loss()).or_else(|| machines.loss())?;
+        // The end of the run closes these connections itself.
+        if watch.is_over() { None } else { Some(loss) }
     }
 }
 
@@ -227,32 +257,31 @@ fn show(
     if !closed.is_empty() {
         tracing::warn!(
             "commands and client programs must use Services to reach {}",
-            Vec::from_iter(closed).join(", and ")
+            closed.into_iter().collect::<Vec<_>>().join(", and ")
         );
     }
     shown
 }
 
-/// Returns the address of the clients' Service, and the one of this machine that leads there.
+/// Opens a port of this machine for the clients' Service, which has this name.
 fn front(
     name: &str,
     all: &[Service],
     nodes: &BTreeMap<NodeId, PodNode>,
     mirror: &Mirror,
-) -> Result<(SocketAddr, SocketAddr), HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("use service = {name:?} in [client]"), why);
+) -> Result<Front, String> {
     let index = all.iter().position(|service| service.name == name);
-    let (index, place) = index.zip(index.and_then(services::place)).ok_or_else(|| {
+    let (Some(index), Some(place)) = (index, index.and_then(services::place)) else {
         let known = all.iter().map(|service| &*service.name).collect::<Vec<_>>().join(", ");
-        failed(format!("there is no such Service with an address of its own; Services: {known}"))
-    })?;
+        return Err(format!("there is no such Service with an address of its own; Services: {known}"));
+    };
 
     let of_pods = nodes.values().find_map(|node| node.client_port).unwrap_or_default();
     let port = all[index]
         .port_for(of_pods)
-        .ok_or_else(|| failed(format!("none of its ports has the targetPort {of_pods}")))?;
-    let entrance = mirror.entrance(place, port).map_err(|why| failed(why.to_string()))?;
-    Ok((SocketAddr::new(all[index].address, port), entrance))
+        .ok_or_else(|| format!("none of its ports has the targetPort {of_pods}"))?;
+    let entrance = mirror.entrance(place, port).map_err(|why| why.to_string())?;
+    Ok(Front { service: SocketAddr::new(all[index].address, port), entrance })
 }
 
 impl Hosts for PodHosts {
@@ -282,9 +311,10 @@ impl Hosts for PodHosts {
     }
 
     fn fetch_ready_file(&self, config: &NodeConfig) -> io::Result<()> {
-        match self.pod(config.node).is_some_and(|pod| pod.is_ready) && self.listens(config.node) {
-            true => drop(locked(&self.ready).insert(config.node)),
-            false => sleep(POLL_INTERVAL),
+        if self.pod(config.node).is_some_and(|pod| pod.is_ready) && self.listens(config.node) {
+            locked(&self.ready).insert(config.node);
+        } else {
+            sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -306,15 +336,13 @@ impl Hosts for PodHosts {
 
     fn open_endpoint(&self, at: SocketAddr) -> io::Result<Endpoint> {
         let shown = self.shown.iter().find(|(_, address)| **address == at.ip()).map(|(node, _)| *node);
-        let has_address = |node: &NodeId| self.pod(*node).is_some_and(|pod| pod.addresses.contains(&at.ip()));
-        let node =
-            shown.or_else(|| self.shown.keys().copied().find(has_address)).ok_or(io::ErrorKind::NotFound)?;
+        let node = shown.or_else(|| self.node_at(at.ip())).ok_or(io::ErrorKind::NotFound)?;
 
-        let front = self.front.filter(|_| shown.is_some()).map(|(_, entrance)| entrance);
-        Ok(Endpoint {
-            address: front.map_or_else(|| self.mirror.entrance(node.0 as u8, at.port()), Ok)?,
-            proxy: None,
-        })
+        let address = match self.front {
+            Some(front) if shown.is_some() => front.entrance,
+            _ => self.mirror.entrance(node.0 as u8, at.port())?,
+        };
+        Ok(Endpoint { address, proxy: None })
     }
 
     fn address_for_commands(&self, node: NodeId) -> Option<IpAddr> {
@@ -336,9 +364,13 @@ impl Hosts for PodHosts {
     }
 
     fn relay_failure(&self) -> Option<String> {
-        let stalled =
-            |wait: Duration| format!("the connection to the cluster has stalled for {} s", wait.as_secs());
-        self.relay.ping().map_or_else(Some, |wait| (wait >= STALL).then(|| stalled(wait)))
+        match self.relay.ping() {
+            Ok(wait) if wait >= STALL => {
+                Some(format!("the connection to the cluster has stalled for {} s", wait.as_secs()))
+            }
+            Ok(_) => None,
+            Err(why) => Some(why),
+        }
     }
 
     fn graceful_stop(&self, node: NodeId) -> Option<(Signal, Duration)> {
@@ -385,7 +417,9 @@ impl Hosts for PodHosts {
     fn clean_up(&self) -> Result<(), String> {
         // What pods log while they are removed must not reach the checks of logs.
         self.processes.watch.end();
-        let _panicked = locked(&self.follower).take().map(JoinHandle::join);
+        if let Some(follower) = locked(&self.follower).take() {
+            let _panicked = follower.join();
+        }
 
         self.processes.machines.close();
         self.relay.close();
@@ -399,7 +433,10 @@ impl Orchestrator for PodHosts {
     }
 
     fn accepts_clients(&self, node: NodeId) -> bool {
-        self.front.map_or_else(|| self.listens(node), |(service, _)| self.connects(service))
+        match self.front {
+            Some(front) => self.connects(front.service),
+            None => self.listens(node),
+        }
     }
 
     fn patience(&self) -> Duration {

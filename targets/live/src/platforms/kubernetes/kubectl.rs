@@ -63,21 +63,26 @@ impl Kubectl {
     pub fn select(context: Option<&str>) -> Result<Kubectl, HarnessError> {
         let named = Kubectl::default().with(context.map(str::to_owned), None);
         let output = named.call(&["config", "view", "--minify", "--output=json"], "")?;
-        if let Some(context) = context.filter(|_| !output.is_success) {
+        if !output.is_success
+            && let Some(context) = context
+        {
             let error = HarnessError::new(format!("use the context {context}"), cause(&output.errors));
             return Err(error.advise("`kubectl config get-contexts` lists the contexts that you have."));
         }
 
         let config: Value = serde_json::from_str(&output.data).unwrap_or_default();
-        let text = |pointer| config.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
-        let context = text("/contexts/0/name");
-        let namespace =
-            text("/contexts/0/context/namespace").or(context.as_ref().map(|_| "default".to_owned()));
-        Ok(named.with(context, namespace))
+        let current = &config["contexts"][0];
+        let context = current["name"].as_str();
+        let namespace = match current["context"]["namespace"].as_str() {
+            None if context.is_some() => Some("default"),
+            namespace => namespace,
+        };
+        Ok(named.with(context.map(str::to_owned), namespace.map(str::to_owned)))
     }
 
     fn with(mut self, context: Option<String>, namespace: Option<String>) -> Kubectl {
-        (self.context, self.namespace) = (context, namespace);
+        self.context = context;
+        self.namespace = namespace;
         self
     }
 
@@ -125,8 +130,9 @@ impl Kubectl {
         let mut options = Vec::new();
         if !prefix.is_empty() {
             options.push(format!("--server={scheme}://{host}"));
-            options
-                .extend(cluster["tls-server-name"].as_str().map(|name| format!("--tls-server-name={name}")));
+            if let Some(name) = cluster["tls-server-name"].as_str() {
+                options.push(format!("--tls-server-name={name}"));
+            }
         }
         RawPods { options, path: format!("{prefix}/api/v1/namespaces/{}/pods", self.namespace()) }
     }
@@ -157,8 +163,12 @@ impl Kubectl {
         }
 
         let mut command = Command::new("kubectl");
-        command.args(self.context.iter().map(|context| format!("--context={context}")));
-        command.args(self.namespace.iter().map(|namespace| format!("--namespace={namespace}")));
+        if let Some(context) = &self.context {
+            command.arg(format!("--context={context}"));
+        }
+        if let Some(namespace) = &self.namespace {
+            command.arg(format!("--namespace={namespace}"));
+        }
         command.args(arguments);
         command
     }
@@ -208,27 +218,34 @@ impl Kubectl {
     /// # Errors
     /// If the cluster cannot be reached.
     pub fn missing_rights(&self, rights: &[&'static str]) -> Result<Vec<&'static str>, HarnessError> {
-        let doing = format!("use {}", self.place());
-        let check = |right: &'static str| {
-            let output =
-                self.call(&["auth", "can-i"].into_iter().chain(right.split(' ')).collect::<Vec<_>>(), "")?;
-            match output.is_success || output.data.starts_with("no") {
-                true => Ok((!output.is_success).then_some(right)),
-                false => Err(HarnessError::new(&doing, cause(&output.errors))
-                    .advise("Select a context whose cluster `kubectl get pods` reaches.")),
-            }
-        };
         // The first call shows whether the cluster can be reached. The others are parallel, since each takes
         // a round trip.
-        let mut missing = vec![check(rights[0])?];
+        let mut missing = Vec::new();
+        if !self.has_right(rights[0])? {
+            missing.push(rights[0]);
+        }
+
         thread::scope(|scope| {
-            let calls: Vec<_> = rights[1..].iter().map(|right| scope.spawn(move || check(right))).collect();
-            calls
-                .into_iter()
-                .filter_map(|call| call.join().ok())
-                .try_for_each(|it| it.map(|it| missing.push(it)))
-        })?;
-        Ok(missing.into_iter().flatten().collect())
+            let calls: Vec<_> =
+                rights[1..].iter().map(|right| (*right, scope.spawn(|| self.has_right(right)))).collect();
+            for (right, call) in calls {
+                let Ok(has_right) = call.join() else { continue };
+                if !has_right? {
+                    missing.push(right);
+                }
+            }
+            Ok(missing)
+        })
+    }
+
+    fn has_right(&self, right: &str) -> Result<bool, HarnessError> {
+        let arguments: Vec<&str> = ["auth", "can-i"].into_iter().chain(right.split(' ')).collect();
+        let output = self.call(&arguments, "")?;
+        if output.is_success || output.data.starts_with("no") {
+            return Ok(output.is_success);
+        }
+        Err(HarnessError::new(format!("use {}", self.place()), cause(&output.errors))
+            .advise("Select a context whose cluster `kubectl get pods` reaches."))
     }
 
     fn call(&self, arguments: &[&str], input: &str) -> Result<Output, HarnessError> {
@@ -250,9 +267,13 @@ fn call(mut command: Command, input: &str) -> io::Result<Output> {
     linux::process::kill_on_parent_exit(&mut command);
 
     // Files cannot fill up and block kubectl. The input may have passwords, so it goes through a pipe.
-    let files = [tempfile::tempfile()?, tempfile::tempfile()?];
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(files[0].try_clone()?).stderr(files[1].try_clone()?).spawn()?;
+    let mut data_file = tempfile::tempfile()?;
+    let mut errors_file = tempfile::tempfile()?;
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(data_file.try_clone()?)
+        .stderr(errors_file.try_clone()?)
+        .spawn()?;
     let pipe = child.stdin.take();
     let input = input.to_owned();
     let begun = Instant::now();
@@ -261,13 +282,14 @@ fn call(mut command: Command, input: &str) -> io::Result<Output> {
     let mut shown = 0;
     let status = wait(&mut child, TIME_LIMIT, || {
         if begun.elapsed() > SLOW {
-            for line in new_notices(&files[1], &mut shown).iter() {
+            for line in new_notices(&errors_file, &mut shown) {
                 tracing::warn!("kubectl: {line}");
             }
         }
     })?;
-    let [data, errors] = files.map(|mut file| written(&mut file));
-    Ok(Output { is_success: status.success(), data: data?, errors: errors? })
+    let data = written(&mut data_file)?;
+    let errors = written(&mut errors_file)?;
+    Ok(Output { is_success: status.success(), data, errors })
 }
 
 /// Waits for the exit of kubectl, and kills it after a time. It calls `meanwhile` regularly.
@@ -295,16 +317,22 @@ fn new_notices(errors: &File, shown: &mut u64) -> Vec<String> {
     *shown += length as u64;
 
     let new = String::from_utf8_lossy(&buffer[..length]);
-    let is_of_kubectl =
-        |line: &str| ["Error", "error", "Warning", "Defaulted"].iter().any(|it| line.starts_with(it));
     messages(&new).filter(|line| !is_of_kubectl(line)).map(str::to_owned).collect()
+}
+
+/// Returns whether a line is an error or a warning of kubectl itself.
+fn is_of_kubectl(line: &str) -> bool {
+    ["Error", "error", "Warning", "Defaulted"].iter().any(|word| line.starts_with(word))
+}
+
+/// Returns whether a line is of the log of kubectl, which begins with a letter and a date, as in `E0131`.
+fn is_log(line: &str) -> bool {
+    line.get(1..5).is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 /// Returns the lines of the error output of kubectl that are not of its log.
 fn messages(errors: &str) -> impl Iterator<Item = &str> {
-    let is_log =
-        |line: &str| line.get(1..5).is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()));
-    errors.lines().map(str::trim).filter(move |line| !line.is_empty() && !is_log(line))
+    errors.lines().map(str::trim).filter(|line| !line.is_empty() && !is_log(line))
 }
 
 /// Returns whether a call that has failed for this reason has certainly changed nothing. After a timeout, a
@@ -329,7 +357,7 @@ pub(super) fn is_refusal(why: &str) -> bool {
         "connection refused",
     ];
     STATUSES.iter().any(|status| why.contains(&format!("({status})")))
-        || PHRASES.iter().any(|it| why.contains(it))
+        || PHRASES.iter().any(|phrase| why.contains(phrase))
 }
 
 /// Repeats a change that reads an object first, for as long as others change that in between.
@@ -357,7 +385,7 @@ pub fn written(file: &mut (impl Read + Seek)) -> io::Result<String> {
 
 /// Returns the error output of kubectl as one line, without the lines of its log, which repeat the cause.
 pub fn cause(errors: &str) -> String {
-    let lines = Vec::from_iter(messages(errors));
+    let lines: Vec<&str> = messages(errors).collect();
     if lines.is_empty() { "kubectl failed without a message".to_owned() } else { lines.join(" ") }
 }
 

@@ -42,9 +42,11 @@ enum Follower {
 impl Logs {
     pub fn new(footprint: &Footprint, directory: PathBuf, watch: &Watch) -> Logs {
         let roster = watch.roster();
-        let containers =
-            roster.pods().filter(|_| !footprint.owns_namespace()).flat_map(|pod| &pod.containers);
-        let earlier = containers.map(|container| container.id.clone()).collect();
+        let mut earlier = BTreeSet::new();
+        if !footprint.owns_namespace() {
+            earlier
+                .extend(roster.pods().flat_map(|pod| &pod.containers).map(|container| container.id.clone()));
+        }
         Logs { kubectl: footprint.kubectl.clone(), directory, earlier, followed: BTreeMap::new() }
     }
 
@@ -58,7 +60,9 @@ impl Logs {
             }
         }
 
-        for (place, container) in pod.containers.iter().enumerate().filter(|(_, it)| !it.id.is_empty()) {
+        for (place, container) in
+            pod.containers.iter().enumerate().filter(|(_, container)| !container.id.is_empty())
+        {
             let start = match self.followed.get(&container.id) {
                 None if self.earlier.contains(&container.id) => "--tail=0".to_owned(),
                 None => "--tail=-1".to_owned(),
@@ -71,13 +75,14 @@ impl Logs {
             // The lines of the first container stay as they are, for patterns that begin with `^`.
             let options =
                 [start, format!("--container={}", container.name), format!("--prefix={}", place > 0)];
-            let started = self.start(node, &pod.name, &options);
-            let started = started
-                .inspect_err(|why| tracing::warn!("cannot keep the log of the pod {}: {why}", pod.name));
-            self.followed.insert(
-                container.id.clone(),
-                started.map_or(Follower::EndedAt(Instant::now()), Follower::Running),
-            );
+            let follower = match self.start(node, &pod.name, &options) {
+                Ok(command) => Follower::Running(command),
+                Err(why) => {
+                    tracing::warn!("cannot keep the log of the pod {}: {why}", pod.name);
+                    Follower::EndedAt(Instant::now())
+                }
+            };
+            self.followed.insert(container.id.clone(), follower);
         }
     }
 
@@ -103,27 +108,30 @@ impl Drop for Logs {
 
 /// Writes the events that concern the run, and the logs of its pods that are no nodes.
 pub fn keep_the_rest(footprint: &Footprint, directory: &Path, watch: &Watch) -> io::Result<()> {
-    let (nodes, owners, others) = {
-        let roster = watch.roster();
-        let is_other =
-            |pod: &&Pod| !roster.nodes.contains_key(&pod.uid) && !pod.name.starts_with(&footprint.run);
-        let others = Vec::from_iter(roster.pods().filter(is_other).map(|pod| pod.name.clone()));
-        (
-            roster.nodes.clone(),
-            BTreeSet::from_iter(roster.owners().map(|(_, owner)| owner.name.clone())),
-            others,
-        )
-    };
+    let roster = watch.roster();
+    let nodes = roster.nodes.clone();
+    let owners: BTreeSet<String> = roster.owners().map(|(_, owner)| owner.name.clone()).collect();
+    let others: Vec<String> = roster
+        .pods()
+        .filter(|pod| !nodes.contains_key(&pod.uid) && !pod.name.starts_with(&footprint.run))
+        .map(|pod| pod.name.clone())
+        .collect();
+    drop(roster);
 
-    for pod in others.iter().filter(|_| footprint.owns_namespace()) {
-        let log =
-            footprint.kubectl.text("read a log", &["logs", pod, "--all-containers", "--ignore-errors"], "");
-        append(&directory.join(format!("services/{pod}.log")))?
-            .write_all(log.unwrap_or_default().as_bytes())?;
+    if footprint.owns_namespace() {
+        for pod in &others {
+            let log = footprint.kubectl.text(
+                "read a log",
+                &["logs", pod, "--all-containers", "--ignore-errors"],
+                "",
+            );
+            append(&directory.join(format!("services/{pod}.log")))?
+                .write_all(log.unwrap_or_default().as_bytes())?;
+        }
     }
 
     let events = footprint.kubectl.json("get events", &["get", "events"], "").map_err(io::Error::other)?;
-    let mut events = Vec::from_iter(list(&events["items"]));
+    let mut events: Vec<&Value> = list(&events["items"]).collect();
     events.sort_by_key(|event| time(event));
     for event in events {
         let object = &event["involvedObject"];
@@ -154,6 +162,8 @@ fn line(event: &Value) -> String {
 }
 
 fn append(file: &Path) -> io::Result<File> {
-    file.parent().map_or(Ok(()), fs::create_dir_all)?;
+    if let Some(directory) = file.parent() {
+        fs::create_dir_all(directory)?;
+    }
     File::options().create(true).append(true).open(file)
 }

@@ -45,7 +45,9 @@ struct State {
 impl State {
     fn ask_all<T: DeserializeOwned>(&self, request: &SiteRequest) -> Result<Vec<T>, String> {
         // One that fails must not keep a repair from the others.
-        self.helpers.values().map(|helper| helper.ask(request)).collect::<Vec<_>>().into_iter().collect()
+        let answers: Vec<Result<T, String>> =
+            self.helpers.values().map(|helper| helper.ask(request)).collect();
+        answers.into_iter().collect()
     }
 }
 
@@ -60,7 +62,8 @@ impl Machines {
     /// # Errors
     /// If it does not start.
     pub fn helper(&self, machine: &str) -> Result<Option<Arc<Helper>>, HarnessError> {
-        let (_alone, Some(pods)) = (locked(&self.starting), &self.pods) else { return Ok(None) };
+        let _alone = locked(&self.starting);
+        let Some(pods) = &self.pods else { return Ok(None) };
         if let Some(helper) = locked(&self.state).helpers.get(machine) {
             return Ok(Some(Arc::clone(helper)));
         }
@@ -74,11 +77,13 @@ impl Machines {
         let faults = state
             .conditions
             .iter()
-            .map(|(link, it)| SiteRequest::SetLinks(vec![*link], it.cut, it.impairment));
+            .map(|(link, condition)| SiteRequest::SetLinks(vec![*link], condition.cut, condition.impairment));
         let first = [SiteRequest::Attach(Vec::new(), self.seed), SiteRequest::Clients(self.clients)];
-        let told =
-            first.into_iter().chain(addresses).chain(faults).try_for_each(|request| helper.ask(&request));
-        told.map_err(|why| HarnessError::new(format!("prepare the helper on {machine}"), why))?;
+        for request in first.into_iter().chain(addresses).chain(faults) {
+            helper
+                .ask::<()>(&request)
+                .map_err(|why| HarnessError::new(format!("prepare the helper on {machine}"), why))?;
+        }
 
         state.helpers.insert(machine.to_owned(), Arc::clone(&helper));
         Ok(Some(helper))
@@ -120,7 +125,7 @@ impl Machines {
         let cleared = changed.keys().map(|node| SiteRequest::Readdress(*node, BTreeSet::new()));
         let set = changed.iter().map(|(node, addresses)| SiteRequest::Readdress(*node, addresses.clone()));
         for request in cleared.chain(set) {
-            state.ask_all::<()>(&request).map(drop)?;
+            state.ask_all::<()>(&request)?;
         }
         state.addresses.extend(changed);
         Ok(())
@@ -170,7 +175,12 @@ impl Network for Machines {
     }
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        locked(&self.state).conditions.iter().filter(|(_, it)| which(**it)).map(|(link, _)| *link).collect()
+        locked(&self.state)
+            .conditions
+            .iter()
+            .filter(|(_, condition)| which(**condition))
+            .map(|(link, _)| *link)
+            .collect()
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
@@ -184,10 +194,14 @@ impl Network for Machines {
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
-        let each: Vec<Vec<LinkCounts>> = locked(&self.state).ask_all(&SiteRequest::Counts(links.to_vec()))?;
-        let sum = |at| {
-            each.iter().filter_map(|counts| counts.get(at)).fold(LinkCounts::default(), |all, one| all + *one)
-        };
-        Ok((0..links.len()).map(sum).collect())
+        let of_helpers: Vec<Vec<LinkCounts>> =
+            locked(&self.state).ask_all(&SiteRequest::Counts(links.to_vec()))?;
+        let mut sums = vec![LinkCounts::default(); links.len()];
+        for of_helper in of_helpers {
+            for (sum, counts) in sums.iter_mut().zip(of_helper) {
+                *sum += counts;
+            }
+        }
+        Ok(sums)
     }
 }

@@ -39,12 +39,12 @@ impl Manifests {
         }
 
         let mut seen = BTreeSet::new();
-        if let Some(twice) = objects
-            .iter()
-            .find(|it| !name(it).is_empty() && !seen.insert((group(it), text(&it["kind"]), name(it))))
-        {
-            let error = HarnessError::new("use the manifests", format!("they have {} twice", title(twice)));
-            return Err(error.advise("Name only the files of one variant of the system."));
+        for object in objects.iter().filter(|object| !name(object).is_empty()) {
+            if !seen.insert((group(object), text(&object["kind"]), name(object))) {
+                let error =
+                    HarnessError::new("use the manifests", format!("they have {} twice", title(object)));
+                return Err(error.advise("Name only the files of one variant of the system."));
+            }
         }
         Ok(Manifests::of(objects))
     }
@@ -75,35 +75,35 @@ impl Manifests {
     /// Returns the StatefulSets and Deployments that have pods.
     pub fn workloads(&self) -> Vec<Workload> {
         // A headless Service and the API are the two ways to find the other pods of a Deployment.
-        let finds_peers =
-            self.created().any(|it| it["spec"]["clusterIP"] == "None" || it["kind"] == "RoleBinding");
-        let workload = |object: &Value| Workload {
-            name: name(object).to_owned(),
-            replicas: object["spec"]["replicas"]
-                .as_u64()
-                .map_or(1, |count| u16::try_from(count).unwrap_or(u16::MAX)),
-            ports: declared_ports(&object["spec"]["template"]["spec"]),
-            has_peers: finds_peers || object["kind"] != "Deployment",
-        };
-        self.created()
-            .filter(|object| is_workload(object))
-            .map(workload)
-            .filter(|it| it.replicas > 0)
-            .collect()
+        let finds_peers = self
+            .created()
+            .any(|object| object["spec"]["clusterIP"] == "None" || object["kind"] == "RoleBinding");
+
+        let mut workloads = Vec::new();
+        for object in self.created().filter(|object| is_workload(object)) {
+            let replicas = object["spec"]["replicas"].as_u64().unwrap_or(1);
+            if replicas > 0 {
+                workloads.push(Workload {
+                    name: name(object).to_owned(),
+                    replicas: u16::try_from(replicas).unwrap_or(u16::MAX),
+                    ports: declared_ports(&object["spec"]["template"]["spec"]),
+                    has_peers: finds_peers || object["kind"] != "Deployment",
+                });
+            }
+        }
+        workloads
     }
 
     /// Returns the names of the Jobs that run at once.
     pub(super) fn jobs(&self) -> impl Iterator<Item = &str> {
-        let runs = |it: &&Value| {
-            it["apiVersion"] == "batch/v1" && it["kind"] == "Job" && it["spec"]["suspend"] != true
-        };
-        self.created().filter(runs).map(name).filter(|name| !name.is_empty())
+        let jobs =
+            self.created().filter(|object| object["apiVersion"] == "batch/v1" && object["kind"] == "Job");
+        jobs.filter(|job| job["spec"]["suspend"] != true).map(name).filter(|name| !name.is_empty())
     }
 
     /// Returns whether a copy may lead to a workload with this name, perhaps by an operator.
     pub fn may_create(&self, workload: &str) -> bool {
-        let has_pods = |object: &Value| object["kind"] == "Pod" || object["spec"]["template"].is_object();
-        self.created().any(|object| is_custom(object) || name(object) == workload && has_pods(object))
+        self.created().any(|object| is_custom(object) || (name(object) == workload && has_pods(object)))
     }
 
     /// Returns the kinds of the custom resources that a copy leaves out.
@@ -143,7 +143,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
         }
     }
 
-    let mut entries = Vec::from_iter(fs::read_dir(path).map_err(|why| why.to_string())?.flatten());
+    let mut entries: Vec<_> = fs::read_dir(path).map_err(|why| why.to_string())?.flatten().collect();
     entries.retain(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
     entries.sort_by_key(fs::DirEntry::file_name);
 
@@ -151,7 +151,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
     for entry in entries {
         let ending = entry.path().extension().unwrap_or_default().to_ascii_lowercase();
         if entry.file_type().is_ok_and(|kind| kind.is_dir())
-            || ["yaml", "yml", "json"].iter().any(|it| ending == *it)
+            || ["yaml", "yml", "json"].iter().any(|known| ending == *known)
         {
             found.extend(files(&entry.path())?);
         }
@@ -177,6 +177,11 @@ fn parse(file: &Path) -> Result<Vec<Value>, HarnessError> {
     objects.map_err(|why| HarnessError::new(doing, format!("kubectl printed no JSON: {why}")))
 }
 
+fn has_pods(object: &Value) -> bool {
+    object["kind"] == "Pod" || object["spec"]["template"].is_object()
+}
+
+/// Returns whether an object is a custom resource.
 fn is_custom(object: &Value) -> bool {
     group(object).contains('.') && !group(object).ends_with("k8s.io")
 }

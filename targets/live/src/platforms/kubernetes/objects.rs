@@ -26,7 +26,8 @@ pub fn name(object: &Value) -> &str {
 
 /// Returns the API group of an object; an empty one for the core group.
 pub(super) fn group(object: &Value) -> &str {
-    text(&object["apiVersion"]).split_once('/').unwrap_or_default().0
+    let (group, _version) = text(&object["apiVersion"]).split_once('/').unwrap_or_default();
+    group
 }
 
 /// Returns the kind and the name of an object.
@@ -52,13 +53,17 @@ pub fn is_scaling(event: &Value) -> bool {
 
 /// Returns whether a time of an object is less than `span` ago.
 pub(super) fn is_recent(time: &Value, span: Duration) -> bool {
-    let age = |time: jiff::Timestamp| jiff::Timestamp::now().as_second() - time.as_second();
-    text(time).parse().is_ok_and(|time| age(time) < span.as_secs().cast_signed())
+    let Ok(time) = text(time).parse::<jiff::Timestamp>() else { return false };
+    let age_seconds = jiff::Timestamp::now().as_second() - time.as_second();
+    age_seconds < span.as_secs().cast_signed()
 }
 
 /// Returns the number of a port or of a port of a container, unless it is not for TCP.
 pub(super) fn tcp_port(port: &Value, key: &str) -> Option<u16> {
-    u16::try_from(port[key].as_u64()?).ok().filter(|_| ["", "TCP"].contains(&text(&port["protocol"])))
+    if !["", "TCP"].contains(&text(&port["protocol"])) {
+        return None;
+    }
+    u16::try_from(port[key].as_u64()?).ok()
 }
 
 /// Returns the TCP ports that the containers of a pod declare, in their order.
@@ -134,10 +139,12 @@ impl Owner {
         let kind = text(&owner["kind"]);
         let name = text(&owner["name"]);
         let version = format!("-{}", text(&metadata["labels"]["pod-template-hash"]));
-        match name.strip_suffix(&version).filter(|_| kind == "ReplicaSet") {
-            Some(name) => Owner { kind: "Deployment".to_owned(), name: name.to_owned() },
-            None => Owner { kind: kind.to_owned(), name: name.to_owned() },
+        if kind == "ReplicaSet"
+            && let Some(name) = name.strip_suffix(&version)
+        {
+            return Owner { kind: "Deployment".to_owned(), name: name.to_owned() };
         }
+        Owner { kind: kind.to_owned(), name: name.to_owned() }
     }
 
     /// Returns it as an argument of `kubectl`, if Tribunal can restart and scale it.
@@ -161,36 +168,46 @@ impl Pod {
         let metadata = &pod["metadata"];
         let spec = &pod["spec"];
         let status = &pod["status"];
-        let states = || list(&status["containerStatuses"]).chain(list(&status["initContainerStatuses"]));
-        let condition = |kind: &str| list(&status["conditions"]).find(|condition| condition["type"] == kind);
+        let states: Vec<&Value> =
+            list(&status["containerStatuses"]).chain(list(&status["initContainerStatuses"])).collect();
 
         let sidecars =
             list(&spec["initContainers"]).filter(|container| container["restartPolicy"] == "Always");
         let mut names: Vec<_> =
-            list(&spec["containers"]).chain(sidecars).map(|it| text(&it["name"])).collect();
+            list(&spec["containers"]).chain(sidecars).map(|container| text(&container["name"])).collect();
         names.sort_by_key(|name| metadata["annotations"]["kubectl.kubernetes.io/default-container"] != *name);
-        let container =
-            |name| Container::of(name, states().find(|it| it["name"] == name).unwrap_or(&Value::Null));
+        let mut containers = Vec::new();
+        for name in names {
+            let state = states.iter().copied().find(|state| state["name"] == name);
+            containers.push(Container::of(name, state.unwrap_or(&Value::Null)));
+        }
 
-        let unscheduled = condition("PodScheduled").filter(|condition| condition["status"] == "False");
-        let unscheduled = unscheduled.map(|condition| (Obstacle::Unscheduled, explanation(condition)));
+        let scheduled = condition(status, "PodScheduled");
+        let obstacle = if scheduled["status"] == "False" {
+            Some((Obstacle::Unscheduled, explanation(scheduled)))
+        } else {
+            states.into_iter().filter_map(obstacle).min()
+        };
+
         Pod {
             name: name(pod).to_owned(),
             uid: text(&metadata["uid"]).to_owned(),
             owner: Owner::of(pod),
             machine: text(&spec["nodeName"]).to_owned(),
-            addresses: list(&status["podIPs"]).filter_map(|it| text(&it["ip"]).parse().ok()).collect(),
+            addresses: list(&status["podIPs"])
+                .filter_map(|address| text(&address["ip"]).parse().ok())
+                .collect(),
             ports: declared_ports(spec).into_iter().collect(),
-            containers: names.into_iter().map(container).collect(),
+            containers,
             grace: Duration::from_secs(spec["terminationGracePeriodSeconds"].as_u64().unwrap_or(30)),
-            is_ready: condition("Ready").is_some_and(|condition| condition["status"] == "True"),
+            is_ready: condition(status, "Ready")["status"] == "True",
             is_deleted: !metadata["deletionTimestamp"].is_null(),
             has_ended: ["Succeeded", "Failed"].contains(&text(&status["phase"])),
             has_succeeded: status["phase"] == "Succeeded",
             keeps_data: list(&spec["volumes"])
-                .any(|it| it["persistentVolumeClaim"].is_object() || it["hostPath"].is_object()),
+                .any(|volume| volume["persistentVolumeClaim"].is_object() || volume["hostPath"].is_object()),
             uses_host_network: spec["hostNetwork"] == true,
-            obstacle: unscheduled.or_else(|| states().filter_map(obstacle).min()),
+            obstacle,
         }
     }
 
@@ -207,25 +224,37 @@ impl Pod {
 
 impl Container {
     fn of(name: &str, status: &Value) -> Container {
-        // An id begins with the name of its runtime, such as `containerd://`.
-        let id =
-            |state: &Value| text(&state["containerID"]).rsplit('/').next().unwrap_or_default().to_owned();
-        let exit = |key| {
+        let mut exits = Vec::new();
+        for key in ["lastState", "state"] {
             let end = &status[key]["terminated"];
-            Some((id(end), i32::try_from(end["exitCode"].as_i64()?).ok()?))
-        };
+            if let Some(Ok(code)) = end["exitCode"].as_i64().map(i32::try_from) {
+                exits.push((container_id(end), code));
+            }
+        }
 
+        let running = &status["state"]["running"];
+        let restarts = match status["restartCount"].as_u64() {
+            Some(count) if is_recent(&running["startedAt"], FORGOTTEN_AFTER) => count,
+            _ => 0,
+        };
         Container {
             name: name.to_owned(),
-            id: id(status),
-            is_running: status["state"]["running"].is_object(),
-            restarts: status["restartCount"]
-                .as_u64()
-                .filter(|_| is_recent(&status["state"]["running"]["startedAt"], FORGOTTEN_AFTER))
-                .unwrap_or(0),
-            exits: ["lastState", "state"].into_iter().filter_map(exit).collect(),
+            id: container_id(status),
+            is_running: running.is_object(),
+            restarts,
+            exits,
         }
     }
+}
+
+/// Returns the id in a state of a container, without the name of its runtime, such as `containerd://`.
+fn container_id(state: &Value) -> String {
+    text(&state["containerID"]).rsplit('/').next().unwrap_or_default().to_owned()
+}
+
+/// Returns the condition of this type in the status of a pod; null if there is none.
+fn condition<'s>(status: &'s Value, kind: &str) -> &'s Value {
+    list(&status["conditions"]).find(|condition| condition["type"] == kind).unwrap_or(&Value::Null)
 }
 
 /// Returns why the container with this status does not run, unless it is only being started.
@@ -236,7 +265,7 @@ fn obstacle(status: &Value) -> Option<(Obstacle, String)> {
     if let Some(end) = ends.find(|end| end["exitCode"].as_i64().is_some_and(|code| code != 0)) {
         let kind = if end["reason"] == "StartError" { Obstacle::Configuration } else { Obstacle::Crashing };
         let why = format!("its container {name} has exited with {} ({})", end["exitCode"], explanation(end));
-        return if !state["running"].is_object() { Some((kind, why)) } else { None };
+        return if state["running"].is_object() { None } else { Some((kind, why)) };
     }
 
     let kind = match text(&state["waiting"]["reason"]) {

@@ -61,30 +61,41 @@ pub fn examine(pods: &HelperPods, is_unprivileged: bool) -> Result<Limits, Harne
     } else {
         kubectl.missing_rights(&rights)?
     };
-    let lacks = |rights: &[&'static str]| {
-        let lacking: Vec<_> = rights.iter().copied().filter(|right| missing.contains(right)).collect();
-        if !lacking.is_empty() { Some(may_not(&lacking)) } else { None }
-    };
 
-    if let Some(why) = lacks(&required) {
-        let context = kubectl.context().unwrap_or("of this pod");
-        return Err(match is_own {
-            true => HarnessError::new(format!("use a new namespace in the context {context}"), why)
-                .advise("Get the ClusterRole in docs/guides/pods.md, or test pods that run already with --namespace NAME."),
-            false => HarnessError::new(format!("use {}", kubectl.place()), why).advise("Get the Role in docs/guides/pods.md."),
-        });
+    if let Some(why) = lacks(&required, &missing) {
+        if is_own {
+            let context = kubectl.context().unwrap_or("of this pod");
+            let error = HarnessError::new(format!("use a new namespace in the context {context}"), why);
+            return Err(error.advise(
+                "Get the ClusterRole in docs/guides/pods.md, or test pods that run already with \
+                 --namespace NAME.",
+            ));
+        }
+        return Err(HarnessError::new(format!("use {}", kubectl.place()), why)
+            .advise("Get the Role in docs/guides/pods.md."));
     }
 
-    let helpers = match (is_unprivileged, is_own) {
-        (true, _) => Some("it needs a privileged helper pod, which --unprivileged rules out".to_owned()),
+    let helpers = if is_unprivileged {
+        Some("it needs a privileged helper pod, which --unprivileged rules out".to_owned())
+    } else if is_own {
         // The second namespace of the run permits them by its label.
-        (false, true) => None,
-        (false, false) => refusal_of_helper(pods),
+        None
+    } else {
+        refusal_of_helper(pods)
     };
     Ok(Limits {
         helpers,
-        others: OPTIONAL.iter().filter_map(|(what, rights)| Some((*what, lacks(rights)?))).collect(),
+        others: OPTIONAL
+            .iter()
+            .filter_map(|(what, rights)| Some((*what, lacks(rights, &missing)?)))
+            .collect(),
     })
+}
+
+/// Returns the sentence that the user lacks some of the `needed` rights, if any of them is `missing`.
+fn lacks(needed: &[&str], missing: &[&str]) -> Option<String> {
+    let lacking: Vec<_> = needed.iter().copied().filter(|right| missing.contains(right)).collect();
+    if lacking.is_empty() { None } else { Some(may_not(&lacking)) }
 }
 
 fn refusal_of_helper(pods: &HelperPods) -> Option<String> {

@@ -96,17 +96,16 @@ impl PodPlatform {
         let mut helpers = HelperPods {
             footprint: Footprint::new(options.kubectl.in_namespace(namespace), run.clone()),
             image: options.image.clone(),
-            pull_secrets: if let Pods::Manifests(it) = &options.pods {
-                it.pull_secrets()
-            } else {
-                Vec::new()
+            pull_secrets: match &options.pods {
+                Pods::Manifests(manifests) => manifests.pull_secrets(),
+                Pods::Reference | Pods::Running(_) => Vec::new(),
             },
             priority: Priority::Default,
             patience: PATIENCE,
         };
 
         let limits = permissions::examine(&helpers, options.is_unprivileged)?;
-        if !options.allowed.iter().any(|it| it == priority::ALLOWANCE) {
+        if !options.allowed.iter().any(|what| what == priority::ALLOWANCE) {
             helpers.priority = match Priority::of(&helpers.footprint.kubectl) {
                 // Only a namespace of the run can own a class.
                 Priority::Own(_) if !helpers.footprint.owns_namespace() => Priority::Missing,
@@ -140,7 +139,7 @@ impl PodPlatform {
         let workloads =
             self.replicas().into_iter().map(|(name, pods)| format!("{name}, with {pods} of them"));
         let refusal = deployment.as_ref().and_then(Deployment::refusal);
-        let copy = deployment.map(|it| it.copy).unwrap_or_default();
+        let copy = deployment.map(|deployment| deployment.copy).unwrap_or_default();
         let sections = [
             ("It would create", created),
             ("It would inject faults into the pods of", workloads.collect()),
@@ -179,12 +178,13 @@ impl PodPlatform {
             &json!(footprint).to_string(),
         ]);
 
-        // The warden runs in another directory.
-        let absolute = |file| std::path::absolute(&file).unwrap_or(file);
+        // The warden runs in another directory, so it needs absolute paths.
         for name in ["KUBECONFIG", "PATH"] {
-            let list = std::env::var_os(name)
-                .and_then(|it| std::env::join_paths(std::env::split_paths(&it).map(absolute)).ok());
-            command.envs(list.map(|list| (name, list)));
+            let Some(list) = std::env::var_os(name) else { continue };
+            let paths = std::env::split_paths(&list).map(|path| std::path::absolute(&path).unwrap_or(path));
+            if let Ok(list) = std::env::join_paths(paths) {
+                command.env(name, list);
+            }
         }
         Ok(Claim::new(footprint.clone(), Warden::start(command)?, self.options.logs.clone()))
     }
@@ -192,7 +192,7 @@ impl PodPlatform {
     /// Returns the number of nodes of each workload.
     fn replicas(&self) -> BTreeMap<String, usize> {
         let mut replicas = BTreeMap::new();
-        for node in self.options.nodes.iter() {
+        for node in &self.options.nodes {
             *replicas.entry(node.workload.clone()).or_default() += 1;
         }
         replicas
@@ -204,7 +204,11 @@ impl PodPlatform {
             Deployment::new(&self.helpers, self.limits.helpers.is_none(), &self.options.allowed);
         match &self.options.pods {
             Pods::Running(_) => return Ok(None),
-            Pods::Reference => deployment.copy.warnings.extend(self.volumes.clone().unwrap_or_default()),
+            Pods::Reference => {
+                if let Ok(Some(warning)) = &self.volumes {
+                    deployment.copy.warnings.push(warning.clone());
+                }
+            }
             Pods::Manifests(manifests) => deployment.add(&self.helpers, manifests, self.replicas())?,
         }
         Ok(Some(deployment))
@@ -212,10 +216,12 @@ impl PodPlatform {
 
     /// Creates the namespace of the run and the objects of its system. Returns further addresses of nodes.
     fn deploy(&self, nodes: &[NodeId], rng: &Rng) -> Result<BTreeMap<NodeId, IpAddr>, HarnessError> {
-        self.plan()?.map_or(Ok(()), |deployment| deployment.create(&self.helpers))?;
+        if let Some(deployment) = self.plan()? {
+            deployment.create(&self.helpers)?;
+        }
         match (&self.options.pods, &self.system) {
             (Pods::Reference, Some(system)) => {
-                reference::deploy(&self.helpers, (&**system, nodes), self.volumes.is_ok(), rng)
+                reference::deploy(&self.helpers, &**system, nodes, self.volumes.is_ok(), rng)
             }
             _ => Ok(BTreeMap::new()),
         }
@@ -230,7 +236,7 @@ impl PodPlatform {
         let mut seats = Vec::new();
         for workload in nodes.values().map(|node| &node.workload).collect::<BTreeSet<_>>() {
             let members: Vec<_> =
-                nodes.iter().filter(|(_, it)| it.workload == *workload).map(|(node, _)| *node).collect();
+                nodes.iter().filter(|(_, node)| node.workload == *workload).map(|(id, _)| *id).collect();
             let pods = roster.of_workload(workload);
             if let Some(pod) = pods.iter().find(|pod| !pod.is_ready) {
                 return Err(format!("the pod {} is not ready", pod.name));
@@ -251,15 +257,29 @@ impl PodPlatform {
             return Err(format!("the Job {job} has not succeeded"));
         }
         if let Some(workload) =
-            manifests.workloads().iter().find(|it| roster.of_workload(&it.name).is_empty())
+            manifests.workloads().iter().find(|workload| roster.of_workload(&workload.name).is_empty())
         {
             return Err(format!("{} has no pod", workload.name));
         }
-        let is_starting = |pod: &&Pod| pod.stays() && (!pod.is_ready || pod.owner.kind == "Job");
-        match roster.pods().find(is_starting) {
+        match roster.pods().find(|pod| pod.stays() && (!pod.is_ready || pod.owner.kind == "Job")) {
             Some(pod) => Err(format!("the pod {} is neither ready nor complete", pod.name)),
             None => Ok(seats),
         }
+    }
+
+    /// Returns whether a pod belongs to the system under test.
+    fn concerns(&self, nodes: &BTreeMap<NodeId, PodNode>, pod: &Pod) -> bool {
+        self.helpers.footprint.owns_namespace() || nodes.values().any(|node| node.workload == pod.owner.name)
+    }
+
+    /// Returns the machine for the relay; `None` if the scheduler may choose one. Only the scheduler
+    /// preempts, so a relay without a suitable class goes straight to the machine of a node.
+    fn machine_of_relay(&self, nodes: &BTreeMap<NodeId, PodNode>, roster: &Roster) -> Option<String> {
+        if self.helpers.priority != Priority::Missing {
+            return None;
+        }
+        let pod = roster.pods().find(|pod| self.concerns(nodes, pod) && !pod.machine.is_empty())?;
+        Some(pod.machine.clone())
     }
 
     fn nodes(&self, ids: &[NodeId]) -> BTreeMap<NodeId, PodNode> {
@@ -289,18 +309,14 @@ impl Platform for PodPlatform {
         let watch = claim.watch()?;
         let footprint = &self.helpers.footprint;
         let is_reference = matches!(self.options.pods, Pods::Reference);
-        let concerns =
-            |pod: &Pod| footprint.owns_namespace() || nodes.values().any(|it| it.workload == pod.owner.name);
-        // Only the scheduler preempts, so a relay without a suitable class goes straight to the machine of a
-        // node.
-        let machines =
-            Vec::from_iter(watch.roster().pods().filter(|pod| concerns(pod)).map(|pod| pod.machine.clone()));
-        let machine =
-            machines.iter().find(|it| !it.is_empty()).filter(|_| self.helpers.priority == Priority::Missing);
-        let relay = self.helpers.start_relay(machine.map(String::as_str), &watch)?;
+        let machine = self.machine_of_relay(&nodes, &watch.roster());
+        let (relay, clients) = self.helpers.start_relay(machine.as_deref(), &watch)?;
 
-        let wanted =
-            Wanted { patience: self.helpers.patience, concerns: &concerns, is_tribunal: is_reference };
+        let wanted = Wanted {
+            patience: self.helpers.patience,
+            concerns: &|pod| self.concerns(&nodes, pod),
+            is_tribunal: is_reference,
+        };
         let seats = wanted.wait(&footprint.kubectl, &watch, |roster| self.ready_pods(&nodes, roster))?;
 
         if let Some((_, pod)) =
@@ -310,7 +326,7 @@ impl Platform for PodPlatform {
             return Err(HarnessError::new(format!("test the pod {}", pod.name), why)
                 .advise("Remove that, or use --unprivileged."));
         }
-        for (node, pod) in seats.iter() {
+        for (node, pod) in &seats {
             watch.roster().seat(*node, pod);
         }
 
@@ -318,11 +334,11 @@ impl Platform for PodPlatform {
             helpers: self.helpers.clone(),
             is_privileged: self.limits.helpers.is_none(),
             nodes,
-            own_services: is_reference.then_some(services),
+            own_services: if is_reference { Some(services) } else { None },
             service: self.options.service.clone(),
             seed: rng.split("network").bits(),
         };
-        Ok((runtime()?, PodHosts::new(claim, relay, setting)?))
+        Ok((runtime()?, PodHosts::new(claim, relay, clients, setting)?))
     }
 
     fn check_fault(&self, kind: FaultKind) -> Result<(), String> {
@@ -333,7 +349,10 @@ impl Platform for PodPlatform {
             FaultKind::Members => {
                 Err("Kubernetes decides about the pods of a workload: use pod:scale".to_owned())
             }
-            _ => self.limits.helpers.clone().map_or(Ok(()), Err),
+            _ => match &self.limits.helpers {
+                Some(why) => Err(why.clone()),
+                None => Ok(()),
+            },
         }
     }
 

@@ -25,30 +25,31 @@ pub enum Priority {
 impl Priority {
     /// Finds out what the pods need in a cluster, and what the user can get.
     pub fn of(kubectl: &Kubectl) -> Priority {
-        let may_create = || kubectl.missing_rights(&["create priorityclasses"]).is_ok_and(|it| it.is_empty());
-        Priority::among(kubectl.items("priorityclasses").ok().as_deref(), may_create)
+        Priority::among(kubectl.items("priorityclasses").ok().as_deref(), || {
+            kubectl.missing_rights(&["create priorityclasses"]).is_ok_and(|missing| missing.is_empty())
+        })
     }
 
     /// Chooses among the classes of a cluster, which are `None` if the user may not list them.
     fn among(classes: Option<&[Value]>, may_create: impl Fn() -> bool) -> Priority {
-        let all = || classes.into_iter().flatten();
-        let value = |class: &Value| class["value"].as_i64().unwrap_or(0);
-        let is_polite = |class: &Value| class["preemptionPolicy"] == "Never";
-        let default = all().filter(|class| class["globalDefault"] == true).min_by_key(|class| value(class));
+        let all = classes.unwrap_or_default();
+        let default =
+            all.iter().filter(|class| class["globalDefault"] == true).min_by_key(|class| value(class));
         let usual = default.map_or(0, value);
 
         // Pods that are older than a default class have the priority 0.
-        let has_victims = classes.is_none() || usual > 0 || all().any(|class| value(class) < usual);
-        if !has_victims || default.is_some_and(is_polite) {
+        let has_victims = classes.is_none() || usual > 0 || all.iter().any(|class| value(class) < usual);
+        if !has_victims || default.is_some_and(never_preempts) {
             return Priority::Default;
         }
         if may_create() {
             return Priority::Own(usual.min(0));
         }
-        let usable = all().filter(|class| is_polite(class) && value(class) <= usual);
-        usable
-            .max_by_key(|class| value(class))
-            .map_or(Priority::Missing, |class| Priority::Existing(name(class).to_owned()))
+        let usable = all.iter().filter(|class| never_preempts(class) && value(class) <= usual);
+        match usable.max_by_key(|class| value(class)) {
+            Some(class) => Priority::Existing(name(class).to_owned()),
+            None => Priority::Missing,
+        }
     }
 
     /// Returns the name of the class for the pods of a run, if they get one.
@@ -59,6 +60,15 @@ impl Priority {
             Priority::Default | Priority::Missing => None,
         }
     }
+}
+
+/// Returns the priority that a class gives its pods.
+fn value(class: &Value) -> i64 {
+    class["value"].as_i64().unwrap_or(0)
+}
+
+fn never_preempts(class: &Value) -> bool {
+    class["preemptionPolicy"] == "Never"
 }
 
 #[cfg(test)]

@@ -62,12 +62,13 @@ impl Processes {
     pub fn new_container(&self, roster: &Roster, node: NodeId) -> Option<Pod> {
         let pod = roster.pod(node)?;
         let latest = locked(&self.latest);
-        let container = pod.running().filter(|_| pod.stays() && !pod.addresses.is_empty())?;
-        if latest.get(&node).is_none_or(|taken| taken.container != container) {
-            Some(pod.clone())
-        } else {
-            None
+        if !pod.stays() || pod.addresses.is_empty() {
+            return None;
         }
+
+        let container = pod.running()?;
+        let is_taken = latest.get(&node).is_some_and(|taken| taken.container == container);
+        if is_taken { None } else { Some(pod.clone()) }
     }
 
     /// Makes the running container of this pod the process of a node.
@@ -77,7 +78,7 @@ impl Processes {
     pub fn take_over(self: &Arc<Self>, node: NodeId, pod: &Pod) -> Result<PodProcess, String> {
         let container = pod.running().unwrap_or_default().to_owned();
         let mut latest = locked(&self.latest);
-        let exits = match latest.get(&node).filter(|it| it.pod == pod.uid) {
+        let exits = match latest.get(&node).filter(|taken| taken.pod == pod.uid) {
             Some(before) if before.since.elapsed() < FORGOTTEN_AFTER => before.exits + 1,
             Some(_) => 1,
             None => pod.containers.first().map_or(0, |main| main.restarts),

@@ -5,7 +5,7 @@ use super::footprint::Footprint;
 use crate::controller_pipe::await_controller;
 use crate::platforms::containers::helper_link;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
-use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signal::Signal;
 use std::error::Error;
 use std::ffi::OsString;
 use std::fs::File;
@@ -42,18 +42,18 @@ pub fn run_program(arguments: &[OsString]) -> Option<ExitCode> {
         _ => return None,
     };
 
-    Some(ended.map_or_else(
-        |why| {
+    match ended {
+        Ok(()) => Some(ExitCode::SUCCESS),
+        Err(why) => {
             let _unread = writeln!(io::stderr(), "{why}");
-            ExitCode::FAILURE
-        },
-        |()| ExitCode::SUCCESS,
-    ))
+            Some(ExitCode::FAILURE)
+        }
+    }
 }
 
 /// Serves one controller as the first process of a container. So the faults also end when the pod is deleted.
 fn serve() -> Result<(), Box<dyn Error>> {
-    let signals = SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT]);
+    let signals = Signal::SIGTERM | Signal::SIGINT;
     signals.thread_block()?;
     let listener = UnixListener::bind_addr(&SocketAddr::from_abstract_name(SOCKET)?)?;
 
@@ -72,17 +72,26 @@ fn serve() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
+/// Connects to the helper, which may need some seconds until it listens.
+fn connect_to_helper() -> Result<UnixStream, Box<dyn Error>> {
+    let address = SocketAddr::from_abstract_name(SOCKET)?;
+    for _ in 0..50 {
+        match UnixStream::connect_addr(&address) {
+            Ok(stream) => return Ok(stream),
+            Err(_) => thread::sleep(Duration::from_millis(100)),
+        }
+    }
+    Err("the helper accepts no connection".into())
+}
+
 /// Joins the standard input and output of `kubectl exec` with the helper.
 fn connect() -> Result<(), Box<dyn Error>> {
-    let address = SocketAddr::from_abstract_name(SOCKET)?;
-    let attempt = |_| {
-        UnixStream::connect_addr(&address).inspect_err(|_| thread::sleep(Duration::from_millis(100))).ok()
-    };
-    let mut stream = (0..50).find_map(attempt).ok_or("the helper accepts no connection")?;
+    let mut stream = connect_to_helper()?;
 
     let mut sending = stream.try_clone()?;
     thread::spawn(move || {
-        (io::copy(&mut io::stdin().lock(), &mut sending), sending.shutdown(Shutdown::Write))
+        let _ended = io::copy(&mut io::stdin().lock(), &mut sending);
+        let _closed = sending.shutdown(Shutdown::Write);
     });
 
     // Standard output holds back what follows the last newline.

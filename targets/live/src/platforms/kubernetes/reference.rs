@@ -2,6 +2,7 @@
 //! Service, which keeps its address.
 
 use super::helper_pods::{HelperPods, USER, without_rights};
+use super::kubectl::Kubectl;
 use super::programs::{COMMAND, DATA};
 use super::services::Service;
 use super::volumes::{self, Storage};
@@ -29,13 +30,12 @@ pub fn check_volumes(pods: &HelperPods, allowed: &[String]) -> Result<Option<Str
         );
     }
 
-    let danger = storage.as_ref().map_or_else(|why| Some(why.clone()), |storage| storage.danger(&claim));
-    match danger.filter(|_| !allowed.iter().any(|it| it == volumes::ALLOWANCE)) {
-        Some(danger) => {
-            Err(format!("a replaced pod needs a claim, which {danger} (--allow {})", volumes::ALLOWANCE))
-        }
-        None => Ok(storage.ok().and_then(|storage| storage.retention(&claim))),
+    if !volumes::are_prepared_allowed(allowed)
+        && let Some(danger) = volumes::danger(&storage, &claim)
+    {
+        return Err(format!("a replaced pod needs a claim, which {danger} (--allow {})", volumes::ALLOWANCE));
     }
+    Ok(storage.ok().and_then(|storage| storage.retention(&claim)))
 }
 
 /// Creates the Services and the StatefulSet. Returns the address of each node's Service.
@@ -44,30 +44,36 @@ pub fn check_volumes(pods: &HelperPods, allowed: &[String]) -> Result<Option<Str
 /// If the cluster refuses.
 pub fn deploy(
     pods: &HelperPods,
-    (system, nodes): (&dyn System, &[NodeId]),
+    system: &dyn System,
+    nodes: &[NodeId],
     has_volumes: bool,
     rng: &Rng,
 ) -> Result<BTreeMap<NodeId, IpAddr>, HarnessError> {
     let kubectl = &pods.footprint.kubectl;
-    let create = |objects: Value| {
-        let all = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-        kubectl.text(
-            "create the reference nodes",
-            &["create", "--validate=false", "--filename=-"],
-            &all.to_string(),
-        )
-    };
+    create(kubectl, (0..nodes.len()).map(service).collect())?;
 
-    create((0..nodes.len()).map(service).collect())?;
     let services = Service::all(kubectl)?;
-    let address = |(index, node): (usize, &NodeId)| {
-        Some((*node, services.iter().find(|service| service.name == format!("{WORKLOAD}-{index}"))?.address))
-    };
-    let addresses: BTreeMap<NodeId, IpAddr> = nodes.iter().enumerate().filter_map(address).collect();
+    let mut addresses = BTreeMap::new();
+    for (index, node) in nodes.iter().enumerate() {
+        if let Some(service) = services.iter().find(|service| service.name == format!("{WORKLOAD}-{index}")) {
+            addresses.insert(*node, service.address);
+        }
+    }
 
-    let commands = nodes.iter().map(|node| system.node_command(&config(*node, &addresses, rng)).args);
-    create(json!([stateful_set(pods, &Vec::from_iter(commands), has_volumes)]))?;
+    let commands: Vec<_> =
+        nodes.iter().map(|node| system.node_command(&config(*node, &addresses, rng)).args).collect();
+    create(kubectl, vec![stateful_set(pods, &commands, has_volumes)])?;
     Ok(addresses)
+}
+
+fn create(kubectl: &Kubectl, objects: Vec<Value>) -> Result<(), HarnessError> {
+    let all = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    kubectl.text(
+        "create the reference nodes",
+        &["create", "--validate=false", "--filename=-"],
+        &all.to_string(),
+    )?;
+    Ok(())
 }
 
 fn config(node: NodeId, addresses: &BTreeMap<NodeId, IpAddr>, rng: &Rng) -> NodeConfig {
@@ -106,10 +112,16 @@ fn service(index: usize) -> Value {
 
 fn stateful_set(pods: &HelperPods, commands: &[Vec<String>], has_volumes: bool) -> Value {
     let labels = json!({"app.kubernetes.io/name": "tribunal-node"});
-    let claim = json!({
-        "metadata": {"name": "data"},
-        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
-    });
+    let mut claims = Vec::new();
+    let mut volumes = Vec::new();
+    if has_volumes {
+        claims.push(json!({
+            "metadata": {"name": "data"},
+            "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+        }));
+    } else {
+        volumes.push(json!({"name": "data", "emptyDir": {}}));
+    }
 
     json!({
         "apiVersion": "apps/v1",
@@ -122,14 +134,14 @@ fn stateful_set(pods: &HelperPods, commands: &[Vec<String>], has_volumes: bool) 
             // A rollout leaves a node the time to recover.
             "minReadySeconds": 2,
             "selector": {"matchLabels": labels},
-            "volumeClaimTemplates": Vec::from_iter(has_volumes.then_some(claim)),
+            "volumeClaimTemplates": claims,
             "template": {"metadata": {"labels": labels}, "spec": {
                 "automountServiceAccountToken": false,
                 "enableServiceLinks": false,
                 "priorityClassName": pods.priority.class(&pods.footprint.run),
                 "terminationGracePeriodSeconds": 5,
                 "securityContext": {"fsGroup": USER},
-                "volumes": Vec::from_iter((!has_volumes).then(|| json!({"name": "data", "emptyDir": {}}))),
+                "volumes": volumes,
                 "containers": [{
                     "name": WORKLOAD,
                     "image": pods.image,

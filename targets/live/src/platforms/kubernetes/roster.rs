@@ -15,9 +15,8 @@ pub struct Roster {
     pub nodes: BTreeMap<String, NodeId>,
     /// The Jobs of which a pod has succeeded.
     pub completed: BTreeSet<String>,
-    /// The exit code of each container of a node that has ended, by its id, and whether its pod was deleted
-    /// by then.
-    exits: BTreeMap<String, (i32, bool)>,
+    /// How each container of a node has ended, by its id.
+    exits: BTreeMap<String, End>,
 }
 
 /// The pod of a node, or else its last one.
@@ -39,9 +38,11 @@ pub struct End {
 impl Roster {
     /// Records the latest state of a pod.
     pub fn update(&mut self, pod: Pod) {
-        if let Some(main) = pod.containers.first().filter(|_| self.nodes.contains_key(&pod.uid)) {
+        if self.nodes.contains_key(&pod.uid)
+            && let Some(main) = pod.containers.first()
+        {
             for (id, code) in &main.exits {
-                self.exits.entry(id.clone()).or_insert((*code, pod.is_deleted));
+                self.exits.entry(id.clone()).or_insert(End { code: Some(*code), is_deleted: pod.is_deleted });
             }
         }
 
@@ -64,8 +65,10 @@ impl Roster {
 
     /// Returns the pods of the workload with this name that are to stay, in the order of their numbers.
     pub fn of_workload(&self, name: &str) -> Vec<&Pod> {
-        let is_member = |pod: &&Pod| pod.owner.name == name && pod.owner.kind != "Job" && pod.stays();
-        let mut pods = Vec::from_iter(self.pods().filter(is_member));
+        let mut pods: Vec<&Pod> = self
+            .pods()
+            .filter(|pod| pod.owner.name == name && pod.owner.kind != "Job" && pod.stays())
+            .collect();
         pods.sort_by_key(|pod| (pod.name.len(), &pod.name));
         pods
     }
@@ -94,8 +97,8 @@ impl Roster {
 
     /// Returns how a container of the pod with this id has ended; `None` while it runs.
     pub fn end(&self, uid: &str, container: &str) -> Option<End> {
-        if let Some((code, is_deleted)) = self.exits.get(container).copied() {
-            return Some(End { code: Some(code), is_deleted });
+        if let Some(end) = self.exits.get(container) {
+            return Some(*end);
         }
         let runs = self.pods.get(uid).is_some_and(|pod| pod.running() == Some(container));
         if runs {
@@ -110,19 +113,24 @@ impl Roster {
         let vacant: Vec<_> = self.seats.keys().copied().filter(|node| self.pod(*node).is_none()).collect();
         for node in vacant {
             let seat = &self.seats[&node];
-            let is_free =
-                |pod: &&Pod| pod.owner == seat.owner && pod.stays() && !self.nodes.contains_key(&pod.uid);
-            // A name that comes back stands for the same data.
-            let is_of_other = |pod: &Pod| {
-                pod.owner.kind == "StatefulSet" || self.seats.values().any(|other| other.name == pod.name)
-            };
-
-            let fitting =
-                self.pods().filter(is_free).filter(|pod| pod.name == seat.name || !is_of_other(pod));
+            let fitting = self.pods().filter(|pod| self.may_take(seat, pod));
             if let Some(pod) = fitting.max_by_key(|pod| (pod.name == seat.name, pod.is_ready)).cloned() {
                 self.seat(node, &pod);
             }
         }
+    }
+
+    /// Returns whether a pod may take a vacant seat.
+    fn may_take(&self, seat: &Seat, pod: &Pod) -> bool {
+        let is_free = pod.owner == seat.owner && pod.stays() && !self.nodes.contains_key(&pod.uid);
+        if !is_free {
+            return false;
+        }
+
+        // A name that comes back stands for the same data.
+        let has_fixed_seat =
+            pod.owner.kind == "StatefulSet" || self.seats.values().any(|other| other.name == pod.name);
+        pod.name == seat.name || !has_fixed_seat
     }
 }
 

@@ -29,6 +29,17 @@ pub struct ServicePort {
     target: Option<u16>,
 }
 
+impl ServicePort {
+    fn of(port: &Value) -> Option<ServicePort> {
+        let number = tcp_port(port, "port")?;
+        Some(ServicePort {
+            name: text(&port["name"]).to_owned(),
+            number,
+            target: tcp_port(port, "targetPort"),
+        })
+    }
+}
+
 impl Service {
     /// Returns the Services of a namespace, except headless ones.
     ///
@@ -41,20 +52,21 @@ impl Service {
     }
 
     fn of(service: &Value) -> Option<Service> {
-        let port = |port: &Value| {
-            let name = text(&port["name"]).to_owned();
-            let target = tcp_port(port, "targetPort");
-            Some(ServicePort { name, number: tcp_port(port, "port")?, target })
-        };
-        let ports: Vec<_> = list(&service["spec"]["ports"]).filter_map(port).collect();
-        let address = text(&service["spec"]["clusterIP"]).parse().ok().filter(|_| !ports.is_empty())?;
+        let ports: Vec<_> = list(&service["spec"]["ports"]).filter_map(ServicePort::of).collect();
+        if ports.is_empty() {
+            return None;
+        }
+        let address = text(&service["spec"]["clusterIP"]).parse().ok()?;
         Some(Service { name: name(service).to_owned(), address, ports })
     }
 
     /// Returns its port that leads to this port of the pods; `None` if that is not certain.
     pub fn port_for(&self, of_pods: u16) -> Option<u16> {
-        let leading = self.ports.iter().find(|port| port.target.unwrap_or(port.number) == of_pods);
-        leading.or(self.ports.first().filter(|_| self.ports.len() == 1)).map(|port| port.number)
+        if let [only] = &self.ports[..] {
+            return Some(only.number);
+        }
+        let leading = self.ports.iter().find(|port| port.target.unwrap_or(port.number) == of_pods)?;
+        Some(leading.number)
     }
 }
 
@@ -76,15 +88,18 @@ pub fn open(services: &[Service], mirror: &Mirror) -> io::Result<Vec<(String, St
     let mut variables = Vec::new();
     for (service, place) in services.iter().zip(PLACES) {
         mirror.lead(place, Some(service.address));
-        let mut add = |suffix: &str, address: SocketAddr| {
-            let name = format!("TRIBUNAL_SERVICE_{}{suffix}", service.name);
-            variables.push((name.to_ascii_uppercase().replace('-', "_"), address.to_string()));
-        };
-
-        add("", mirror.entrance(place, service.ports[0].number)?);
-        for ServicePort { name, number, .. } in service.ports.iter().filter(|_| service.ports.len() > 1) {
-            add(&format!("_{name}"), mirror.entrance(place, *number)?);
+        variables.push(variable(&service.name, mirror.entrance(place, service.ports[0].number)?));
+        if service.ports.len() > 1 {
+            for port in &service.ports {
+                let name = format!("{}_{}", service.name, port.name);
+                variables.push(variable(&name, mirror.entrance(place, port.number)?));
+            }
         }
     }
     Ok(variables)
+}
+
+/// Returns the environment variable with the address of a Service, or of one of its ports.
+fn variable(name: &str, address: SocketAddr) -> (String, String) {
+    (format!("TRIBUNAL_SERVICE_{}", name.to_ascii_uppercase().replace('-', "_")), address.to_string())
 }

@@ -50,8 +50,10 @@ impl Wanted<'_> {
 
         loop {
             watch.wait(Duration::from_millis(500), |roster| find(roster).ok());
-            let found = find(&watch.roster());
-            let Err(missing) = found else { return found.map_err(|why| HarnessError::new(doing, why)) };
+            let missing = match find(&watch.roster()) {
+                Ok(found) => return Ok(found),
+                Err(missing) => missing,
+            };
             if let Some(why) = watch.loss() {
                 return Err(HarnessError::new(doing, why));
             }
@@ -60,14 +62,14 @@ impl Wanted<'_> {
             if is_late || events_read.elapsed() >= EVENTS_INTERVAL {
                 let all =
                     kubectl.json("get events", &["get", "events", "--sort-by=.metadata.resourceVersion"], "");
-                (events, events_read) =
-                    (list(&all.unwrap_or_default()["items"]).cloned().collect(), Instant::now());
+                events = list(&all.unwrap_or_default()["items"]).cloned().collect();
+                events_read = Instant::now();
             }
 
-            let waiting = Vec::from_iter(
-                watch.roster().pods().filter(|pod| (self.concerns)(pod) && !pod.is_ready).cloned(),
-            );
-            for (pod, (kind, why)) in waiting.iter().filter_map(|pod| Some((pod, pod.obstacle.as_ref()?))) {
+            let waiting: Vec<Pod> =
+                watch.roster().pods().filter(|pod| (self.concerns)(pod) && !pod.is_ready).cloned().collect();
+            for pod in &waiting {
+                let Some((kind, why)) = &pod.obstacle else { continue };
                 let lasted =
                     first_seen.entry((pod.uid.clone(), *kind)).or_insert_with(Instant::now).elapsed();
                 if is_late || self.is_final(*kind, lasted, &events) {
@@ -77,11 +79,9 @@ impl Wanted<'_> {
 
             // A workload whose pods are refused reports that only in events. In a namespace of the user, they
             // may be old.
-            let is_refusal = |event: &&Value| {
-                event["reason"] == "FailedCreate" && text(&event["message"]).contains("violates")
-            };
-            if let Some(event) =
-                events.iter().find(is_refusal).filter(|_| waiting.is_empty() && !self.is_tribunal)
+            if waiting.is_empty()
+                && !self.is_tribunal
+                && let Some(event) = events.iter().find(|event| is_refusal(event))
             {
                 return Err(HarnessError::new(doing, explanation(event))
                     .advise("Change the manifests so that the cluster admits them. With any --allow, the run does not ask for `baseline` itself."));
@@ -122,17 +122,21 @@ impl Wanted<'_> {
     }
 
     fn too_late(&self, doing: &str, missing: &str, waiting: &[Pod], events: &[Value]) -> HarnessError {
-        let is_relevant = |event: &&Value| {
+        let relevant = events.iter().filter(|event| event["type"] == "Warning").rfind(|event| {
             let is_of_pod = waiting.iter().any(|pod| event["involvedObject"]["uid"] == pod.uid);
-            event["type"] == "Warning"
-                && (is_of_pod || waiting.is_empty() && event["reason"] == "FailedCreate")
-        };
-        let warning = events.iter().rfind(is_relevant).map(|event| format!(" ({})", explanation(event)));
+            is_of_pod || (waiting.is_empty() && event["reason"] == "FailedCreate")
+        });
+        let warning = relevant.map(|event| format!(" ({})", explanation(event)));
 
         let why = format!("after {} s, {missing}{}", self.patience.as_secs(), warning.unwrap_or_default());
         HarnessError::new(doing, why)
             .advise("If it only needs more time, raise `start_seconds` in [cluster] of the definition.")
     }
+}
+
+/// Returns whether an event reports that a Pod Security Standard has refused a pod.
+fn is_refusal(event: &Value) -> bool {
+    event["reason"] == "FailedCreate" && text(&event["message"]).contains("violates")
 }
 
 fn log_tail(kubectl: &Kubectl, pod: &Pod) -> String {

@@ -9,6 +9,19 @@ use serde_json::Value;
 /// What the user allows so that claims may bind volumes that exist already.
 pub const ALLOWANCE: &str = "prepared-volumes";
 
+/// Returns whether [`ALLOWANCE`] is among what the user allows.
+pub fn are_prepared_allowed(allowed: &[String]) -> bool {
+    allowed.iter().any(|what| what == ALLOWANCE)
+}
+
+/// Like [`Storage::danger`], for the result of [`Storage::of`]. Without the lists, every claim is in danger.
+pub fn danger(storage: &Result<Storage, String>, claim: &Value) -> Option<String> {
+    match storage {
+        Ok(storage) => storage.danger(claim),
+        Err(why) => Some(why.clone()),
+    }
+}
+
 /// The StorageClasses and the PersistentVolumes of a cluster.
 pub struct Storage {
     classes: Vec<Value>,
@@ -21,10 +34,10 @@ impl Storage {
     /// # Errors
     /// Why a claim is not sure to get a new volume without these lists.
     pub fn of(kubectl: &Kubectl) -> Result<Storage, String> {
-        let items = |kind| {
-            kubectl.items(kind).map_err(|error| format!("could bind a volume that exists already ({error})"))
-        };
-        Ok(Storage { classes: items("storageclasses")?, volumes: items("persistentvolumes")? })
+        Ok(Storage {
+            classes: items(kubectl, "storageclasses")?,
+            volumes: items(kubectl, "persistentvolumes")?,
+        })
     }
 
     /// Returns whether a claim without a class gets one.
@@ -35,35 +48,25 @@ impl Storage {
     /// Returns how a claim could get a volume that exists before it, in words that complete "it …"; `None` if
     /// it cannot.
     pub fn danger(&self, claim: &Value) -> Option<String> {
-        self.classes_of(claim).into_iter().find_map(|class| {
-            let is_free = |volume: &&Value| {
-                text(&volume["spec"]["claimRef"]["name"]).is_empty()
-                    && class_name(volume).unwrap_or_default() == class
-            };
-            let free = self
-                .volumes
-                .iter()
-                .find(is_free)
-                .map(|it| format!("could bind the existing volume {}", name(it)));
-            let is_static =
-                self.class(class).is_some_and(|it| it["provisioner"] == "kubernetes.io/no-provisioner");
-
-            free.or_else(|| {
-                if is_static {
-                    Some(format!(
-                        "can bind only a prepared volume, because the StorageClass {class} has no provisioner"
-                    ))
-                } else {
-                    None
-                }
-            })
-        })
+        for class in self.classes_of(claim) {
+            if let Some(volume) = self.volumes.iter().find(|volume| is_free_in(volume, class)) {
+                return Some(format!("could bind the existing volume {}", name(volume)));
+            }
+            if self.class(class).is_some_and(|class| class["provisioner"] == "kubernetes.io/no-provisioner") {
+                return Some(format!(
+                    "can bind only a prepared volume, because the StorageClass {class} has no provisioner"
+                ));
+            }
+        }
+        None
     }
 
     /// Returns a warning if the volume of a claim would stay after the run.
     pub fn retention(&self, claim: &Value) -> Option<String> {
-        let retains = |class: &&str| self.class(class).is_some_and(|it| it["reclaimPolicy"] == "Retain");
-        let class = self.classes_of(claim).into_iter().find(retains)?;
+        let class = self
+            .classes_of(claim)
+            .into_iter()
+            .find(|name| self.class(name).is_some_and(|class| class["reclaimPolicy"] == "Retain"))?;
         Some(format!(
             "the StorageClass {class} has the policy Retain, so the volumes of the run stay until you delete them"
         ))
@@ -71,11 +74,11 @@ impl Storage {
 
     /// Returns the names of the volumes that stay when a namespace is deleted.
     pub fn retained(&self, namespace: &str) -> Vec<&str> {
-        let stays = |volume: &&Value| {
+        let staying = self.volumes.iter().filter(|volume| {
             let spec = &volume["spec"];
             spec["claimRef"]["namespace"] == namespace && spec["persistentVolumeReclaimPolicy"] == "Retain"
-        };
-        self.volumes.iter().filter(stays).map(name).collect()
+        });
+        staying.map(name).collect()
     }
 
     fn class(&self, wanted: &str) -> Option<&Value> {
@@ -85,10 +88,21 @@ impl Storage {
     /// Returns the classes that a claim may get. The empty name stands for none.
     fn classes_of<'c>(&'c self, claim: &'c Value) -> Vec<&'c str> {
         match class_name(claim) {
-            None if self.has_default() => self.classes.iter().filter(|it| is_default(it)).map(name).collect(),
+            None if self.has_default() => {
+                self.classes.iter().filter(|class| is_default(class)).map(name).collect()
+            }
             named => vec![named.unwrap_or_default()],
         }
     }
+}
+
+fn items(kubectl: &Kubectl, kind: &str) -> Result<Vec<Value>, String> {
+    kubectl.items(kind).map_err(|error| format!("could bind a volume that exists already ({error})"))
+}
+
+/// Returns whether a volume has this class, and no claim.
+fn is_free_in(volume: &Value, class: &str) -> bool {
+    text(&volume["spec"]["claimRef"]["name"]).is_empty() && class_name(volume).unwrap_or_default() == class
 }
 
 fn class_name(object: &Value) -> Option<&str> {

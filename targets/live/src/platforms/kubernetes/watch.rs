@@ -10,7 +10,7 @@ use linux::process::Process;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Read};
 use std::os::unix::process::CommandExt;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,8 +20,9 @@ use std::time::{Duration, Instant};
 
 /// The pods are given up if the API server has been absent for this long.
 const LONGEST_ABSENCE: Duration = Duration::from_secs(300);
-/// The pause before the next watch, and the longest one after failures.
-const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
+/// The pause before the next watch. It doubles with each failure.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 
 /// The latest state of the pods. Its thread runs until [`Watch::end`].
 #[derive(Default)]
@@ -91,7 +92,9 @@ impl Watch {
     /// Ends the watch and all waits.
     pub fn end(&self) {
         self.change(|_| self.is_over.store(true, Ordering::SeqCst));
-        let _ended = locked(&self.command).map(|command| command.signal(Signal::SIGKILL as i32));
+        if let Some(command) = *locked(&self.command) {
+            let _ended = command.signal(Signal::SIGKILL as i32);
+        }
     }
 
     fn change(&self, change: impl FnOnce(&mut Roster)) {
@@ -105,7 +108,7 @@ impl Watch {
         let all =
             source.kubectl.text(&doing, &arguments.iter().map(String::as_str).collect::<Vec<_>>(), "")?;
         let all: Value = serde_json::from_str(&all).map_err(|why| HarnessError::new(doing, why))?;
-        let pods = Vec::from_iter(list(&all["items"]).map(Pod::of));
+        let pods: Vec<Pod> = list(&all["items"]).map(Pod::of).collect();
         let ids: BTreeSet<_> = pods.iter().map(|pod| pod.uid.clone()).collect();
 
         self.change(|roster| {
@@ -120,16 +123,20 @@ impl Watch {
 
     fn keep_following(&self, mut source: Source, patience: Duration) {
         let mut absent_since = None;
-        let mut pause = PAUSES[0];
+        let mut pause = SHORTEST_PAUSE;
         while !self.is_over() {
             let listed = if source.version.is_none() { self.list(&mut source) } else { Ok(()) };
             let before = source.version.clone();
             let result = listed.map_err(|error| error.why).and_then(|()| self.follow(&mut source));
-            if result.is_ok() || source.version.is_some() && source.version != before {
-                (absent_since, pause) = (None, PAUSES[0]);
+            let has_advanced = source.version.is_some() && source.version != before;
+            if result.is_ok() || has_advanced {
+                absent_since = None;
+                pause = SHORTEST_PAUSE;
             }
 
-            if let Some(why) = result.err().filter(|_| !self.is_over()) {
+            if let Err(why) = result
+                && !self.is_over()
+            {
                 if absent_since.get_or_insert_with(Instant::now).elapsed() >= patience {
                     self.loss.get_or_init(|| {
                         format!("the pods could not be watched for {} s: {why}", patience.as_secs())
@@ -137,10 +144,10 @@ impl Watch {
                     return;
                 }
                 // A single failure is routine. This holds once in each absence, at its third failure.
-                if pause == PAUSES[0] * 4 {
+                if pause == SHORTEST_PAUSE * 4 {
                     tracing::warn!("changes of pods are noticed late, because their watch fails: {why}");
                 }
-                pause = PAUSES[1].min(pause * 2);
+                pause = LONGEST_PAUSE.min(pause * 2);
             }
             thread::sleep(pause);
         }
@@ -148,12 +155,16 @@ impl Watch {
 
     /// Runs one watch until the server ends it.
     fn follow(&self, source: &mut Source) -> Result<(), String> {
-        let why = self.read_events(source).unwrap_or_else(|error| Some(error.to_string()));
+        let why = match self.read_events(source) {
+            Ok(None) => return Ok(()),
+            Ok(Some(why)) => why,
+            Err(error) => error.to_string(),
+        };
         // The version is too old, or too new for a server that was restored.
-        if why.as_ref().is_some_and(|why| why.contains("resource version") || why.contains("Expired")) {
+        if why.contains("resource version") || why.contains("Expired") {
             source.version = None;
         }
-        why.map_or(Ok(()), Err)
+        Err(why)
     }
 
     /// Passes the events of one watch to the roster. Returns why it has failed, if it has.
@@ -170,26 +181,37 @@ impl Watch {
         let mut child = command.spawn()?;
         *locked(&self.command) = Process::of(child.id());
 
-        let output = child.stdout.take().filter(|_| !self.is_over()).map(BufReader::new);
-        let mut events = output
-            .into_iter()
-            .flat_map(|output| serde_json::Deserializer::from_reader(output).into_iter::<Value>());
-        let failure = events.find_map(|event| match event {
-            Ok(event) if event["type"] == "ERROR" => Some(explanation(&event["object"])),
-            Ok(event) => {
-                self.apply(&event);
-                source.version = Some(text(&event["object"]["metadata"]["resourceVersion"]).to_owned());
-                None
-            }
-            Err(why) => Some(format!("kubectl printed no JSON: {why}")),
-        });
+        // The pipe stays open until kubectl has exited, which would otherwise fail to write.
+        let mut output = child.stdout.take();
+        let mut failure = None;
+        if !self.is_over()
+            && let Some(output) = &mut output
+        {
+            failure = self.apply_all(BufReader::new(output), source).err();
+        }
 
         if failure.is_some() || self.is_over() {
             child.kill()?;
         }
         let status = child.wait()?;
         let cause = kubectl::cause(&kubectl::written(&mut errors)?);
-        Ok(failure.or((!status.success()).then_some(cause)))
+        if failure.is_none() && !status.success() {
+            return Ok(Some(cause));
+        }
+        Ok(failure)
+    }
+
+    /// Applies the events in the output of a watch, until its end or its first error.
+    fn apply_all(&self, output: impl Read, source: &mut Source) -> Result<(), String> {
+        for event in serde_json::Deserializer::from_reader(output).into_iter::<Value>() {
+            let event = event.map_err(|why| format!("kubectl printed no JSON: {why}"))?;
+            if event["type"] == "ERROR" {
+                return Err(explanation(&event["object"]));
+            }
+            self.apply(&event);
+            source.version = Some(text(&event["object"]["metadata"]["resourceVersion"]).to_owned());
+        }
+        Ok(())
     }
 
     fn apply(&self, event: &Value) {

@@ -25,47 +25,62 @@ pub struct Workload {
 /// If there are none, two have the same name, or the selector leaves out some pods of one.
 pub fn running_workloads(kubectl: &Kubectl, selector: Option<&str>) -> Result<Vec<Workload>, HarnessError> {
     let doing = format!("find the pods in {}", kubectl.place());
-    let services = kubectl.items("services");
-    let is_headless = services.map_or(true, |all| all.iter().any(|it| it["spec"]["clusterIP"] == "None"));
-    let workloads = |selector: &str| {
-        let pods = kubectl.json(&doing, &["get", "pods", &format!("--selector={selector}")], "")?;
-        let mut found = BTreeMap::<Owner, Workload>::new();
-        for object in list(&pods["items"]).filter(|pod| pod["metadata"]["labels"][LABEL].is_null()) {
-            let pod = Pod::of(object);
-            if pod.stays() && pod.owner.kind != "Job" {
-                let name = pod.owner.name.clone();
-                let ports = declared_ports(&object["spec"]);
-                let has_peers = is_headless || pod.owner.kind != "Deployment";
-                found
-                    .entry(pod.owner)
-                    .or_insert(Workload { name, replicas: 0, ports, has_peers })
-                    .replicas += 1;
-            }
-        }
-        Ok::<_, HarnessError>(found)
+    // A headless Service lets the pods of a Deployment find each other.
+    let may_have_headless = match kubectl.items("services") {
+        Ok(services) => services.iter().any(|service| service["spec"]["clusterIP"] == "None"),
+        Err(_) => true,
     };
 
-    let all = workloads("")?;
-    let selected = selector.map_or_else(|| Ok(all.clone()), workloads)?;
-    let refused = |why: String, advice: &str| Err(HarnessError::new(&doing, why).advise(advice));
+    let all = find(kubectl, &doing, "", may_have_headless)?;
+    let selected = match selector {
+        Some(selector) => find(kubectl, &doing, selector, may_have_headless)?,
+        None => all.clone(),
+    };
     for (owner, Workload { replicas, .. }) in &selected {
         if let Some(other) = all.keys().find(|other| other.name == owner.name && *other != owner) {
-            return refused(format!("{owner} and {other} would be the same role"), "Rename one of them.");
+            let why = format!("{owner} and {other} would be the same role");
+            return Err(HarnessError::new(doing, why).advise("Rename one of them."));
         }
         // Replacements and rollouts concern all pods of a workload.
         if let Some(whole) = all.get(owner).filter(|whole| whole.replicas > *replicas) {
             let why =
                 format!("the selector matches only {replicas} of the {} pods of {owner}", whole.replicas);
-            return refused(why, "Use labels that all its pods have.");
+            return Err(HarnessError::new(doing, why).advise("Use labels that all its pods have."));
         }
     }
 
     if selected.is_empty() {
-        let why = selector.map_or("there are none".to_owned(), |it| format!("none has the labels {it}"));
-        return refused(
-            why,
+        let why = match selector {
+            Some(labels) => format!("none has the labels {labels}"),
+            None => "there are none".to_owned(),
+        };
+        return Err(HarnessError::new(doing, why).advise(
             "Check the context and the namespace; `kubectl get pods --show-labels` lists the pods.",
-        );
+        ));
     }
     Ok(selected.into_values().collect())
+}
+
+/// Returns the workloads of the pods that a selector matches, apart from Jobs and the pods of runs.
+fn find(
+    kubectl: &Kubectl,
+    doing: &str,
+    selector: &str,
+    may_have_headless: bool,
+) -> Result<BTreeMap<Owner, Workload>, HarnessError> {
+    let pods = kubectl.json(doing, &["get", "pods", &format!("--selector={selector}")], "")?;
+    let mut found = BTreeMap::new();
+    for object in list(&pods["items"]).filter(|pod| pod["metadata"]["labels"][LABEL].is_null()) {
+        let pod = Pod::of(object);
+        if !pod.stays() || pod.owner.kind == "Job" {
+            continue;
+        }
+
+        let name = pod.owner.name.clone();
+        let ports = declared_ports(&object["spec"]);
+        let has_peers = may_have_headless || pod.owner.kind != "Deployment";
+        let workload = found.entry(pod.owner).or_insert(Workload { name, replicas: 0, ports, has_peers });
+        workload.replicas += 1;
+    }
+    Ok(found)
 }

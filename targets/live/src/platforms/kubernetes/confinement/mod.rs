@@ -46,9 +46,15 @@ impl Confined {
     /// Confines manifests to the namespace of a destination.
     pub fn of(manifests: &Manifests, destination: &Destination) -> Confined {
         let mut confiner = Confiner { allowed: manifests.allowed(), ..Confiner::default() };
-        let kept = Vec::from_iter(manifests.objects().filter(|object| confiner.keeps(object, destination)));
+        let mut kept = Vec::new();
+        for object in manifests.objects() {
+            if confiner.keeps(object, destination) {
+                kept.push(object);
+            }
+        }
 
-        let namespaces: BTreeSet<_> = kept.iter().map(|it| text(&it["metadata"]["namespace"])).collect();
+        let namespaces: BTreeSet<_> =
+            kept.iter().map(|object| text(&object["metadata"]["namespace"])).collect();
         let namespaces: Vec<_> = namespaces.into_iter().filter(|namespace| !namespace.is_empty()).collect();
         if namespaces.len() > 1 {
             let all = namespaces.join(", ");
@@ -58,20 +64,13 @@ impl Confined {
                 .push(format!("they are for several namespaces ({all}), and a run has one"));
         }
 
-        let of_kind = |kind: &'static str| {
-            kept.iter().copied().filter(move |it| it["apiVersion"] == "v1" && it["kind"] == kind)
-        };
-        let names = |own| Names {
-            old: namespaces.first().copied(),
-            new: &destination.namespace,
-            own,
-            deployed: &destination.services,
-            changes: BTreeSet::new(),
-            foreign: BTreeSet::new(),
-        };
-        let mut in_texts = names(of_kind("Service").map(name).collect());
-        let mut in_aliases = names(of_kind("Service").filter(|it| !is_alias(it)).map(name).collect());
-        let accounts = Vec::from_iter(of_kind("ServiceAccount").map(name));
+        let old_namespace = namespaces.first().copied();
+        let services = of_core_kind(&kept, "Service");
+        let real_services = services.iter().copied().filter(|service| !is_alias(service));
+        let mut in_texts =
+            Names::new(old_namespace, destination, services.iter().copied().map(name).collect());
+        let mut in_aliases = Names::new(old_namespace, destination, real_services.map(name).collect());
+        let accounts: Vec<&str> = of_core_kind(&kept, "ServiceAccount").into_iter().map(name).collect();
 
         for mut object in kept.iter().copied().cloned() {
             confiner.title = title(&object);
@@ -91,13 +90,13 @@ impl Confined {
     /// object.
     pub fn claims(&self) -> impl Iterator<Item = (String, &Value)> {
         self.objects.iter().filter(|object| is_known(object)).flat_map(|object| {
-            let own = Some(object).filter(|object| object["kind"] == "PersistentVolumeClaim");
+            let itself = if object["kind"] == "PersistentVolumeClaim" { Some(object) } else { None };
             let volumes = pod_spec(object).into_iter().flat_map(|spec| list(&spec["volumes"]));
             let of_pods = volumes.filter_map(|volume| volume.pointer("/ephemeral/volumeClaimTemplate"));
             list(&object["spec"]["volumeClaimTemplates"])
-                .chain(own)
+                .chain(itself)
                 .chain(of_pods)
-                .map(|it| (title(object), it))
+                .map(|claim| (title(object), claim))
         })
     }
 
@@ -107,7 +106,9 @@ impl Confined {
             let spec = place_of_pods(object).and_then(|place| object.pointer_mut(place));
             if let Some(spec) = spec.filter(|spec| rules::is_blank(&spec["priorityClassName"])) {
                 // The cluster refuses a number that differs from that of the class.
-                spec.as_object_mut().map(|fields| fields.remove("priority"));
+                if let Some(fields) = spec.as_object_mut() {
+                    fields.remove("priority");
+                }
                 spec["priorityClassName"] = class.into();
             }
         }
@@ -119,8 +120,11 @@ impl Confined {
         self.objects.iter().filter_map(pod_spec).all(|spec| {
             let mut containers = list(&spec["containers"]).chain(list(&spec["initContainers"]));
             rules::is_blank(&spec["securityContext"]["sysctls"])
-                && containers.all(|it| {
-                    rules::adds_only(&it["securityContext"]["capabilities"], &[rules::USUAL_CAPABILITIES])
+                && containers.all(|container| {
+                    rules::adds_only(
+                        &container["securityContext"]["capabilities"],
+                        &[rules::USUAL_CAPABILITIES],
+                    )
                 })
         })
     }
@@ -144,7 +148,7 @@ struct Confiner<'c> {
 
 impl Confiner<'_> {
     fn allows(&self, what: &str) -> bool {
-        self.allowed.iter().any(|it| it == what)
+        self.allowed.iter().any(|allowed| allowed == what)
     }
 
     fn change(&mut self, sentence: String) {
@@ -196,17 +200,20 @@ impl Confiner<'_> {
             object["spec"]["type"] = "ClusterIP".into();
         }
 
-        let rule =
-            |field: &str| rules::COMMON.rule(field).or(shape.map_or(Some(Rule::Pass), |it| it.rule(field)));
-        if let Some(fields) = object.as_object_mut() {
-            fields.retain(|field, value| self.stays(field, value, rule(field)));
-        }
+        let Some(fields) = object.as_object_mut() else { return };
+        fields.retain(|field, value| {
+            let of_kind = match shape {
+                Some(shape) => shape.rule(field),
+                None => Some(Rule::Pass),
+            };
+            self.stays(field, value, rules::COMMON.rule(field).or(of_kind))
+        });
     }
 
     fn within(&mut self, value: &mut Value, shape: &Shape) {
         match value {
             Value::Array(parts) => {
-                for part in parts.iter_mut() {
+                for part in parts {
                     self.within(part, shape);
                 }
             }
@@ -226,8 +233,8 @@ impl Confiner<'_> {
             Some(Rule::OfExposure) => return self.is_exposed,
             Some(Rule::Within(shape)) => self.within(value, shape),
             Some(Rule::Annotations) => {
-                for it in value.as_object_mut() {
-                    self.annotations(it);
+                if let Some(annotations) = value.as_object_mut() {
+                    self.annotations(annotations);
                 }
             }
             Some(Rule::Remove(accepts, effect)) if !accepts(value) && !self.allows(field) => {
@@ -261,53 +268,69 @@ impl Confiner<'_> {
             return;
         }
         let target = text(&object["spec"]["externalName"]).to_owned();
-        match names.in_text(&target) {
-            same if same == target => {
-                self.refuse("externalName", &format!("leads out of the copy, to {target}"))
-            }
-            own => object["spec"]["externalName"] = own.into(),
+        let redirected = names.in_text(&target);
+        if redirected == target {
+            self.refuse("externalName", &format!("leads out of the copy, to {target}"));
+        } else {
+            object["spec"]["externalName"] = redirected.into();
         }
     }
 
     fn set_replicas(&mut self, object: &mut Value, replicas: &BTreeMap<String, usize>) {
         let written = object["spec"]["replicas"].as_u64().unwrap_or(1);
-        let count =
-            replicas.get(name(object)).filter(|count| is_workload(object) && **count as u64 != written);
-        if let Some((count, spec)) = count.zip(object.get_mut("spec").and_then(Value::as_object_mut)) {
-            spec.insert("replicas".to_owned(), (*count).into());
+        let Some(&count) = replicas.get(name(object)) else { return };
+        if !is_workload(object) || count as u64 == written {
+            return;
+        }
+
+        if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
+            spec.insert("replicas".to_owned(), count.into());
             self.change(format!("it gets the {count} replicas of its role in place of {written}"));
         }
     }
 
     fn finish(mut self, names: Names<'_>) -> Confined {
         for (service, exists) in names.foreign {
-            match exists {
-                _ if self.allows(&service) => {}
-                true => self.copy.refusals.push(format!(
+            if self.allows(&service) {
+                continue;
+            }
+            if exists {
+                self.copy.refusals.push(format!(
                     "they name {service}, which is deployed outside the copy and could get its writes (--allow {service})"
-                )),
-                false => self.copy.warnings.push(format!(
+));
+            } else {
+                self.copy.warnings.push(format!(
                     "the manifests name {service}, which is a Service neither of them nor of the cluster"
-                )),
+                ));
             }
         }
 
-        let sentences = |all: BTreeMap<String, BTreeSet<String>>| {
-            all.into_iter().map(|(what, titles)| format!("{}: {what}", Vec::from_iter(titles).join(", ")))
-        };
-        let annotations = Vec::from_iter(self.removed_annotations).join(", ");
-        let annotations = if !annotations.is_empty() {
-            Some(format!(
+        self.copy.changes.extend(sentences(self.changed));
+        if !self.removed_annotations.is_empty() {
+            let annotations = with_commas(self.removed_annotations);
+            self.copy.changes.push(format!(
                 "annotations for other controllers are removed: {annotations} (--allow with a key or its domain)"
-            ))
-        } else {
-            None
-        };
-        self.copy.changes.extend(sentences(self.changed).chain(annotations).chain(names.changes));
+));
+        }
+        self.copy.changes.extend(names.changes);
         self.copy.left_out.extend(sentences(self.left_out));
         self.copy.refusals.extend(sentences(self.refused));
         self.copy
     }
+}
+
+/// Puts the titles of its objects before each sentence.
+fn sentences(titles_by_sentence: BTreeMap<String, BTreeSet<String>>) -> impl Iterator<Item = String> {
+    titles_by_sentence.into_iter().map(|(sentence, titles)| format!("{}: {sentence}", with_commas(titles)))
+}
+
+fn with_commas(texts: BTreeSet<String>) -> String {
+    texts.into_iter().collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the objects of a kind in the core API group.
+fn of_core_kind<'o>(objects: &[&'o Value], kind: &str) -> Vec<&'o Value> {
+    objects.iter().copied().filter(|object| object["apiVersion"] == "v1" && object["kind"] == kind).collect()
 }
 
 /// Returns whether a copy has this object, unless it is one for the whole cluster.
@@ -334,9 +357,14 @@ fn is_alias(object: &Value) -> bool {
     is_known(object) && object["spec"]["type"] == "ExternalName"
 }
 
+/// Returns the JSON pointer at which an object of a known kind describes its pods.
 fn place_of_pods(object: &Value) -> Option<&'static str> {
-    let has_pods = |place: &&str| object.pointer(place).is_some_and(|spec| spec["containers"].is_array());
-    POD_SPECS.into_iter().find(has_pods).filter(|_| is_known(object))
+    if !is_known(object) {
+        return None;
+    }
+    POD_SPECS
+        .into_iter()
+        .find(|place| object.pointer(place).is_some_and(|spec| spec["containers"].is_array()))
 }
 
 fn pod_spec(object: &Value) -> Option<&Value> {

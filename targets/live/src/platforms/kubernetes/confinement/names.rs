@@ -1,6 +1,7 @@
 //! Finds the names of Services and of the old namespace in the texts of manifests. Those of the copy's own
 //! are changed, since its pods would otherwise join or change the deployed system.
 
+use super::Destination;
 use super::rules::is_among;
 use crate::platforms::kubernetes::objects::text;
 use base64::Engine;
@@ -30,18 +31,31 @@ pub struct Names<'n> {
     pub foreign: BTreeSet<(String, bool)>,
 }
 
-impl Names<'_> {
+impl<'n> Names<'n> {
+    /// Prepares the move of the Services `own` from the namespace `old` to a destination.
+    pub fn new(old: Option<&'n str>, destination: &'n Destination, own: Vec<&'n str>) -> Names<'n> {
+        Names {
+            old,
+            new: &destination.namespace,
+            own,
+            deployed: &destination.services,
+            changes: BTreeSet::new(),
+            foreign: BTreeSet::new(),
+        }
+    }
+
     /// Changes the names in an object.
     pub fn redirect(&mut self, object: &mut Value) {
         let encoded = if object["kind"] == "Secret" { "data" } else { "binaryData" };
         for (key, value) in object.as_object_mut().into_iter().flatten() {
-            match value.as_object_mut().filter(|_| key == encoded) {
-                Some(entries) => {
-                    for (key, value) in entries.iter_mut() {
-                        self.in_encoded(key, value);
-                    }
+            if key == encoded
+                && let Some(entries) = value.as_object_mut()
+            {
+                for (key, value) in entries {
+                    self.in_encoded(key, value);
                 }
-                None => self.in_field(key, value, true),
+            } else {
+                self.in_field(key, value, true);
             }
         }
     }
@@ -64,7 +78,6 @@ impl Names<'_> {
 
     fn in_field(&mut self, key: &str, value: &mut Value, may_be_address: bool) {
         let may_be_address = may_be_address && !is_among(key, NO_ADDRESS);
-        let names_namespace = |key: &str| key.to_ascii_uppercase().contains("NAMESPACE");
 
         if names_namespace(text(&value["name"])) && value["value"] == self.old.unwrap_or("default") {
             self.note_namespace(&format!("the variable {}", text(&value["name"])));
@@ -73,17 +86,17 @@ impl Names<'_> {
 
         match value {
             Value::Array(parts) => {
-                for part in parts.iter_mut() {
+                for part in parts {
                     self.in_field(key, part, may_be_address);
                 }
             }
             Value::Object(entries) if is_among(key, "data stringData") => {
-                for (key, value) in entries.iter_mut() {
+                for (key, value) in entries {
                     self.in_entry(key, value);
                 }
             }
             Value::Object(parts) => {
-                for (key, part) in parts.iter_mut() {
+                for (key, part) in parts {
                     self.in_field(key, part, may_be_address);
                 }
             }
@@ -107,14 +120,13 @@ impl Names<'_> {
 
     /// Returns a text with the names of the copy's own Services in its namespace.
     pub fn in_text(&mut self, whole: &str) -> String {
-        let is_of_name = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
         let mut changed = String::new();
         let mut rest = whole;
 
         while let Some(start) = rest.find(is_of_name) {
             changed += &rest[..start];
             let end = rest[start..].find(|c| !is_of_name(c)).map_or(rest.len(), |length| start + length);
-            let name = self.in_name(&rest[start..end], (&changed, &rest[end..]));
+            let name = self.in_name(&rest[start..end], &changed, &rest[end..]);
             changed += &name;
             rest = &rest[end..];
         }
@@ -122,22 +134,19 @@ impl Names<'_> {
     }
 
     /// Returns one name with dots, which stands between the texts `before` and `after`.
-    fn in_name(&mut self, name: &str, (before, after): (&str, &str)) -> String {
+    fn in_name(&mut self, name: &str, before: &str, after: &str) -> String {
         let mut labels: Vec<_> = name.split('.').collect();
         let svc = (1..labels.len()).find(|at| labels[*at].eq_ignore_ascii_case("svc"));
         let at = svc.unwrap_or(labels.len()) - 1;
 
         // Scripts put names together, as in `$POD.db`, `${NAME}-headless.prod.svc` and `%s.prod.svc`.
-        let literal = |at: usize| {
-            let is_computed = at == 0 && (before.ends_with(['$', '%', '_']) || name.starts_with('-'));
-            Some(labels[at].to_ascii_lowercase()).filter(|label| !label.is_empty() && !is_computed)
-        };
-        let Some(namespace) = literal(at) else { return name.to_owned() };
-        let service = at.checked_sub(1).and_then(literal);
+        let begins_computed = before.ends_with(['$', '%', '_']) || name.starts_with('-');
+        let Some(namespace) = literal_label(&labels, at, begins_computed) else { return name.to_owned() };
+        let service = at.checked_sub(1).and_then(|at| literal_label(&labels, at, begins_computed));
         let short = format!("{}.{namespace}", service.as_deref().unwrap_or("*"));
         let exists = match service {
             Some(_) => self.deployed.contains(&short),
-            None => self.deployed.iter().any(|it| it.ends_with(&short[1..])),
+            None => self.deployed.iter().any(|deployed| deployed.ends_with(&short[1..])),
         };
 
         // Manifests without a namespace may have been rendered for any.
@@ -166,6 +175,25 @@ impl Names<'_> {
         }
         labels.join(".")
     }
+}
+
+/// Returns whether the name of a key or a variable suggests that its value is a namespace.
+fn names_namespace(key: &str) -> bool {
+    key.to_ascii_uppercase().contains("NAMESPACE")
+}
+
+/// Returns whether a character can be part of a host name.
+fn is_of_name(character: char) -> bool {
+    character.is_ascii_alphanumeric() || character == '-' || character == '.'
+}
+
+/// Returns a label of a name in lower case; `None` if it is empty, or is the first of a name that
+/// `begins_computed`.
+fn literal_label(labels: &[&str], index: usize, begins_computed: bool) -> Option<String> {
+    if labels[index].is_empty() || (index == 0 && begins_computed) {
+        return None;
+    }
+    Some(labels[index].to_ascii_lowercase())
 }
 
 #[cfg(test)]

@@ -32,14 +32,16 @@ use Rule::{Annotations, OfExposure, Pass, Refuse, Remove, Reset, Within};
 impl Shape {
     /// Returns the rule for a field; `None` if the field is not known.
     pub fn rule(&self, field: &str) -> Option<Rule> {
-        let special = self.rules.iter().find(|(names, _)| is_among(field, names)).map(|(_, rule)| *rule);
-        special.or_else(|| is_among(field, self.passed).then_some(Pass))
+        if let Some((_, rule)) = self.rules.iter().find(|(names, _)| is_among(field, names)) {
+            return Some(*rule);
+        }
+        if is_among(field, self.passed) { Some(Pass) } else { None }
     }
 }
 
 /// Returns whether a word is one of these, which are separated by spaces.
 pub fn is_among(word: &str, words: &str) -> bool {
-    words.split_whitespace().any(|it| it == word)
+    words.split_whitespace().any(|other| other == word)
 }
 
 /// Returns the fields of a kind beside its metadata; `None` if it is not known.
@@ -93,7 +95,7 @@ const SERVICE: Shape = Shape {
              ipFamilyPolicy internalTrafficPolicy trafficDistribution",
     rules: &[
         ("ports", Within(&SERVICE_PORT)),
-        ("clusterIP", Remove(|it| is_blank(it) || it == "None", "takes a fixed address")),
+        ("clusterIP", Remove(|address| is_blank(address) || address == "None", "takes a fixed address")),
         ("clusterIPs", Reset),
         ("externalIPs loadBalancerIP", Remove(is_blank, "takes a fixed address")),
         ("healthCheckNodePort", Remove(is_blank, "takes a port of all machines")),
@@ -144,7 +146,10 @@ const POD_SPEC: Shape = Shape {
         ("securityContext", Within(&RIGHTS)),
         ("affinity", Within(&AFFINITY)),
         ("priorityClassName priority preemptionPolicy", Remove(is_blank, "could preempt other pods")),
-        ("schedulerName", Remove(|it| is_blank(it) || it == "default-scheduler", "could preempt other pods")),
+        (
+            "schedulerName",
+            Remove(|name| is_blank(name) || name == "default-scheduler", "could preempt other pods"),
+        ),
         ("hostNetwork hostPID hostIPC", Refuse(is_blank, "joins a namespace of its machine")),
     ],
 };
@@ -192,12 +197,15 @@ const RIGHTS: Shape = Shape {
              readOnlyRootFilesystem allowPrivilegeEscalation seLinuxChangePolicy sysctls",
     rules: &[
         ("privileged", Refuse(is_blank, "is root on its machine")),
-        ("capabilities", Refuse(|it| adds_only(it, &[USUAL_CAPABILITIES, CAPABILITIES_IN_POD]), LOOSENS)),
-        ("procMount", Refuse(|it| it == "Default", LOOSENS)),
-        ("seccompProfile appArmorProfile", Refuse(|it| it["type"] != "Unconfined", LOOSENS)),
+        (
+            "capabilities",
+            Refuse(|value| adds_only(value, &[USUAL_CAPABILITIES, CAPABILITIES_IN_POD]), LOOSENS),
+        ),
+        ("procMount", Refuse(|mount| mount == "Default", LOOSENS)),
+        ("seccompProfile appArmorProfile", Refuse(|profile| profile["type"] != "Unconfined", LOOSENS)),
         (
             "seLinuxOptions",
-            Refuse(|it| ["type", "user", "role"].iter().all(|key| is_blank(&it[key])), LOOSENS),
+            Refuse(|options| ["type", "user", "role"].iter().all(|key| is_blank(&options[key])), LOOSENS),
         ),
     ],
 };
@@ -220,7 +228,7 @@ const VOLUME: Shape = Shape {
         ("hostPath", Refuse(|_| false, "mounts files of its machine")),
         (
             "nfs csi cephfs glusterfs azureFile",
-            Refuse(|it| it["readOnly"] == true, "writes to storage that exists already"),
+            Refuse(|volume| volume["readOnly"] == true, "writes to storage that exists already"),
         ),
     ],
 };
