@@ -2,7 +2,7 @@
 
 use cluster::HarnessError;
 use linux::process::Process;
-use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signal::Signal;
 use nix::unistd::setsid;
 use std::io::{self, PipeWriter, Read, Write, pipe};
 use std::process::{Child, Command, Stdio};
@@ -32,19 +32,18 @@ impl Warden {
     /// # Errors
     /// If it cannot be started.
     pub fn start(mut command: Command) -> Result<Warden, HarnessError> {
-        let failed = |why: io::Error| {
-            HarnessError::new("start the warden, which cleans up if this process is killed", why)
-        };
-        let (child_stdin, controller_end) = pipe().map_err(failed)?;
-        let (mut ready, child_stdout) = pipe().map_err(failed)?;
+        let (child_stdin, controller_end) = pipe().map_err(start_error)?;
+        let (mut ready, child_stdout) = pipe().map_err(start_error)?;
         // It must not keep any directory from being unmounted.
         command.current_dir("/").stdin(child_stdin).stdout(child_stdout).stderr(Stdio::null());
-        let child = command.spawn().map_err(failed)?;
+        let child = command.spawn().map_err(start_error)?;
         // This closes the command's copies of the pipe ends.
         drop(command);
         let warden = Warden { child, controller_end: Some(controller_end) };
         let mut byte = [0];
-        ready.read_exact(&mut byte).map_err(|_| failed(io::Error::other("it exited before it was ready")))?;
+        ready
+            .read_exact(&mut byte)
+            .map_err(|_| start_error(io::Error::other("it exited before it was ready")))?;
         Ok(warden)
     }
 
@@ -58,16 +57,21 @@ impl Warden {
     }
 }
 
+fn start_error(why: io::Error) -> HarnessError {
+    HarnessError::new("start the warden, which cleans up if this process is killed", why)
+}
+
 /// Reports that this warden is ready, and waits for its controller. Returns that if it has ended without
 /// cleaning up.
 pub(crate) fn await_controller(controller: u32) -> Result<Option<Process>, String> {
     let owner = Process::of(controller).ok_or("the controller process does not exist")?;
     // A signal to the controller's terminal or process group must not end its warden.
     let _leader_already = setsid();
-    let blocked = SigSet::from_iter([Signal::SIGHUP, Signal::SIGINT, Signal::SIGTERM, Signal::SIGQUIT]);
+    let blocked = Signal::SIGHUP | Signal::SIGINT | Signal::SIGTERM | Signal::SIGQUIT;
     blocked.thread_block().map_err(|why| why.to_string())?;
     // If the write fails, the controller has already ended.
     let _controller_gone = io::stdout().write_all(&[READY]).and_then(|()| io::stdout().flush());
+
     // The pipe may stay open after the end of the controller: a child of it can be frozen before it has
     // closed its copy.
     let (sender, report) = mpsc::channel();

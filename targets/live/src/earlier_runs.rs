@@ -5,7 +5,7 @@ use cluster::HarnessError;
 use linux::cgroup::{self, CgroupError};
 use linux::process::Process;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -26,13 +26,14 @@ pub fn refuse_leftovers(
     doing: &str,
     left: impl Fn() -> Result<Vec<String>, String>,
 ) -> Result<(), HarnessError> {
-    refuse_leftovers_after((SETTLING, LIMIT), doing, left)
+    refuse_leftovers_after(SETTLING, LIMIT, doing, left)
 }
 
 /// Like [`refuse_leftovers`], but waits at least for the time `settling`, and with a warden at most for the
 /// time `limit`.
 fn refuse_leftovers_after(
-    (settling, limit): (Duration, Duration),
+    settling: Duration,
+    limit: Duration,
     doing: &str,
     left: impl Fn() -> Result<Vec<String>, String>,
 ) -> Result<(), HarnessError> {
@@ -54,7 +55,8 @@ fn refuse_leftovers_after(
         }
         // Checked before the next look, because a warden may remove something just before it ends.
         may_be_removed = is_warden_cleaning_up();
-        if is_late && may_be_removed && !std::mem::replace(&mut is_announced, true) {
+        if is_late && may_be_removed && !is_announced {
+            is_announced = true;
             tracing::warn!("waiting for the cleanup after a killed run, which has left {left} behind");
         }
         sleep(Duration::from_millis(100));
@@ -65,14 +67,16 @@ fn refuse_leftovers_after(
 fn is_warden_cleaning_up() -> bool {
     let mut processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     processes.any(|process| {
-        let read = |file| {
-            let text = fs::read(process.path().join(file)).unwrap_or_default();
-            String::from_utf8_lossy(&text).into_owned()
-        };
-        let is_orphaned = |controller| Process::of(controller).is_none();
+        let directory = process.path();
+        let Some(controller) = controller_in(&read_lossy(&directory.join("cmdline"))) else { return false };
         // In another PID namespace, the controller's PID means another process.
-        controller_in(&read("cmdline")).is_some_and(is_orphaned) && is_in_this_namespace(&read("status"))
+        Process::of(controller).is_none() && is_in_this_namespace(&read_lossy(&directory.join("status")))
     })
+}
+
+/// Returns the text of a file; an empty one if it cannot be read.
+fn read_lossy(file: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
 }
 
 /// Whether a process is in the PID namespace of this one, given its `/proc/PID/status`. Others have several
@@ -91,13 +95,14 @@ fn controller_in(command_line: &str) -> Option<u32> {
     }
 }
 
-/// Removes the mounts and control groups of runs that have provably ended. What stays, such as that of
+/// Removes the mounts and cgroups of runs that have provably ended. What stays, such as that of
 /// another user, is not in the way: each run has its own directory and its own names.
 pub fn remove_leftovers() {
-    let _not_in_the_way = (linux::disk::remove_leftovers(), clean_groups());
+    let _not_in_the_way = linux::disk::remove_leftovers();
+    let _not_in_the_way = clean_groups();
 }
 
-/// Removes the control groups by which ended runs limited their nodes, for `tribunal clean`. Returns their
+/// Removes the cgroups by which ended runs limited their nodes, for `tribunal clean`. Returns their
 /// paths.
 ///
 /// # Errors
@@ -106,17 +111,18 @@ pub fn clean_groups() -> Vec<Result<PathBuf, CgroupError>> {
     remove_groups(RunId::is_over)
 }
 
-/// Removes the control groups by which the runs that `of` selects limited their nodes. Returns their paths.
+/// Removes the cgroups by which the runs that `of` selects limited their nodes. Returns their paths.
 ///
 /// # Errors
 /// If one cannot be removed.
 pub fn remove_groups(of: impl Fn(RunId) -> bool) -> Vec<Result<PathBuf, CgroupError>> {
-    let selected = |group: &PathBuf| {
-        let name = group.file_name().and_then(|name| name.to_str());
-        name.and_then(RunId::parse).is_some_and(&of)
-    };
-    let groups = cgroup::find(LABEL).into_iter().filter(selected);
+    let groups = cgroup::find(LABEL).into_iter().filter(|group| run_of(group).is_some_and(&of));
     groups.map(|group| cgroup::remove_group(&group).map(|()| group)).collect()
+}
+
+/// Returns the run after which a cgroup is named.
+fn run_of(group: &Path) -> Option<RunId> {
+    RunId::parse(group.file_name()?.to_str()?)
 }
 
 #[cfg(test)]
@@ -156,7 +162,7 @@ mod tests {
             looks.set(looks.get() + 1);
             Ok(vec!["a mount".to_owned()])
         };
-        let refused = refuse_leftovers_after((Duration::ZERO, Duration::from_millis(300)), "begin", left);
+        let refused = refuse_leftovers_after(Duration::ZERO, Duration::from_millis(300), "begin", left);
         warden.kill().unwrap();
         warden.wait().unwrap();
         assert!(refused.unwrap_err().to_string().contains("has left a mount behind"));
@@ -178,7 +184,7 @@ mod tests {
             }
             Ok(if mount.exists() { vec!["a mount".to_owned()] } else { Vec::new() })
         };
-        refuse_leftovers_after((Duration::ZERO, LIMIT), "begin", left).unwrap();
+        refuse_leftovers_after(Duration::ZERO, LIMIT, "begin", left).unwrap();
         assert!(looks.get() >= 4);
         warden.wait().unwrap();
     }

@@ -63,7 +63,7 @@ impl Members {
     }
 
     /// Whether the membership change with this number is the latest one. If not, it must be abandoned.
-    pub fn is_latest(&self, task: u64) -> bool {
-        self.changes.load(Ordering::SeqCst) == task
+    pub fn is_latest(&self, number: u64) -> bool {
+        self.changes.load(Ordering::SeqCst) == number
     }
 }

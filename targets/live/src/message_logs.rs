@@ -2,8 +2,7 @@
 
 use cluster::SentMessage;
 use cluster::internal::{Activity, Traced, mark_synced};
-use history::ProcessId;
-use history::{NodeId, Time};
+use history::{NodeId, ProcessId, Time};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
@@ -16,8 +15,14 @@ pub const FILE: &str = "messages";
 /// The name of that file once its messages were taken.
 pub const TRACE_FILE: &str = "trace";
 
-/// Sender, receiver and time of sending, which identify a message.
-type Id = (i64, NodeId, NodeId);
+/// Identifies a message. The order is that of sending.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Id {
+    /// When it was sent, in nanoseconds since 1970.
+    sent_ns: i64,
+    from: NodeId,
+    to: NodeId,
+}
 
 /// Reads the message logs of these nodes in the run directory `run`, and renames the files. Returns the
 /// messages in the order in which they were sent. `epoch_ns` is the time at which the clock of the history
@@ -39,27 +44,44 @@ pub fn take(run: &Path, nodes: &[NodeId], epoch_ns: i64) -> Vec<SentMessage> {
 
 /// Adds a message, or the time of its arrival if it was already added. A duplicate arrives once.
 fn add(messages: &mut BTreeMap<Id, SentMessage>, node: NodeId, line: &str, epoch_ns: i64) -> Option<()> {
-    let time = |text: &str| Some(Time(u64::try_from(text.parse::<i64>().ok()? - epoch_ns).unwrap_or(0)));
     let words: Vec<&str> = line.splitn(5, ' ').collect();
     let (id, message) = match words[..] {
         ["sent", to, at, kind, ..] => {
             let from = node;
             let to = to.parse().ok()?;
-            let message = SentMessage { sent: time(at)?, arrives: None, from, to, kind: kind.parse().ok()? };
-            ((at.parse().ok()?, from, to), message)
+            let message = SentMessage {
+                sent: parse_time(at, epoch_ns)?,
+                arrives: None,
+                from,
+                to,
+                kind: kind.parse().ok()?,
+            };
+            (Id { sent_ns: at.parse().ok()?, from, to }, message)
         }
         ["received", from, sent, at, kind] => {
             let from = from.parse().ok()?;
             let to = node;
-            let arrives = time(at);
-            let message = SentMessage { sent: time(sent)?, arrives, from, to, kind: kind.parse().ok()? };
-            ((sent.parse().ok()?, from, to), message)
+            let arrives = parse_time(at, epoch_ns);
+            let message = SentMessage {
+                sent: parse_time(sent, epoch_ns)?,
+                arrives,
+                from,
+                to,
+                kind: kind.parse().ok()?,
+            };
+            (Id { sent_ns: sent.parse().ok()?, from, to }, message)
         }
         _ => return None,
     };
     let known = messages.entry(id).or_insert(message);
     known.arrives = known.arrives.or(message.arrives);
     Some(())
+}
+
+/// Converts a time in a log, in nanoseconds since 1970, to one of the history.
+fn parse_time(text: &str, epoch_ns: i64) -> Option<Time> {
+    let since_epoch = text.parse::<i64>().ok()?.saturating_sub(epoch_ns);
+    Some(Time(u64::try_from(since_epoch).unwrap_or(0)))
 }
 
 /// Returns what the nodes have done, in the order of time. Each node comes with the text of its
@@ -72,50 +94,63 @@ pub fn read_traces(logs: &[(NodeId, String)], epoch_ns: i64) -> Vec<Traced> {
         }
     }
 
-    let time = |at: i64| Time(u64::try_from(at.saturating_sub(epoch_ns)).unwrap_or(0));
     let mut trace = Vec::new();
     for (node, log) in logs {
-        let mut unsynced = Vec::new();
-        let mut read = |line: &str, trace: &mut Vec<Traced>| {
-            let parts = if line.starts_with("sent") { 5 } else { 3 };
-            let (at, activity, text) = match Vec::from_iter(line.splitn(parts, ' '))[..] {
-                ["sent", to, at, _, text] if !text.is_empty() => {
-                    let arrived = messages.get(&(at.parse().ok()?, *node, to.parse().ok()?));
-                    (
-                        at,
-                        Activity::Sent { to: to.to_owned(), arrives: arrived.and_then(|it| it.arrives) },
-                        text,
-                    )
-                }
-                ["served", at, client] => (at, Activity::Served(ProcessId(client.parse().ok()?)), ""),
-                ["wrote", at, text] if at.parse::<i64>().is_ok() => {
-                    unsynced.push(trace.len());
-                    (at, Activity::Wrote { synced: None }, text)
-                }
-                ["synced", at] => {
-                    mark_synced(trace, unsynced.drain(..), time(at.parse().ok()?));
-                    return None;
-                }
-                ["booted", _] => {
-                    unsynced.clear();
-                    return None;
-                }
-                _ => return None,
-            };
-            Some(Traced {
-                time: time(at.parse().ok()?),
-                node: node.to_string(),
-                activity,
-                text: text.to_owned(),
-            })
-        };
+        let mut reader = TraceReader { node: *node, epoch_ns, messages: &messages, unsynced: Vec::new() };
         for line in log.lines() {
-            let entry = read(line, &mut trace);
-            trace.extend(entry);
+            if let Some(entry) = reader.read(line, &mut trace) {
+                trace.push(entry);
+            }
         }
     }
-    trace.sort_by_key(|it| it.time);
+    trace.sort_by_key(|entry| entry.time);
     trace
+}
+
+/// Reads the [`TRACE_FILE`] of one node.
+struct TraceReader<'m> {
+    node: NodeId,
+    epoch_ns: i64,
+    /// The messages that any node has received.
+    messages: &'m BTreeMap<Id, SentMessage>,
+    /// The positions in the trace of the node's writes since its last sync or start.
+    unsynced: Vec<usize>,
+}
+
+impl TraceReader<'_> {
+    /// Returns the entry for a line, if it has one. The caller must append it to `trace`, in which a sync
+    /// marks the earlier writes.
+    fn read(&mut self, line: &str, trace: &mut [Traced]) -> Option<Traced> {
+        let parts = if line.starts_with("sent") { 5 } else { 3 };
+        let words: Vec<&str> = line.splitn(parts, ' ').collect();
+        let (at, activity, text) = match words[..] {
+            ["sent", to, at, _, text] if !text.is_empty() => {
+                let id = Id { sent_ns: at.parse().ok()?, from: self.node, to: to.parse().ok()? };
+                let arrives = self.messages.get(&id).and_then(|message| message.arrives);
+                (at, Activity::Sent { to: to.to_owned(), arrives }, text)
+            }
+            ["served", at, client] => (at, Activity::Served(ProcessId(client.parse().ok()?)), ""),
+            ["wrote", at, text] if at.parse::<i64>().is_ok() => {
+                self.unsynced.push(trace.len());
+                (at, Activity::Wrote { synced: None }, text)
+            }
+            ["synced", at] => {
+                mark_synced(trace, self.unsynced.drain(..), parse_time(at, self.epoch_ns)?);
+                return None;
+            }
+            ["booted", _] => {
+                self.unsynced.clear();
+                return None;
+            }
+            _ => return None,
+        };
+        Some(Traced {
+            time: parse_time(at, self.epoch_ns)?,
+            node: self.node.to_string(),
+            activity,
+            text: text.to_owned(),
+        })
+    }
 }
 
 #[cfg(test)]

@@ -62,11 +62,14 @@ impl std::fmt::Display for TrafficUnit {
 /// # Errors
 /// If the kernel does not list them.
 pub fn local_addresses() -> io::Result<BTreeSet<IpAddr>> {
-    let address = |interface: nix::ifaddrs::InterfaceAddress| {
-        let address = interface.address?;
-        let ipv4 = address.as_sockaddr_in().map(|address| IpAddr::from(address.ip()));
-        ipv4.or_else(|| address.as_sockaddr_in6().map(|address| IpAddr::from(address.ip())))
-    };
-    let all = nix::ifaddrs::getifaddrs()?.filter_map(address);
-    Ok(all.filter(|address| !address.is_loopback()).collect())
+    let mut addresses = BTreeSet::new();
+    for address in nix::ifaddrs::getifaddrs()?.filter_map(|interface| interface.address) {
+        if let Some(ipv4) = address.as_sockaddr_in() {
+            addresses.insert(IpAddr::from(ipv4.ip()));
+        } else if let Some(ipv6) = address.as_sockaddr_in6() {
+            addresses.insert(IpAddr::from(ipv6.ip()));
+        }
+    }
+    addresses.retain(|address| !address.is_loopback());
+    Ok(addresses)
 }

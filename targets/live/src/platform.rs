@@ -71,7 +71,7 @@ pub trait Platform {
     /// If not: why, and what to do about it.
     #[doc(hidden)]
     fn check_node_namespaces(&self) -> Result<(), String> {
-        let has_own_networks = self.is_local() && !self.uses_proxies() || self.is_simulated();
+        let has_own_networks = (self.is_local() && !self.uses_proxies()) || self.is_simulated();
         let advice = "it needs a network namespace for each node on this machine: use --on netns or docker";
         if has_own_networks { Ok(()) } else { Err(advice.to_owned()) }
     }
@@ -194,7 +194,7 @@ pub trait Hosts: Send + Sync {
         Vec::new()
     }
 
-    /// Whether each host has its own control groups, in which only the node runs.
+    /// Whether each host has its own cgroups, in which only the node runs.
     fn has_own_cgroups(&self) -> bool {
         false
     }

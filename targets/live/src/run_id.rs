@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 pub const LABEL: &str = "tribunal";
 
 /// Identifies one cluster of a controller, the process that runs the test, in the names of the cluster's
-/// containers, images and control groups. So these can be removed once the controller has ended. It also
+/// containers, images and cgroups. So these can be removed once the controller has ended. It also
 /// identifies the controller's machine, because several machines may share an engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RunId {
@@ -26,14 +26,20 @@ pub struct RunId {
 
 /// A hash of this machine's id and this process's PID namespace.
 static THIS_MACHINE: LazyLock<u32> = LazyLock::new(|| {
-    let read = |file| fs::read_to_string(file).ok().filter(|text| !text.trim().is_empty());
-    let name = read("/etc/machine-id").or_else(|| read("/proc/sys/kernel/hostname")).unwrap_or_default();
-    let [.., a, b, c, d] = xxh3_64(format!("{} {}", name.trim(), pid_namespace()).as_bytes()).to_be_bytes();
-    u32::from_be_bytes([a, b, c, d])
+    let name = non_blank_text("/etc/machine-id")
+        .or_else(|| non_blank_text("/proc/sys/kernel/hostname"))
+        .unwrap_or_default();
+    let hash = xxh3_64(format!("{} {}", name.trim(), pid_namespace()).as_bytes());
+    // Its lower half keeps names short.
+    hash as u32
 });
 
+fn non_blank_text(file: &str) -> Option<String> {
+    fs::read_to_string(file).ok().filter(|text| !text.trim().is_empty())
+}
+
 impl RunId {
-    /// Returns a unique name for a new control group. It identifies the run and ends with `of`, such as a
+    /// Returns a unique name for a new cgroup. It identifies the run and ends with `of`, such as a
     /// node's id.
     pub fn group_name(of: impl std::fmt::Display) -> Result<String, String> {
         let run = RunId::new().map_err(|why| format!("cannot choose a name for a cgroup: {why}"))?;
@@ -65,16 +71,18 @@ impl RunId {
         })
     }
 
-    /// Parses the name of a container, network, image or control group. Returns the run that created it;
+    /// Parses the name of a container, network, image or cgroup. Returns the run that created it;
     /// `None` if this program did not.
     pub fn parse(name: &str) -> Option<RunId> {
         // Some engines prefix an image's name with its registry.
         let name = name.rsplit('/').next()?.strip_prefix(LABEL)?.strip_prefix('-')?;
         let mut parts = name.splitn(4, '-');
         let owner = Process { pid: parts.next()?.parse().ok()?, birth: parts.next()?.parse().ok()? };
-        let (number, machine) =
-            parts.next().map(|part| part.split_once('m').map_or((part, None), |(a, b)| (a, Some(b))))?;
-        let machine = machine.map(|machine| u32::from_str_radix(machine, 16)).transpose().ok()?;
+        let cluster = parts.next()?;
+        let (number, machine) = match cluster.split_once('m') {
+            Some((number, machine)) => (number, Some(u32::from_str_radix(machine, 16).ok()?)),
+            None => (cluster, None),
+        };
         Some(RunId { owner, number: number.parse().ok()?, machine })
     }
 
@@ -94,7 +102,7 @@ impl RunId {
         self.owner.pid.wrapping_add(self.number)
     }
 
-    /// Returns the name for a container or control group of this run. It ends with `what`, such as a node's
+    /// Returns the name for a container or cgroup of this run. It ends with `what`, such as a node's
     /// id.
     pub fn object_name(self, what: impl fmt::Display) -> String {
         format!("{self}-{what}")
@@ -104,7 +112,10 @@ impl RunId {
 impl fmt::Display for RunId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{LABEL}-{}-{}-{}", self.owner.pid, self.owner.birth, self.number)?;
-        self.machine.map_or(Ok(()), |machine| write!(f, "m{machine:08x}"))
+        if let Some(machine) = self.machine {
+            write!(f, "m{machine:08x}")?;
+        }
+        Ok(())
     }
 }
 

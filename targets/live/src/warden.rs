@@ -8,7 +8,7 @@
 //! to it.
 //!
 //! It needs no list of what was created, because names identify the owner: the sources of mounts, containers
-//! and control groups contain the PID and start time of the controller. So do the undo logs for existing
+//! and cgroups contain the PID and start time of the controller. So do the undo logs for existing
 //! containers (`platforms/docker/undo_log.rs`), and the processes that the command of `up` has started.
 
 pub use crate::controller_pipe::Warden;
@@ -16,7 +16,7 @@ pub use crate::controller_pipe::Warden;
 use crate::controller_pipe::await_controller;
 use crate::earlier_runs;
 use crate::platforms::docker::{self, Engine};
-use linux::disk::{self, DiskError};
+use linux::disk;
 use linux::lineage::{Lineage, Role};
 use linux::process::Process;
 use std::fs;
@@ -83,7 +83,7 @@ fn clean_up(
     repair: impl FnOnce(Process) -> Vec<String> + Send,
 ) -> Result<(), String> {
     let errors = thread::scope(|scope| {
-        let ending = scope.spawn(|| Vec::from_iter(Lineage { owner, role: Role::Session }.end().err()));
+        let ending = scope.spawn(|| Lineage { owner, role: Role::Session }.end());
         // A repair command cannot reach a container that is paused or down. Errors are found again below.
         let _later = docker::revert_for(|run| run.owner() == owner);
 
@@ -93,9 +93,17 @@ fn clean_up(
             sleep(POLL_INTERVAL);
         }
 
-        let left = clear(watch, owner).err();
-        let others = [ending, repairing].into_iter().flat_map(|thread| thread.join().unwrap_or_default());
-        others.chain(left).collect::<Vec<_>>()
+        let cleared = clear(watch, owner);
+
+        let mut errors = Vec::new();
+        if let Ok(Err(why)) = ending.join() {
+            errors.push(why);
+        }
+        errors.extend(repairing.join().unwrap_or_default());
+        if let Err(left) = cleared {
+            errors.push(left);
+        }
+        errors
     });
     if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
 }
@@ -122,33 +130,32 @@ fn clear(watch: &WatchedRun, owner: Process) -> Result<(), String> {
 /// many things that were.
 fn remove(watch: &WatchedRun, owner: Process) -> Result<usize, String> {
     let mounts = mounts(&watch.directory, owner);
-    // A frozen process does not even react to SIGKILL, so control groups are removed early.
+    // A frozen process does not even react to SIGKILL, so cgroups are removed early.
     let groups: Result<Vec<PathBuf>, _> =
         earlier_runs::remove_groups(|run| run.owner() == owner).into_iter().collect();
     let reverted: Result<Vec<String>, _> =
         docker::revert_for(|run| run.owner() == owner).into_iter().collect();
-    let objects = watch
-        .engine
-        .as_ref()
-        .map_or(Ok(Vec::new()), |command| docker::remove(&Engine::new(command), |run| run.owner() == owner));
+    let objects = match &watch.engine {
+        Some(command) => docker::remove(&Engine::new(command), |run| run.owner() == owner),
+        None => Ok(Vec::new()),
+    };
+
+    // An error is returned only now, so that it keeps nothing else from being removed.
     Ok(mounts? + groups.map_err(|why| why.to_string())?.len() + reverted?.len() + objects?.len())
 }
 
 /// Removes the mounts of ended processes. Only one that remains below the run's directory is an error.
 fn mounts(directory: &Path, owner: Process) -> Result<usize, String> {
-    let own = |mounts: Result<Vec<PathBuf>, DiskError>| -> Result<Vec<PathBuf>, String> {
-        let mounts = mounts.map_err(|why| why.to_string())?;
-        Ok(mounts.into_iter().filter(|mount| mount.starts_with(directory)).collect())
-    };
-    let found = own(disk::leftovers())?;
-    let left = own(disk::remove_leftovers())?;
+    let found = disk::leftovers().map_err(|why| why.to_string())?;
+    let left = disk::remove_leftovers().map_err(|why| why.to_string())?;
     // Probes are in the run's directory, and in the store above it.
     for directory in directory.ancestors().take(3) {
         disk::remove_probes(directory, owner.pid);
     }
-    match left.first() {
+
+    match left.iter().find(|mount| mount.starts_with(directory)) {
         Some(mount) => Err(format!("{} cannot be unmounted", mount.display())),
-        None => Ok(found.len()),
+        None => Ok(found.iter().filter(|mount| mount.starts_with(directory)).count()),
     }
 }
 

@@ -41,11 +41,16 @@ struct Connections {
 pub async fn start_clients(cluster: &ClusterState, clients: u32) {
     let mut members = cluster.members.roster(|roster| roster.members());
     members.retain(|node| cluster.system.serves_clients(*node));
-    let share = |(at, id): (usize, &NodeId)| {
-        let count = (clients as usize).saturating_sub(at).div_ceil(members.len());
-        Some((*id, cluster.nodes.get(id)?.endpoint()?.0, count.max(1)))
-    };
-    let nodes = members.iter().enumerate().filter_map(share).filter(|_| clients > 0).collect();
+
+    let mut nodes = Vec::new();
+    for (index, id) in members.iter().enumerate() {
+        let Some((address, _)) = cluster.nodes.get(id).and_then(|node| node.endpoint()) else { continue };
+        if clients > 0 {
+            let share = (clients as usize).saturating_sub(index).div_ceil(members.len());
+            nodes.push((*id, address, share.max(1)));
+        }
+    }
+
     let limit = cluster.system.start_timeout();
     if timeout(limit, cluster.system.start_clients(nodes)).await.is_err() {
         tracing::warn!(
@@ -145,9 +150,11 @@ impl Connections {
     ) -> io::Result<ProcessAddress> {
         let endpoint = self.cluster.nodes.get(&id).and_then(|node| node.endpoint());
         // A server may close a connection that was idle for some seconds.
-        let open = self.open.get(&id).filter(|(_, client)| client.is_usable()).map(|(endpoint, _)| *endpoint);
-        if let Some(open) = open.filter(|_| open == endpoint) {
-            return Ok(open);
+        if let Some((open, client)) = self.open.get(&id)
+            && client.is_usable()
+            && Some(*open) == endpoint
+        {
+            return Ok(*open);
         }
         self.open.remove(&id);
         let endpoint = endpoint.ok_or(io::ErrorKind::NotConnected)?;
@@ -155,14 +162,16 @@ impl Connections {
         // A relay accepts every connection, so a call to a node that is down would get an unknown outcome.
         if self.cluster.hosts.orchestrator().is_some() {
             let hosts = Arc::clone(&self.cluster.hosts);
-            let accepts =
-                spawn_blocking(move || hosts.orchestrator().is_some_and(|it| it.accepts_clients(id)));
+            let accepts = spawn_blocking(move || {
+                hosts.orchestrator().is_some_and(|orchestrator| orchestrator.accepts_clients(id))
+            });
             if !timeout_at(deadline, accepts).await?? {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
         }
 
-        let client = timeout_at(deadline, self.cluster.system.connect(process, id, endpoint.0)).await??;
+        let (address, _) = endpoint;
+        let client = timeout_at(deadline, self.cluster.system.connect(process, id, address)).await??;
         self.open.insert(id, (endpoint, client));
         Ok(endpoint)
     }

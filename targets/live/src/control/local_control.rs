@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// Injects faults into nodes that run on this machine.
 #[derive(Debug)]
 pub struct LocalControl {
-    /// Whether each node already has its own control groups, as containers do; otherwise a resource limit
+    /// Whether each node already has its own cgroups, as containers do; otherwise a resource limit
     /// creates one.
     has_cgroups: bool,
     nodes: Mutex<BTreeMap<NodeId, Arc<NodeFaults>>>,
@@ -39,9 +39,10 @@ impl Transport for LocalControl {
         let Request::LimitResources { pid, limit } = request else {
             return self.faults(node).run(request, data.unwrap_or(Path::new("")));
         };
-        let group = match self.has_cgroups {
-            true => Group::Existing(&|_| Ok(())),
-            false => Group::New(RunId::group_name(node)?),
+        let group = if self.has_cgroups {
+            Group::Existing(&|_| Ok(()))
+        } else {
+            Group::New(RunId::group_name(node)?)
         };
         self.faults(node).limit(pid, limit, group)
     }

@@ -61,8 +61,17 @@ struct State {
     filters: BTreeMap<NodeId, ClientFilter>,
     /// The packets that earlier filters have dropped.
     dropped: BTreeMap<NodeId, [u64; 2]>,
-    requests: BTreeMap<u64, (Vec<RequestTap>, Arc<Mutex<Tamperer>>)>,
+    /// The faults of requests, by their numbers.
+    requests: BTreeMap<u64, RequestFault>,
+    /// The faults of names, by their numbers.
     names: BTreeMap<u64, Vec<(NodeId, NameTap)>>,
+}
+
+/// A fault of requests that is in force.
+struct RequestFault {
+    /// One for each server. The fault ends when they are dropped.
+    _taps: Vec<RequestTap>,
+    tamperer: Arc<Mutex<Tamperer>>,
 }
 
 impl NamespaceFaults {
@@ -72,20 +81,22 @@ impl NamespaceFaults {
     /// If the kernel refuses, or a node has no namespace of its own.
     pub fn execute(&self, request: NamespaceRequest, open: OpenNetwork<'_>) -> Result<Value, Box<dyn Error>> {
         let clients = self.state().clients;
-        let view = |network: &Namespace| view(network, clients);
 
         Ok(match request {
-            NamespaceRequest::View(node) => json!(open(node)?.as_ref().map(view).transpose()?),
+            NamespaceRequest::View(node) => match open(node)? {
+                Some(network) => json!(view(&network, clients)?),
+                None => Value::Null,
+            },
             NamespaceRequest::Reset { node, peers, ports, spared } => {
-                let has_port = |port| ports.as_ref().map_or(port != spared, |ports| ports.contains(&port));
-                json!(open(node)?.map(|network| reset(&network, &peers, has_port)).transpose()?)
+                let Some(network) = open(node)? else { return Ok(Value::Null) };
+                json!(reset(&network, &peers, ports.as_ref(), spared)?)
             }
             NamespaceRequest::CutClients { node, cuts, spared } => {
                 self.state().remove_filter(node);
                 if cuts != [false; 2]
                     && let Some(network) = open(node)?
                 {
-                    let clients = Vec::from_iter(view(&network)?.clients);
+                    let clients: Vec<_> = view(&network, clients)?.clients.into_iter().collect();
                     self.state()
                         .filters
                         .insert(node, ClientFilter::install(&network, &clients, cuts, spared)?);
@@ -107,16 +118,19 @@ impl NamespaceFaults {
                         begun,
                     )?);
                 }
-                self.state().requests.insert(number, (taps, tamperer));
+                self.state().requests.insert(number, RequestFault { _taps: taps, tamperer });
                 Value::Null
             }
             NamespaceRequest::TakeHits { number, ends } => {
                 let mut state = self.state();
-                let tamperer = state.requests.get(&number).map(|(_, tamperer)| Arc::clone(tamperer));
-                state.requests.retain(|other, _| !ends || *other != number);
-                json!(tamperer.map_or_else(Vec::new, |it| {
-                    it.lock().unwrap_or_else(PoisonError::into_inner).take_hits()
-                }))
+                let Some(fault) = state.requests.get(&number) else { return Ok(json!([])) };
+                let tamperer = Arc::clone(&fault.tamperer);
+                // The taps end first, so that no hit follows the last ones that are taken.
+                if ends {
+                    state.requests.remove(&number);
+                }
+                let hits = tamperer.lock().unwrap_or_else(PoisonError::into_inner).take_hits();
+                json!(hits)
             }
 
             NamespaceRequest::DisturbNames { number, fault, nodes } => {
@@ -130,12 +144,13 @@ impl NamespaceFaults {
             }
             NamespaceRequest::TakeLookups { number, ends } => {
                 let mut state = self.state();
-                let of_node = |(node, tap): &(NodeId, NameTap)| {
-                    tap.take_names().into_iter().map(|name| (*node, name)).collect::<Vec<_>>()
-                };
-                let lookups: Vec<_> =
-                    state.names.get(&number).into_iter().flatten().flat_map(of_node).collect();
-                state.names.retain(|other, _| !ends || *other != number);
+                let mut lookups = Vec::new();
+                for (node, tap) in state.names.get(&number).into_iter().flatten() {
+                    lookups.extend(tap.take_names().into_iter().map(|name| (*node, name)));
+                }
+                if ends {
+                    state.names.remove(&number);
+                }
                 json!(lookups)
             }
         })
@@ -153,7 +168,10 @@ impl NamespaceFaults {
 
 impl State {
     fn client_drops(&mut self, node: NodeId) -> Result<[u64; 2], Box<dyn Error>> {
-        let now = self.filters.get_mut(&node).map(ClientFilter::dropped).transpose()?.unwrap_or_default();
+        let now = match self.filters.get_mut(&node) {
+            Some(filter) => filter.dropped()?,
+            None => [0, 0],
+        };
         let before = self.dropped.get(&node).copied().unwrap_or_default();
         Ok([before[0] + now[0], before[1] + now[1]])
     }
@@ -166,33 +184,50 @@ impl State {
     }
 }
 
-fn view(network: &Namespace, clients: Option<IpAddr>) -> Result<NetworkView, Box<dyn Error>> {
-    let own_source = |to: &IpAddr| {
-        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-        // This sends nothing.
-        socket.connect((*to, 9)).ok()?;
-        Some(socket.local_addr().ok()?.ip())
-    };
-    let source =
-        |to| if let IpAddr::V4(address) = clients.or_else(|| own_source(to))? { Some(address) } else { None };
+/// Returns the address from which this thread reaches another one.
+fn source_address(to: IpAddr) -> Option<IpAddr> {
+    const DISCARD_PORT: u16 = 9;
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
+    // This sends nothing.
+    socket.connect((to, DISCARD_PORT)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+/// Describes a network. `known_client` is the address of the clients, if they are not where this thread is.
+fn view(network: &Namespace, known_client: Option<IpAddr>) -> Result<NetworkView, Box<dyn Error>> {
     let addresses = network.inside(local_addresses)??;
 
     // Cuts of the clients' links need no ports, and work on kernels that cannot list sockets.
     let sockets = TcpSockets::of(network).ok().and_then(|mut sockets| sockets.all().ok()).unwrap_or_default();
     let ports = sockets.iter().filter(|socket| socket.listens()).map(|socket| socket.port()).collect();
-    Ok(NetworkView { clients: addresses.iter().filter_map(source).collect(), addresses, ports })
+
+    let mut clients = BTreeSet::new();
+    for address in &addresses {
+        if let Some(IpAddr::V4(client)) = known_client.or_else(|| source_address(*address)) {
+            clients.insert(client);
+        }
+    }
+    Ok(NetworkView { addresses, clients, ports })
 }
 
+/// Executes [`NamespaceRequest::Reset`].
 fn reset(
     network: &Namespace,
     peers: &BTreeSet<IpAddr>,
-    has_port: impl Fn(u16) -> bool,
+    ports: Option<&BTreeSet<u16>>,
+    spared: u16,
 ) -> Result<usize, Box<dyn Error>> {
     let mut sockets = TcpSockets::of(network)?;
     let mut count = 0;
     for socket in sockets.all()? {
-        let is_chosen = socket.peer().is_some_and(|peer| peers.contains(&peer)) && has_port(socket.port());
-        count += usize::from(is_chosen && sockets.destroy(&socket)?);
+        let has_peer = socket.peer().is_some_and(|peer| peers.contains(&peer));
+        let has_port = match ports {
+            Some(ports) => ports.contains(&socket.port()),
+            None => socket.port() != spared,
+        };
+        if has_peer && has_port && sockets.destroy(&socket)? {
+            count += 1;
+        }
     }
     Ok(count)
 }

@@ -108,13 +108,13 @@ pub trait NodeControl: Send + Sync {
     fn restore_data(&self, node: NodeId, data: &Path) -> Result<(), String>;
 
     /// Limits one resource of a node's processes, in place of an earlier limit of any resource; `pid` is the
-    /// first of them. Returns the kernel's statistics of their control group at that moment.
+    /// first of them. Returns the kernel's statistics of their cgroup at that moment.
     ///
     /// # Errors
     /// If the kernel refuses.
     fn limit_resource(&self, node: NodeId, pid: Pid, limit: Limit) -> Result<CgroupStats, String>;
 
-    /// Returns the kernel's current statistics of the control group of a node's processes, which must be
+    /// Returns the kernel's current statistics of the cgroup of a node's processes, which must be
     /// limited.
     ///
     /// # Errors

@@ -158,13 +158,16 @@ async fn copy_data(injector: &Arc<Injector>, node: &Node) -> Result<(), String> 
     copied.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }
 
+/// Kills a node and corrupts its data. `copy` is the result of the copy that a rollback needs.
 async fn corrupt_data(
     injector: &Arc<Injector>,
     node: &Node,
     corruption: &FileCorruption,
     copy: Option<Result<(), String>>,
 ) -> Result<String, String> {
-    copy.transpose()?;
+    if let Some(Err(why)) = copy {
+        return Err(why);
+    }
     let _blocked = node.block_starts().await;
     injector.resource_limits.thaw(node.id());
     node.kill()?;

@@ -158,7 +158,9 @@ impl LossyDisks {
         let since_start = self.mounted().started.map_or(Duration::MAX, |started| started.elapsed());
 
         // After a failure the run must end, before the node starts with what is left.
-        let answer = self.request(node, DiskRequest::CutPower(tear)).inspect_err(|_| drop(self.check()))?;
+        let answer = self.request(node, DiskRequest::CutPower(tear)).inspect_err(|_| {
+            self.check();
+        })?;
         let DiskAnswer::Cut(cut) = answer else {
             let lost = self.control.cut_power(node, tear)?;
             return Ok((fact!("power-cut", "{how}{losses}", torn, losses = lost), None));

@@ -127,9 +127,9 @@ async fn restart(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Resu
     }
     let is_rolling = injector.cluster.system.own_restart(name) == Some(OwnRestart::Rolling);
     // A node that ignores SIGTERM is killed. One that does not exit fails to start.
-    let _stopped =
-        if is_rolling { processes::terminate(injector, nodes) } else { processes::kill(injector, nodes) }
-            .await;
+    let stopping =
+        if is_rolling { processes::terminate(injector, nodes) } else { processes::kill(injector, nodes) };
+    let _stopped = stopping.await;
     let changed = steps(injector, name, OwnStep::Reconfigure, nodes).await;
     match processes::start(injector, nodes).await.await {
         FaultResult::Installed(started) => Ok([changed?, vec![started]].concat()),

@@ -192,7 +192,7 @@ pub async fn restart_exited(injector: Arc<Injector>) {
         sleep(RESTART_DELAY).await;
 
         for (id, node) in &injector.cluster.nodes {
-            let (has_failed, is_killed) = node.state(|state| (has_failed(state), state.killed));
+            let (has_failed, is_killed) = node.state(|state| (last_process_failed(state), state.killed));
             let is_due = has_failed.is_some_and(|has_failed| match hosts.orchestrator() {
                 Some(orchestrator) => orchestrator.has_new_process(*id),
                 None => !is_killed && hosts.restarts(*id, has_failed),
@@ -209,7 +209,7 @@ pub async fn restart_exited(injector: Arc<Injector>) {
 
 /// Returns whether the last process of a node has ended with an error or could not be started; `None` if it
 /// has not ended.
-fn has_failed(state: &ProcessState) -> Option<bool> {
+fn last_process_failed(state: &ProcessState) -> Option<bool> {
     match state.exit_status {
         Some(status) => Some(!status.success()),
         None if state.start_failed => Some(true),

@@ -38,7 +38,7 @@ impl ResourceLimits {
 
     /// Limits a resource of a node, in place of an earlier limit of any resource. `pid` is the node's
     /// process, whose descendants are limited as well, and `pressure` says which resource is limited, and how
-    /// far. Returns the kernel's statistics of the node's control group at that moment.
+    /// far. Returns the kernel's statistics of the node's cgroup at that moment.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -62,7 +62,7 @@ impl ResourceLimits {
         self.lock().get(&node).filter(|limit| limit.lasts).map(|limit| limit.pressure)
     }
 
-    /// Returns the kernel's current statistics of a node's control group; `None` if no resource of the node
+    /// Returns the kernel's current statistics of a node's cgroup; `None` if no resource of the node
     /// is limited.
     ///
     /// # Errors
@@ -204,7 +204,7 @@ async fn observe_effect(
     loop {
         let now = match injector.resource_limits.stats(node) {
             Some(Ok(now)) => now,
-            // A container's control group is removed with the container, also if the kernel has killed that
+            // A container's cgroup is removed with the container, also if the kernel has killed that
             // for lack of memory.
             Some(Err(why)) => return Err(format!("{node}: {why}")),
             None => return Err(format!("the limit of {node} was removed before it had an effect")),

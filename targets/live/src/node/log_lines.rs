@@ -8,26 +8,34 @@ use std::path::Path;
 const MAX_READ: u64 = 1 << 20;
 
 /// A position in a log.
-pub struct LogLines(u64);
+pub struct LogLines {
+    offset: u64,
+}
 
 impl LogLines {
     /// Returns the position at the end of a log.
     pub fn at_end(log: &Path) -> LogLines {
-        LogLines(log.metadata().map_or(0, |file| file.len()))
+        LogLines { offset: log.metadata().map_or(0, |file| file.len()) }
     }
 
     /// Returns the whole lines that were added since the last call.
     pub fn read(&mut self, log: &Path) -> String {
         // A log that became too large was shortened.
-        self.0 = self.0.min(LogLines::at_end(log).0);
+        self.offset = self.offset.min(LogLines::at_end(log).offset);
         let mut bytes = Vec::new();
         let _unreadable = File::open(log).and_then(|mut file| {
-            file.seek(SeekFrom::Start(self.0))?;
+            file.seek(SeekFrom::Start(self.offset))?;
             file.take(MAX_READ).read_to_end(&mut bytes)
         });
-        let unfinished = if bytes.len() as u64 == MAX_READ { bytes.len() } else { 0 };
-        bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(unfinished, |end| end + 1));
-        self.0 += bytes.len() as u64;
+
+        let length = match bytes.iter().rposition(|byte| *byte == b'\n') {
+            Some(last_newline) => last_newline + 1,
+            None if bytes.len() as u64 == MAX_READ => bytes.len(),
+            // The line is not finished yet.
+            None => 0,
+        };
+        bytes.truncate(length);
+        self.offset += length as u64;
         String::from_utf8_lossy(&bytes).into_owned()
     }
 }

@@ -4,33 +4,50 @@
 /// Returns the message with which a program has ended, if the log ends with what its runtime prints after
 /// that.
 pub fn message(log: &str) -> Option<String> {
-    // The last line may be that of the supervisor.
-    let ends_with = |is_end: fn(&str) -> bool| log.lines().rev().take(2).any(is_end);
-    let mut lines = log.lines().rev();
-
-    if ends_with(|line| line.starts_with('\t') && line.contains(".go:")) {
-        let first = lines.find(|line| line.starts_with("panic: ") || line.starts_with("fatal error: "))?;
-        let mut stack = log
-            .rsplit_once(first)?
-            .1
-            .lines()
-            .skip_while(|line| !line.starts_with("goroutine "))
-            .skip(1)
-            .step_by(2);
-        let is_own = |call: &&str| {
-            !call.starts_with("runtime.") && !["anic", "go.uber.org/zap"].iter().any(|it| call.contains(it))
-        };
-        let function = stack.find(is_own).and_then(|call| call.rsplit_once('(')?.0.rsplit('/').next());
-        return Some(function.map_or(first.to_owned(), |function| format!("{first}, in {function}")));
+    if ends_with(log, |line| line.starts_with('\t') && line.contains(".go:")) {
+        return go_panic(log);
     }
-    if ends_with(|line| line.starts_with("note: ") && line.contains("RUST_BACKTRACE")) {
+    if ends_with(log, |line| line.starts_with("note: ") && line.contains("RUST_BACKTRACE")) {
         let (_, panic) = log.rsplit_once(" panicked at ")?;
-        return Some(format!("panicked at {}", Vec::from_iter(panic.lines().take(2)).join(" ")));
+        let place_and_message: Vec<&str> = panic.lines().take(2).collect();
+        return Some(format!("panicked at {}", place_and_message.join(" ")));
     }
 
     // PostgreSQL ends with the same line after each error.
-    let mut before = lines.take(4).skip_while(|line| !line.ends_with("database system is shut down"));
+    let mut before =
+        log.lines().rev().take(4).skip_while(|line| !line.ends_with("database system is shut down"));
     before.find(|line| line.contains(" FATAL: ") || line.contains(" PANIC: ")).map(str::to_owned)
+}
+
+/// Returns whether the program's last line is such a one. A line of its supervisor may follow it.
+fn ends_with(log: &str, is_end: fn(&str) -> bool) -> bool {
+    log.lines().rev().take(2).any(is_end)
+}
+
+/// Returns the last panic of a Go program, with the function that has caused it.
+fn go_panic(log: &str) -> Option<String> {
+    let message =
+        log.lines().rev().find(|line| line.starts_with("panic: ") || line.starts_with("fatal error: "))?;
+    let (_, after_message) = log.rsplit_once(message)?;
+
+    // Each frame has two lines: the call, and its place in a file.
+    let mut calls =
+        after_message.lines().skip_while(|line| !line.starts_with("goroutine ")).skip(1).step_by(2);
+    match calls.find(|call| !only_raises_panic(call)).and_then(function_name) {
+        Some(function) => Some(format!("{message}, in {function}")),
+        None => Some(message.to_owned()),
+    }
+}
+
+/// Returns whether a call is one of the runtime or of a logger, or has `panic` or `Panic` in its name.
+fn only_raises_panic(call: &str) -> bool {
+    call.starts_with("runtime.") || call.contains("anic") || call.contains("go.uber.org/zap")
+}
+
+/// Returns the function of a call, without its arguments and the path of its package.
+fn function_name(call: &str) -> Option<&str> {
+    let (path, _arguments) = call.rsplit_once('(')?;
+    path.rsplit('/').next()
 }
 
 #[cfg(test)]

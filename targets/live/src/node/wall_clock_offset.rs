@@ -25,12 +25,11 @@ impl WallClockOffset {
         let begin = Instant::now();
         let status = request.await;
         let half_round_trip = begin.elapsed() / 2;
-        let compare = |status: NodeStatus| {
-            let wall = (wall + half_round_trip).duration_since(UNIX_EPOCH).ok()?;
-            let ahead_ns = status.clock?.wall_ns - i64::try_from(wall.as_nanos()).ok()?;
+        let offset = status.as_ref().and_then(|status| {
+            let ahead_ns = ahead_ns(status, wall + half_round_trip)?;
             Some(WallClockOffset { at: begin + half_round_trip, ahead_ns, half_round_trip })
-        };
-        (status.clone(), status.and_then(compare))
+        });
+        (status, offset)
     }
 
     /// Converts this to the form in which the harness records clocks. `node` is the node that the clock
@@ -40,6 +39,12 @@ impl WallClockOffset {
         let time = Time::ZERO + self.at.saturating_duration_since(began);
         ClockReading { time, node, ahead_ns: self.ahead_ns, within_ns }
     }
+}
+
+/// Returns how far the wall clock in a status is ahead of this time; `None` if the status has no clock.
+fn ahead_ns(status: &NodeStatus, wall: SystemTime) -> Option<i64> {
+    let wall_ns = i64::try_from(wall.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()?;
+    Some(status.clock?.wall_ns - wall_ns)
 }
 
 #[cfg(test)]

@@ -87,9 +87,10 @@ impl Hosts for LocalHosts {
             return Ok(Endpoint { address: clients, proxy: None });
         }
         // Links of clients never have faults, so the random seed does not matter.
-        let link = || Arc::new(ProxiedLink::new(Framing::Opaque, Rng::new(0)));
+        let forth = Arc::new(ProxiedLink::new(Framing::Opaque, Rng::new(0)));
+        let back = Arc::new(ProxiedLink::new(Framing::Opaque, Rng::new(0)));
         let (_, address) = watch::channel(Some(clients));
-        let proxy = proxy::open(address, link(), link())?;
+        let proxy = proxy::open(address, forth, back)?;
         Ok(Endpoint { address: proxy.address, proxy: Some(proxy) })
     }
 

@@ -32,15 +32,19 @@ impl Proxies {
     /// If the operating system provides no port.
     pub fn open(nodes: &[NodeId], framing: Framing, rng: &Rng) -> io::Result<Proxies> {
         let addresses: BTreeMap<_, _> = nodes.iter().map(|node| (*node, watch::Sender::new(None))).collect();
-        let pairs = || nodes.iter().flat_map(|from| nodes.iter().map(|to| Between { from: *from, to: *to }));
-        let pairs = || pairs().filter(|pair| pair.from != pair.to);
-        let link = |pair: Between| {
+        let mut pairs = Vec::new();
+        for &from in nodes {
+            pairs.extend(nodes.iter().filter(|to| **to != from).map(|&to| Between { from, to }));
+        }
+
+        let mut links = BTreeMap::new();
+        for pair in &pairs {
             let rng = rng.split(&format!("link {pair}"));
-            (pair, Arc::new(ProxiedLink::new(framing, rng)))
-        };
-        let links: BTreeMap<_, _> = pairs().map(link).collect();
+            links.insert(*pair, Arc::new(ProxiedLink::new(framing, rng)));
+        }
+
         let mut proxies = BTreeMap::new();
-        for pair in pairs() {
+        for pair in pairs {
             let back = Between { from: pair.to, to: pair.from };
             let to = addresses[&pair.to].subscribe();
             let proxy = proxy::open(to, Arc::clone(&links[&pair]), Arc::clone(&links[&back]))?;

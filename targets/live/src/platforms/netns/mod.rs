@@ -10,11 +10,11 @@ use crate::platforms::runtime;
 use cluster::{Framing, HarnessError};
 use history::{Link, LinkFault, NodeId, Rng};
 use linux::net::internal::Silence;
-use linux::net::{IsolatedProcess, Machine, MachinePair, NetError, VirtualNetwork};
+use linux::net::{IsolatedProcess, Machine, MachinePair, VirtualNetwork};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::{Command, ExitStatus};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::runtime::Runtime;
@@ -45,12 +45,11 @@ impl Platform for NetnsPlatform {
         rng: &Rng,
     ) -> Result<(Runtime, Arc<dyn Hosts>), HarnessError> {
         let doing = "create network namespaces for the nodes";
-        let advise = |error: HarnessError| {
-            let hint = netns_ability().err().unwrap_or_else(|| "use --on local".to_owned());
-            error.advise(hint)
-        };
-        let network = VirtualNetwork::build(nodes.len(), rng.split("network").bits());
-        let network = network.map_err(|refused| advise(HarnessError::new(doing, refused)))?;
+        let network = VirtualNetwork::build(nodes.len(), rng.split("network").bits()).map_err(|refused| {
+            let advice = netns_ability().err().unwrap_or_else(|| "use --on local".to_owned());
+            HarnessError::new(doing, refused).advise(advice)
+        })?;
+
         // All threads of the runtime start in the hub's network namespace, so all sockets are opened there.
         let runtime = network.hub().inside(runtime).map_err(|why| HarnessError::new(doing, why))??;
         let conditions = BTreeMap::new();
@@ -87,6 +86,10 @@ impl NamespaceHosts {
         look(&self.state().network.machines()[self.index(node)])
     }
 
+    fn address(&self, node: NodeId) -> Ipv4Addr {
+        self.machine(node, |machine| machine.ipv4)
+    }
+
     fn pairs(&self, links: &[Link]) -> Vec<MachinePair> {
         links.iter().map(|link| (self.index(link.from), self.index(link.to))).collect()
     }
@@ -94,10 +97,14 @@ impl NamespaceHosts {
 
 impl Hosts for NamespaceHosts {
     fn placement(&self, node: NodeId) -> Placement {
-        let address = |node| self.machine(node, |machine| machine.ipv4);
         let peers = self.nodes.iter().filter(|peer| **peer != node);
-        let peers = peers.map(|peer| (*peer, SocketAddr::from((address(*peer), PORTS.peers))));
-        Placement { peers: peers.collect(), listen: address(node).into(), ports: PORTS, parent: INIT_PID }
+        let peers = peers.map(|peer| (*peer, SocketAddr::from((self.address(*peer), PORTS.peers))));
+        Placement {
+            peers: peers.collect(),
+            listen: self.address(node).into(),
+            ports: PORTS,
+            parent: INIT_PID,
+        }
     }
 
     fn spawn(&self, node: NodeId, mut command: Command) -> io::Result<Box<dyn ChildProcess>> {
@@ -117,8 +124,8 @@ impl Hosts for NamespaceHosts {
     }
 
     fn end_silence(&self, node: NodeId) -> Result<(), String> {
-        let silence = self.state().silences.remove(&node);
-        silence.map_or(Ok(()), Silence::end).map_err(|refused| refused.to_string())
+        let Some(silence) = self.state().silences.remove(&node) else { return Ok(()) };
+        silence.end().map_err(|refused| refused.to_string())
     }
 
     fn has_own_networks(&self) -> bool {
@@ -175,22 +182,23 @@ impl Network for NamespaceHosts {
                 }
             }
         }
-        let why = |refused: NetError| refused.to_string();
-        network.cut(&self.pairs(&cut)).map_err(why)?;
-        network.heal(&self.pairs(&repaired)).map_err(why)?;
+
+        network.cut(&self.pairs(&cut)).map_err(|refused| refused.to_string())?;
+        network.heal(&self.pairs(&repaired)).map_err(|refused| refused.to_string())?;
         for (impairment, links) in &impairments {
-            network.impair(&self.pairs(links), (*impairment).into()).map_err(why)?;
+            network
+                .impair(&self.pairs(links), (*impairment).into())
+                .map_err(|refused| refused.to_string())?;
         }
-        for link in links.iter() {
+
+        for link in links {
             change(conditions.entry(*link).or_default());
         }
         Ok(())
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
-        let counts = self.state().network.counts(&self.pairs(links));
-        let counts = counts.map_err(|refused| refused.to_string())?;
-        Ok(counts)
+        self.state().network.counts(&self.pairs(links)).map_err(|refused| refused.to_string())
     }
 }
 

@@ -155,9 +155,9 @@ impl Simulation for Machines {
     ) -> Result<usize, String> {
         let others = others.iter().copied().map(host_of).collect();
         let accepted_only = accepted_at.is_some();
-        match (Request::ResetConnections { host: node.0, others, accepted_only, port: accepted_at.flatten() })
-            .send()?
-        {
+        let request =
+            Request::ResetConnections { host: node.0, others, accepted_only, port: accepted_at.flatten() };
+        match request.send()? {
             Answer::Count(count) => Ok(count),
             other => Err(unexpected(&other)),
         }
@@ -198,27 +198,29 @@ impl Simulation for Machines {
     fn take_packets(&self, now: &dyn Fn() -> Time) -> Vec<SentMessage> {
         let mut messages = Vec::new();
         let mut begun = None;
-        while let (asked_at, Ok(Answer::Packets(of_world, packets))) = (now(), Request::TakePackets.send())
-            && !packets.is_empty()
-        {
+        loop {
+            let asked_at = now();
+            let Ok(Answer::Packets(of_world, packets)) = Request::TakePackets.send() else { break };
+            if packets.is_empty() {
+                break;
+            }
+
             // The clock of the cluster began a little after that of the world.
             let begun = *begun.get_or_insert(of_world.saturating_sub(asked_at.0));
-            let time = |time: u64| Time(time.saturating_sub(begun));
-            // Containers that get no faults have machines, but are no nodes.
-            let is_of_nodes = |it: &TracedPacket| self.nodes.contains(&NodeId(it.hosts.0.max(it.hosts.1)));
-            messages.extend(packets.into_iter().filter(is_of_nodes).filter_map(
-                |TracedPacket { sent, arrives, hosts, kind }| {
-                    let from = NodeId(hosts.0);
-                    let to = NodeId(hosts.1);
-                    Some(SentMessage {
-                        sent: time(sent),
-                        arrives: arrives.map(time),
-                        from,
-                        to,
-                        kind: kind.parse().ok()?,
-                    })
-                },
-            ));
+            for TracedPacket { sent, arrives, hosts: (from, to), kind } in packets {
+                // Containers that get no faults have machines, but are no nodes.
+                if self.nodes.contains(&NodeId(from.max(to)))
+                    && let Ok(kind) = kind.parse()
+                {
+                    messages.push(SentMessage {
+                        sent: Time(sent.saturating_sub(begun)),
+                        arrives: arrives.map(|arrives| Time(arrives.saturating_sub(begun))),
+                        from: NodeId(from),
+                        to: NodeId(to),
+                        kind,
+                    });
+                }
+            }
         }
         messages
     }

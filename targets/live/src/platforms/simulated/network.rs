@@ -40,12 +40,16 @@ impl Network for SimulatedNetwork {
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let mut conditions = self.conditions.lock().unwrap_or_else(PoisonError::into_inner);
-        let changed = |link: &Link| {
+        let mut faults = Vec::with_capacity(links.len());
+        for link in links {
             let condition = conditions.entry(*link).or_default();
             change(condition);
-            (hosts(link), LinkFaults { is_cut: condition.cut, impairment: condition.impairment.into() })
-        };
-        Request::SetFaults(links.iter().map(changed).collect()).send().map(drop)
+            faults.push((
+                hosts(link),
+                LinkFaults { is_cut: condition.cut, impairment: condition.impairment.into() },
+            ));
+        }
+        Request::SetFaults(faults).send().map(drop)
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {

@@ -87,8 +87,8 @@ impl AgentConnection {
         on_event: impl Fn(AgentEvent) + Send + 'static,
     ) -> Result<AgentConnection, HarnessError> {
         let doing = format!("start the agent on {}", host.label());
-        let failed = |why: &dyn std::fmt::Display| HarnessError::new(&doing, why);
-        let mut channel = host.session.channel_session().map_err(|why| failed(&why))?;
+        let mut channel = host.session.channel_session().map_err(|why| HarnessError::new(&doing, why))?;
+
         let AgentLaunch { program, home, lock, sudo, silence_timeout: silence } = launch;
         let become_root = if *sudo { "sudo -n " } else { "" };
         let program = shell_word(program);
@@ -99,11 +99,12 @@ impl AgentConnection {
             host.local_address,
             silence.as_secs().max(1)
         );
-        channel.exec(&command).map_err(|why| failed(&why))?;
+        channel.exec(&command).map_err(|why| HarnessError::new(&doing, why))?;
         host.session.set_blocking(false);
-        let (waker, woken) = UnixStream::pair().map_err(|why| failed(&why))?;
+
+        let (waker, woken) = UnixStream::pair().map_err(|why| HarnessError::new(&doing, why))?;
         for end in [&waker, &woken] {
-            end.set_nonblocking(true).map_err(|why| failed(&why))?;
+            end.set_nonblocking(true).map_err(|why| HarnessError::new(&doing, why))?;
         }
         let received = Arc::new(AtomicU64::new(0));
         let mut connection = AgentChannel {
@@ -115,9 +116,10 @@ impl AgentConnection {
             outgoing: Vec::new(),
             error_output: String::new(),
         };
+
         // First the guard may wait for its lock, and then the agent. Neither is silence of the host.
         let hello = connection.wait_for_hello(2 * LOCK_TIMEOUT + *silence).map_err(|why| {
-            let error = failed(&why);
+            let error = HarnessError::new(&doing, why);
             if *sudo {
                 error.advise(
                     "if sudo needs a password: configure sudo on the host so that it needs none (`sudo -n`)",
@@ -126,6 +128,7 @@ impl AgentConnection {
                 error
             }
         })?;
+
         let (sender, requests) = mpsc::channel();
         let is_busy = Arc::new(AtomicBool::new(false));
         let agent_loop = AgentLoop {
@@ -139,11 +142,17 @@ impl AgentConnection {
         let thread = thread::Builder::new()
             .name("agent connection".to_owned())
             .spawn(move || agent_loop.serve(on_event));
-        let thread = thread.map_err(|why| failed(&why))?;
+        let thread = thread.map_err(|why| HarnessError::new(&doing, why))?;
         let limit = *silence + ANSWER_MARGIN;
-        let requests = Some(sender);
-        let thread = Some(thread);
-        Ok(AgentConnection { hello, requests, waker, limit, received, is_busy, thread })
+        Ok(AgentConnection {
+            hello,
+            requests: Some(sender),
+            waker,
+            limit,
+            received,
+            is_busy,
+            thread: Some(thread),
+        })
     }
 
     /// Whether the agent still has to answer a request. It executes one after the other, so a signal for the
@@ -162,8 +171,9 @@ impl AgentConnection {
     pub(crate) fn send_any(&self, request: AnyRequest) -> PendingAnswer {
         let (reply, answer) = mpsc::channel();
         // If sending fails, the answer's channel is closed, which counts as a lost connection.
-        let sent = self.requests.as_ref().map(|requests| requests.send((request, reply)));
-        if matches!(sent, Some(Ok(()))) {
+        if let Some(requests) = &self.requests
+            && requests.send((request, reply)).is_ok()
+        {
             // If the socket's buffer is full, the thread is already being woken.
             let _already_woken = (&self.waker).write(&[0]);
         }
@@ -230,7 +240,8 @@ impl PendingAnswer {
             }
             let now = self.received.load(Ordering::Relaxed);
             if now != received {
-                (received, last_progress) = (now, Instant::now());
+                received = now;
+                last_progress = Instant::now();
                 on_progress();
             } else if last_progress.elapsed() >= self.limit {
                 return Err(format!("the agent on the host sent nothing for {} s", self.limit.as_secs()));
@@ -328,7 +339,9 @@ impl AgentChannel {
     fn send_buffered(&mut self) -> Result<(), String> {
         while !self.outgoing.is_empty() {
             match self.channel.write(&self.outgoing) {
-                Ok(length) => drop(self.outgoing.drain(..length)),
+                Ok(length) => {
+                    self.outgoing.drain(..length);
+                }
                 Err(why) if why.kind() == io::ErrorKind::WouldBlock => return Ok(()),
                 Err(why) => return Err(why.to_string()),
             }
@@ -439,10 +452,12 @@ impl AgentLoop {
                     AnyMessage::Released(_) => {}
                 }
             }
+
             // On a slow connection, a single message may take long.
             let now = self.connection.received.load(Ordering::Relaxed);
             if now != received {
-                (received, last_progress) = (now, Instant::now());
+                received = now;
+                last_progress = Instant::now();
             }
             if last_progress.elapsed() > self.silence {
                 return Err(format!("the agent sent nothing for {} s", self.silence.as_secs()));
@@ -452,6 +467,7 @@ impl AgentLoop {
                 let limit = ANSWER_TIMEOUT.as_secs();
                 return Err(format!("the agent did not answer a request within {limit} s"));
             }
+
             loop {
                 match self.requests.try_recv() {
                     Ok((request, reply)) => {
@@ -463,6 +479,7 @@ impl AgentLoop {
                 }
             }
             self.is_busy.store(!self.pending.is_empty(), Ordering::Relaxed);
+
             if last_ping.elapsed() >= PING_INTERVAL {
                 last_ping = Instant::now();
                 self.send_request(Request::Ping.into());

@@ -37,19 +37,20 @@ impl HostConfig {
     /// # Errors
     /// If the given file cannot be read, or it cannot be determined whether a `Match` applies.
     pub fn read(given: Option<&Path>, host: &str, user: Option<&str>) -> Result<HostConfig, HarnessError> {
-        let own = std::env::home_dir().unwrap_or_default().join(".ssh");
+        let of_user = home().join(".ssh");
         let files = match given {
             Some(path) if path == Path::new("none") => Vec::new(),
             Some(path) => {
-                let doing = || format!("read {}", path.display());
-                fs::File::open(path).map_err(|why| HarnessError::new(doing(), why))?;
-                vec![(path.to_owned(), own)]
+                fs::File::open(path)
+                    .map_err(|why| HarnessError::new(format!("read {}", path.display()), why))?;
+                vec![(path.to_owned(), of_user)]
             }
             None => {
                 let system = PathBuf::from("/etc/ssh");
-                vec![(own.join("config"), own), (system.join("ssh_config"), system)]
+                vec![(of_user.join("config"), of_user), (system.join("ssh_config"), system)]
             }
         };
+
         let mut reader =
             Reader { host, user, is_final: false, wants_final: false, config: HostConfig::default() };
         let mut read = reader.files(&files);
@@ -88,7 +89,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     /// Reads files, each with the directory to which its `Include` paths are relative.
     fn files(&mut self, files: &[(PathBuf, PathBuf)]) -> Result<(), String> {
-        for (file, directory) in files.iter() {
+        for (file, directory) in files {
             self.file(file, directory, 0)?;
         }
         Ok(())
@@ -118,11 +119,15 @@ impl Reader<'_> {
                     }
                 }
                 "identityfile" => {
-                    let new = |word: &String| !self.config.identity_files.contains(word);
-                    let new: Vec<String> = words.into_iter().take(1).filter(new).collect();
-                    self.config.identity_files.extend(new);
+                    if let Some(key) = words.into_iter().next()
+                        && !self.config.identity_files.contains(&key)
+                    {
+                        self.config.identity_files.push(key);
+                    }
                 }
-                _ => drop(self.config.first.entry(keyword).or_insert(Setting { words, place })),
+                _ => {
+                    self.config.first.entry(keyword).or_insert(Setting { words, place });
+                }
             }
         }
         Ok(())
@@ -134,9 +139,12 @@ impl Reader<'_> {
         let mut all = true;
         let mut undecided = None;
         while let Some(word) = words.next() {
-            let (excludes, word) = word.strip_prefix('!').map_or((false, word.as_str()), |rest| (true, rest));
-            let (name, value) =
-                word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
+            let excludes = word.starts_with('!');
+            let word = word.strip_prefix('!').unwrap_or(word);
+            let (name, value) = match word.split_once('=') {
+                Some((name, value)) => (name, Some(value)),
+                None => (word, None),
+            };
             let name = name.to_lowercase();
             if ["all", "canonical", "final"].contains(&name.as_str()) {
                 self.wants_final |= name == "final" && !excludes;
@@ -158,16 +166,14 @@ impl Reader<'_> {
 
     /// Returns whether one criterion is met; `None` if it is not supported.
     fn criterion(&self, name: &str, value: &str) -> Option<bool> {
-        let local = || std::env::var("USER").unwrap_or_default();
-        let is_host = |name: &str| Some(matches_any(&name.to_lowercase(), value.to_lowercase().split(',')));
         let text = match name {
             "host" => {
                 let found = self.config.word("hostname").map(|name| name.replace("%h", self.host));
-                return is_host(&found.unwrap_or_else(|| self.host.to_owned()));
+                return Some(is_host_among(found.as_deref().unwrap_or(self.host), value));
             }
-            "originalhost" => return is_host(self.host),
-            "user" => self.user.or(self.config.word("user")).map_or_else(local, str::to_owned),
-            "localuser" => local(),
+            "originalhost" => return Some(is_host_among(self.host, value)),
+            "user" => self.user.or(self.config.word("user")).map_or_else(local_user, str::to_owned),
+            "localuser" => local_user(),
             "tagged" => match self.config.word("tag") {
                 None => return Some(value.is_empty()),
                 Some(tag) => tag.to_owned(),
@@ -176,6 +182,21 @@ impl Reader<'_> {
         };
         Some(matches_any(&text, value.split(',')))
     }
+}
+
+/// Returns whether a host matches a list of patterns with commas, in any case.
+fn is_host_among(host: &str, patterns: &str) -> bool {
+    matches_any(&host.to_lowercase(), patterns.to_lowercase().split(','))
+}
+
+/// Returns the name of the user on this machine; an empty one if it is unknown.
+pub fn local_user() -> String {
+    std::env::var("USER").unwrap_or_default()
+}
+
+/// Returns the home directory of that user; an empty path if it is unknown.
+pub fn home() -> PathBuf {
+    std::env::home_dir().unwrap_or_default()
 }
 
 /// Splits a line into its keyword, in lower case, and its arguments.
@@ -211,18 +232,23 @@ fn arguments(text: &str) -> Result<Vec<String>, &'static str> {
                 quote = Some(letter);
                 word.get_or_insert_default();
             }
-            (letter, None) if letter.is_whitespace() => words.extend(word.take()),
+            (letter, None) if letter.is_whitespace() => {
+                if let Some(word) = word.take() {
+                    words.push(word);
+                }
+            }
             ('#', None) if word.is_none() => break,
             (letter, _) => word.get_or_insert_default().push(letter),
         }
     }
-    words.extend(word);
+    if let Some(last) = word {
+        words.push(last);
+    }
     if quote.is_some() { Err("a quote is not closed") } else { Ok(words) }
 }
 
 /// Replaces a leading `~` of a path by the local user's home directory.
 pub fn expand_home(path: &str) -> PathBuf {
-    let home = || std::env::home_dir().unwrap_or_default();
     match path.strip_prefix('~') {
         Some("") => home(),
         Some(rest) if rest.starts_with('/') => home().join(rest.trim_start_matches('/')),
@@ -236,19 +262,23 @@ fn expand_wildcards(path: &Path) -> Vec<PathBuf> {
     for part in path.components() {
         let part = part.as_os_str().to_string_lossy();
         if !part.contains(['*', '?']) {
-            for path in found.iter_mut() {
+            for path in &mut found {
                 path.push(part.as_ref());
             }
             continue;
         }
         let entries =
             found.iter().flat_map(|directory| fs::read_dir(directory).into_iter().flatten().flatten());
-        let fits = |name: &str| matches(name, &part) && name.starts_with('.') == part.starts_with('.');
-        let entries = entries.filter(|entry| fits(&entry.file_name().to_string_lossy()));
+        let entries = entries.filter(|entry| fits(&entry.file_name().to_string_lossy(), &part));
         let mut next: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
         next.sort();
         found = next;
     }
     found.retain(|path| path.is_file());
     found
+}
+
+/// Returns whether the name of a file matches a pattern. As in a shell, no wildcard stands for a leading dot.
+fn fits(name: &str, pattern: &str) -> bool {
+    matches(name, pattern) && name.starts_with('.') == pattern.starts_with('.')
 }

@@ -30,8 +30,10 @@ impl AgentProgram {
     /// If it cannot be read.
     pub fn load(program: Option<&Path>) -> Result<AgentProgram, HarnessError> {
         let doing = "read the program to copy to the hosts (that of --static-binary, or else this one)";
-        let own_program = || std::env::current_exe().map_err(|why| HarnessError::new(doing, why));
-        let path = program.map_or_else(own_program, |program| Ok(program.to_owned()))?;
+        let path = match program {
+            Some(program) => program.to_owned(),
+            None => std::env::current_exe().map_err(|why| HarnessError::new(doing, why))?,
+        };
         let read = PortableProgram::read(&path);
         let portable = read.map_err(|why| HarnessError::new(doing, format!("{}: {why}", path.display())))?;
 
@@ -60,10 +62,10 @@ impl AgentProgram {
     /// If the directory belongs to another user, the disk is full, or the program does not run there.
     pub fn deploy(&self, host: &Connection, directory: &str) -> Result<String, HarnessError> {
         let place = self.path_on_host(directory);
-        let failed = |why: String| HarnessError::new(format!("deploy Tribunal to {}", host.label()), why);
+        let doing = format!("deploy Tribunal to {}", host.label());
         let folder = format!("{directory}/{}", self.folder);
         let program =
-            self.portable.linked_to(&folder).map_err(|why| failed(why.to_string()).advise(STATIC))?;
+            self.portable.linked_to(&folder).map_err(|why| HarnessError::new(&doing, why).advise(STATIC))?;
         let libraries =
             self.portable.libraries.iter().map(|(name, content)| (format!("{folder}/{name}"), content));
         let files: Vec<_> = libraries.chain([(place.clone(), &program)]).collect();
@@ -83,14 +85,19 @@ impl AgentProgram {
         if output.code != 0 {
             let why =
                 format!("{directory} cannot be created, or belongs to another user: {}", output.err.trim());
-            return Err(failed(why).advise("choose another directory on the hosts: --remote-dir"));
+            return Err(
+                HarnessError::new(doing, why).advise("choose another directory on the hosts: --remote-dir")
+            );
         }
+
         let mut lines = output.out.lines();
         let machine = lines.next().unwrap_or_default();
         for (path, content) in &files {
             if lines.next().unwrap_or_default().trim() != content.len().to_string() {
                 let sent = AgentProgram::send(host, path, content);
-                sent.map_err(|why| failed(format!("copying it to {path} by sftp failed: {why}")))?;
+                sent.map_err(|why| {
+                    HarnessError::new(&doing, format!("copying it to {path} by sftp failed: {why}"))
+                })?;
             }
         }
 
@@ -101,7 +108,11 @@ impl AgentProgram {
             let why = format!("{place} does not run on this host ({machine}): {}", version.err.trim());
             let advice =
                 format!("the host is {machine}, but the program is for {supported}: build one for the host");
-            return Err(failed(why).advise(if foreign { advice } else { STATIC.to_owned() }));
+            return Err(HarnessError::new(doing, why).advise(if foreign {
+                advice
+            } else {
+                STATIC.to_owned()
+            }));
         }
         Ok(place)
     }

@@ -95,10 +95,9 @@ impl HostLine {
 
 /// Returns what two hosts have in common, if that must be unique.
 fn shared_value(one: &HostLine, other: &HostLine) -> Option<String> {
-    let place = |host: &HostLine| (host.control.clone(), host.port);
     if one.name == other.name {
         Some(format!("the name {}", other.name))
-    } else if place(one) == place(other) {
+    } else if one.control == other.control && one.port == other.port {
         Some(format!("the address {}", other.control))
     } else {
         other.data.filter(|data| one.data == Some(*data)).map(|data| format!("the address data={data}"))
@@ -143,14 +142,19 @@ fn alone(word: &str) -> Result<HostLine, String> {
     }
     let host = place(word)?;
     // Containers and virtual machines are often published as several ports of one address.
-    let name = host.port.map_or_else(|| host.control.clone(), |port| format!("{}:{port}", host.control));
+    let name = match host.port {
+        Some(port) => format!("{}:{port}", host.control),
+        None => host.control.clone(),
+    };
     Ok(HostLine { name, ..host })
 }
 
 /// Parses `[USER@]HOST[:PORT]`, where an IPv6 address with a port is in brackets.
 fn place(word: &str) -> Result<HostLine, String> {
-    let (user, rest) =
-        word.rsplit_once('@').map_or((None, word), |(user, rest)| (Some(user.to_owned()), rest));
+    let (user, rest) = match word.rsplit_once('@') {
+        Some((user, rest)) => (Some(user.to_owned()), rest),
+        None => (None, word),
+    };
     if user.as_deref() == Some("") {
         return Err(format!("the user is missing in {word:?}"));
     }

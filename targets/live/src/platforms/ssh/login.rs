@@ -22,9 +22,31 @@ const REFUSED: [i32; 2] = [-18, -19];
 /// rejection.
 const NO_ANSWER: &str = "Waiting for";
 
-/// What was accepted last, by user, host and port. It is tried first, because servers limit failed attempts
-/// and every host is connected to several times.
-static ACCEPTED: Mutex<BTreeMap<(String, String, u16), Identity>> = Mutex::new(BTreeMap::new());
+/// What was accepted last for each account. It is tried first, because servers limit failed attempts and
+/// every host is connected to several times.
+static ACCEPTED: Mutex<BTreeMap<Account, Identity>> = Mutex::new(BTreeMap::new());
+
+/// A user of an SSH server.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Account {
+    user: String,
+    host: String,
+    port: u16,
+}
+
+/// The order in which identities are tried.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    /// The key from the command line.
+    Given,
+    /// A key of the ssh-agent that also has a known file.
+    AgentWithFile,
+    OtherOfAgent,
+    PlainFile,
+    /// It may need a prompt.
+    EncryptedFile,
+    Password,
+}
 
 /// A credential that is tried.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -125,11 +147,15 @@ impl<'a> Login<'a> {
                 return AttemptResult::Refused;
             }
         };
-        let agent_keys = self.route.agent.as_deref().and_then(|socket| {
-            let opened = agent_keys(session, socket);
-            opened.map_err(|why| self.failures.push(format!("the ssh-agent: {}", why.message()))).ok()
-        });
-        let agent_keys = agent_keys.as_ref();
+        let mut of_agent = None;
+        if let Some(socket) = &self.route.agent {
+            match agent_keys(session, socket) {
+                Ok(keys) => of_agent = Some(keys),
+                Err(why) => self.failures.push(format!("the ssh-agent: {}", why.message())),
+            }
+        }
+        let agent_keys = of_agent.as_ref();
+
         for (index, identity) in self.order(agent_keys, &methods).into_iter().enumerate() {
             self.tried.insert(identity.clone());
             let result = match &identity {
@@ -141,7 +167,7 @@ impl<'a> Login<'a> {
                 Ok(()) => {
                     // A server may require a key and then the password: the key stays first.
                     if identity != Identity::Password {
-                        accepted().insert(self.host(), identity);
+                        accepted().insert(self.account(), identity);
                     }
                     return AttemptResult::LoggedIn;
                 }
@@ -165,34 +191,43 @@ impl<'a> Login<'a> {
         AttemptResult::Refused
     }
 
-    /// Returns the identities that were not tried yet, in order: the key from the command line; the
-    /// ssh-agent's keys, those with a known file first; key files, encrypted ones last, because they may need
-    /// a prompt; the password.
+    /// Returns the identities that were not tried yet: the one that was accepted last, and then the others by
+    /// their [`Rank`].
     fn order(&self, agent_keys: Option<&AgentKeys>, methods: &str) -> Vec<Identity> {
         let held: Vec<&[u8]> =
             agent_keys.iter().flat_map(|agent| agent.keys.iter().map(PublicKey::blob)).collect();
-        let is_given = |file: &KeyFile| self.options.key.as_ref() == Some(&file.path);
         let mut all = Vec::new();
         for key in &held {
-            let file = self.files.iter().find(|file| file.public.as_deref() == Some(key));
-            let rank = file.map_or(2, |file| if is_given(file) { 0 } else { 1 });
-            if rank < 2 || !self.route.only_named_keys {
-                all.push((rank, Identity::Agent(key.to_vec())));
-            }
+            let rank = match self.files.iter().find(|file| file.public.as_deref() == Some(key)) {
+                Some(file) if self.is_given(file) => Rank::Given,
+                Some(_) => Rank::AgentWithFile,
+                None if self.route.only_named_keys => continue,
+                None => Rank::OtherOfAgent,
+            };
+            all.push((rank, Identity::Agent(key.to_vec())));
         }
         for file in &self.files {
-            if !file.public.as_deref().is_some_and(|key| held.contains(&key)) {
-                let rank = if file.status == KeyStatus::Encrypted { 4 } else { 3 };
-                all.push((if is_given(file) { 0 } else { rank }, Identity::File(file.path.clone())));
+            if file.public.as_deref().is_some_and(|key| held.contains(&key)) {
+                continue;
             }
+            let rank = if self.is_given(file) {
+                Rank::Given
+            } else if file.status == KeyStatus::Encrypted {
+                Rank::EncryptedFile
+            } else {
+                Rank::PlainFile
+            };
+            all.push((rank, Identity::File(file.path.clone())));
         }
+
         if !methods.contains("publickey") {
             all.clear();
         }
         if self.options.password.is_some() {
-            all.push((5, Identity::Password));
+            all.push((Rank::Password, Identity::Password));
         }
-        let last = accepted().get(&self.host()).cloned();
+
+        let last = accepted().get(&self.account()).cloned();
         all.sort_by_key(|(rank, identity)| (last.as_ref() != Some(identity), *rank));
         all.into_iter()
             .map(|(_, identity)| identity)
@@ -200,8 +235,12 @@ impl<'a> Login<'a> {
             .collect()
     }
 
-    fn host(&self) -> (String, String, u16) {
-        (self.route.user.clone(), self.route.host.clone(), self.route.port)
+    fn is_given(&self, file: &KeyFile) -> bool {
+        self.options.key.as_ref() == Some(&file.path)
+    }
+
+    fn account(&self) -> Account {
+        Account { user: self.route.user.clone(), host: self.route.host.clone(), port: self.route.port }
     }
 
     fn use_agent(&self, agent_keys: Option<&AgentKeys>, key: &[u8]) -> Result<(), Failure> {
@@ -221,12 +260,14 @@ impl<'a> Login<'a> {
         match form {
             Some(KeyStatus::Unusable(why)) => Err(Failure::Other(why.to_owned())),
             Some(KeyStatus::Encrypted) => {
-                let attempt = |phrase: &str| match try_key_file(session, user, path, Some(phrase)) {
-                    Err(why) if has_code(&why, &UNREADABLE) => Err(WrongPassphrase),
-                    result => Ok(result),
-                };
                 let given = self.options.passphrase.as_deref();
-                let result = with_passphrase(path, given, self.route.may_prompt, attempt);
+                let result =
+                    with_passphrase(path, given, self.route.may_prompt, |phrase| {
+                        match try_key_file(session, user, path, Some(phrase)) {
+                            Err(why) if has_code(&why, &UNREADABLE) => Err(WrongPassphrase),
+                            result => Ok(result),
+                        }
+                    });
                 Ok(result.map_err(Failure::Other)??)
             }
             _ => match try_key_file(session, user, path, None) {
@@ -241,8 +282,8 @@ impl<'a> Login<'a> {
 
     fn use_password(&self, session: &Session, methods: &str) -> Result<(), Failure> {
         let password = self.options.password.as_deref().unwrap_or_default();
-        let is_offered = |method| methods.split(',').any(|offered| offered == method);
-        if is_offered("password") || !is_offered("keyboard-interactive") {
+        let offered: Vec<&str> = methods.split(',').collect();
+        if offered.contains(&"password") || !offered.contains(&"keyboard-interactive") {
             return Ok(session.userauth_password(&self.route.user, password)?);
         }
         Ok(session.userauth_keyboard_interactive(&self.route.user, &mut Answers(password))?)
@@ -254,12 +295,11 @@ struct Answers<'a>(&'a str);
 
 impl KeyboardInteractivePrompt for Answers<'_> {
     fn prompt(&mut self, _: &str, _: &str, prompts: &[Prompt]) -> Vec<String> {
-        let answer = |prompt: &Prompt| if prompt.echo { String::new() } else { self.0.to_owned() };
-        prompts.iter().map(answer).collect()
+        prompts.iter().map(|prompt| if prompt.echo { String::new() } else { self.0.to_owned() }).collect()
     }
 }
 
-fn accepted() -> std::sync::MutexGuard<'static, BTreeMap<(String, String, u16), Identity>> {
+fn accepted() -> std::sync::MutexGuard<'static, BTreeMap<Account, Identity>> {
     ACCEPTED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -5,27 +5,31 @@
 pub fn matches(text: &str, pattern: &str) -> bool {
     let text: Vec<char> = text.chars().collect();
     let pattern: Vec<char> = pattern.chars().collect();
-    let mut at = 0;
-    let mut next = 0;
-    // The position of the last `*`, and how much of the text it matches so far.
-    let mut star: Option<(usize, usize)> = None;
-    while at < text.len() {
-        match pattern.get(next) {
+    let mut in_text = 0;
+    let mut in_pattern = 0;
+    // The position of the last `*` in the pattern, and where the text that it matches so far ends.
+    let mut last_star: Option<(usize, usize)> = None;
+
+    while in_text < text.len() {
+        match pattern.get(in_pattern) {
             Some('*') => {
-                star = Some((next, at));
-                next += 1;
+                last_star = Some((in_pattern, in_text));
+                in_pattern += 1;
             }
-            Some(letter) if *letter == '?' || *letter == text[at] => (at, next) = (at + 1, next + 1),
-            _ => match star {
-                Some((place, taken)) => {
-                    star = Some((place, taken + 1));
-                    (at, next) = (taken + 1, place + 1);
-                }
-                None => return false,
-            },
+            Some(letter) if *letter == '?' || *letter == text[in_text] => {
+                in_text += 1;
+                in_pattern += 1;
+            }
+            _ => {
+                // After a mismatch, the last `*` takes one more character.
+                let Some((star, end)) = last_star else { return false };
+                in_text = end + 1;
+                in_pattern = star + 1;
+                last_star = Some((star, in_text));
+            }
         }
     }
-    pattern[next..].iter().all(|letter| *letter == '*')
+    pattern[in_pattern..].iter().all(|letter| *letter == '*')
 }
 
 /// Returns whether a name matches one of these patterns. A pattern that begins with `!` excludes every name
@@ -33,12 +37,10 @@ pub fn matches(text: &str, pattern: &str) -> bool {
 pub fn matches_any<'a>(name: &str, patterns: impl IntoIterator<Item = &'a str>) -> bool {
     let mut found = false;
     for pattern in patterns {
-        let (excludes, pattern) = pattern.strip_prefix('!').map_or((false, pattern), |rest| (true, rest));
-        if matches(name, pattern) {
-            if excludes {
-                return false;
-            }
-            found = true;
+        match pattern.strip_prefix('!') {
+            Some(excluded) if matches(name, excluded) => return false,
+            Some(_) => {}
+            None => found |= matches(name, pattern),
         }
     }
     found

@@ -51,14 +51,21 @@ impl SshPlatform {
     /// start of the cluster reports them.
     fn probe_hosts(&self) -> BTreeMap<FaultKind, Result<(), String>> {
         let abilities = probe(&self.lines, &self.options).unwrap_or_default();
-        let reached = |host: &str| {
-            abilities.iter().any(|row| row.host == host && row.fault == FaultKind::Kill && row.able.is_ok())
-        };
-        let find_refusal = |kind| {
-            let mut abilities = abilities.iter().filter(|row| row.fault == kind && reached(&row.host));
-            abilities.find_map(|row| row.able.as_ref().err().map(|why| format!("{}: {why}", row.host)))
-        };
-        FaultKind::ALL.into_iter().map(|kind| (kind, find_refusal(kind).map_or(Ok(()), Err))).collect()
+        // A host that was reached can at least kill its node.
+        let reached: BTreeSet<&str> = abilities
+            .iter()
+            .filter(|row| row.fault == FaultKind::Kill && row.able.is_ok())
+            .map(|row| row.host.as_str())
+            .collect();
+
+        let mut on_all_hosts = BTreeMap::new();
+        for kind in FaultKind::ALL {
+            let mut rows =
+                abilities.iter().filter(|row| row.fault == kind && reached.contains(row.host.as_str()));
+            let refusal = rows.find_map(|row| Some(format!("{}: {}", row.host, row.able.as_ref().err()?)));
+            on_all_hosts.insert(kind, refusal.map_or(Ok(()), Err));
+        }
+        on_all_hosts
     }
 }
 
@@ -82,6 +89,7 @@ impl Platform for SshPlatform {
             hosts.insert(*node, Arc::new(RemoteHost::new((*node, line.clone()), shared, home, seed)?));
         }
         refuse_shared_addresses(&hosts)?;
+
         let hosts = SshHosts { hosts, options, links: Mutex::default() };
         let errors: Vec<HarnessError> =
             hosts.everywhere(|host| host.connect()).into_iter().flat_map(Result::err).collect();
@@ -182,19 +190,21 @@ impl SshHosts {
     /// these nodes to the given addresses may have another source address.
     fn wrong_sources(&self, destinations: BTreeMap<NodeId, Vec<IpAddr>>) -> Vec<String> {
         let port = Some(self.options.ports.peers);
-        let sent = destinations.into_iter().map(|(node, at)| {
-            let host = self.host(node);
-            (host, host.send_request(Request::SendProbes { from: host.listen, at, port }))
-        });
         // Send all requests before waiting for the first answer.
-        let sent: Vec<_> = sent.collect();
-        let wrong_sources =
-            sent.into_iter().filter_map(|(host, pending)| match pending.and_then(|pending| pending.wait()) {
-                Ok(Answer::WrongSource(why)) => Some(format!("{}: {why}", host.label())),
-                // A failed check does not matter here, because the packet counts show the effect.
-                _ => None,
-            });
-        wrong_sources.collect()
+        let mut sent = Vec::new();
+        for (node, at) in destinations {
+            let host = self.host(node);
+            sent.push((host, host.send_request(Request::SendProbes { from: host.listen, at, port })));
+        }
+
+        let mut reasons = Vec::new();
+        for (host, pending) in sent {
+            // A failed check does not matter here, because the packet counts show the effect.
+            if let Ok(Answer::WrongSource(why)) = pending.and_then(|pending| pending.wait()) {
+                reasons.push(format!("{}: {why}", host.label()));
+            }
+        }
+        reasons
     }
 }
 
@@ -330,21 +340,23 @@ impl Network for SshHosts {
             }
         }
         drop(state);
+
         block_in_place(|| {
-            let sent = orders.into_iter().map(|(node, conditions)| {
+            let mut sent = Vec::new();
+            for (node, conditions) in orders {
                 let host = self.host(node);
-                (host, host.set_link_faults(conditions))
-            });
-            let sent: Vec<_> = sent.collect();
-            let failures = sent.into_iter().filter_map(|(host, pending)| {
-                let result = pending.and_then(|pending| pending.wait());
-                if result.is_ok() {
-                    let is_changed = |link: &Link| link.to == host.node && links.contains(link);
-                    self.links().unchanged.retain(|link, _| !is_changed(link));
+                sent.push((host, host.set_link_faults(conditions)));
+            }
+
+            let mut failures = Vec::new();
+            for (host, pending) in sent {
+                match pending.and_then(|pending| pending.wait()) {
+                    Ok(_) => {
+                        self.links().unchanged.retain(|link, _| link.to != host.node || !links.contains(link))
+                    }
+                    Err(why) => failures.push(format!("{}: {why}", host.label())),
                 }
-                result.err().map(|why| format!("{}: {why}", host.label()))
-            });
-            let mut failures: Vec<String> = failures.collect();
+            }
             failures.extend(self.wrong_sources(destinations));
             if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
         })

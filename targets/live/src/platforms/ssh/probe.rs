@@ -40,18 +40,18 @@ pub fn probe(hosts: &[HostLine], options: &SshOptions) -> Result<Vec<HostAbility
 }
 
 fn probe_host(host: &HostLine, options: &SshOptions, deployment: &AgentProgram) -> Vec<HostAbility> {
-    let row = |fault, able| HostAbility { host: host.name.clone(), fault, able };
     let reached = start_agent(host, options, deployment, "probe").map_err(|why| why.to_string());
-    match reached.and_then(|remote| remote.request(Request::Probe)) {
+    let abilities: Vec<_> = match reached.and_then(|remote| remote.request(Request::Probe)) {
         Ok(Answer::Abilities(abilities)) => {
-            abilities.into_iter().map(|ability| row(ability.fault, ability.able)).collect()
+            abilities.into_iter().map(|ability| (ability.fault, ability.able)).collect()
         }
-        Ok(other) => vec![row(
-            FaultKind::Partition,
-            Err(format!("the agent returned an unexpected answer; please report this bug: {other:?}")),
-        )],
-        Err(why) => FaultKind::ALL.into_iter().map(|fault| row(fault, Err(why.clone()))).collect(),
-    }
+        Ok(other) => {
+            let why = format!("the agent returned an unexpected answer; please report this bug: {other:?}");
+            vec![(FaultKind::Partition, Err(why))]
+        }
+        Err(why) => FaultKind::ALL.into_iter().map(|fault| (fault, Err(why.clone()))).collect(),
+    };
+    abilities.into_iter().map(|(fault, able)| HostAbility { host: host.name.clone(), fault, able }).collect()
 }
 
 /// Copies the program to a host and starts an agent there, but no node. `home` is the name of the agent's

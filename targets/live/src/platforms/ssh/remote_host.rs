@@ -13,6 +13,7 @@ use linux::disk::DiskFaults;
 use linux::disk::internal::DiskModel;
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write};
 use std::net::IpAddr;
@@ -60,12 +61,21 @@ struct AgentEvents {
     attempts: u64,
     /// The number of the last connection on which an agent has started.
     connection: u64,
-    /// The number of the last connection that was lost, and why.
-    lost: (u64, String),
+    /// The number of the last connection that was lost.
+    lost_connection: u64,
+    /// Why it was lost.
+    loss: String,
     /// The exit statuses of processes, until they are read.
     ended: BTreeMap<u32, Option<i32>>,
     /// Where lost connections are reported.
     sender: Option<UnboundedSender<NodeId>>,
+}
+
+impl AgentEvents {
+    /// Returns whether this connection, or a later one, was lost.
+    fn is_lost(&self, connection: u64) -> bool {
+        self.lost_connection >= connection
+    }
 }
 
 /// The faults that should be active on a host, so that they can be installed again after a reconnect.
@@ -83,6 +93,10 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+fn lossy(word: &OsStr) -> String {
+    word.to_string_lossy().into_owned()
+}
+
 impl RemoteHost {
     /// Creates a host that is not connected yet. `home` is the node's directory on the host, and `seed` the
     /// random seed for link faults.
@@ -96,11 +110,6 @@ impl RemoteHost {
         seed: u64,
     ) -> Result<RemoteHost, HarnessError> {
         let listen = line.data(&options)?;
-        let active = Mutex::new(ActiveFaults { seed, ..ActiveFaults::default() });
-        let remote = Mutex::default();
-        let events = Mutex::default();
-        let event_arrived = Condvar::new();
-        let log_offset = Mutex::default();
         Ok(RemoteHost {
             node,
             line,
@@ -108,13 +117,13 @@ impl RemoteHost {
             home,
             options,
             deployment,
-            agent: remote,
+            agent: Mutex::default(),
             reconnecting: Mutex::default(),
             is_ending: AtomicBool::new(false),
-            events,
-            event_arrived,
-            active,
-            log_offset,
+            events: Mutex::default(),
+            event_arrived: Condvar::new(),
+            active: Mutex::new(ActiveFaults { seed, ..ActiveFaults::default() }),
+            log_offset: Mutex::default(),
         })
     }
 
@@ -149,12 +158,12 @@ impl RemoteHost {
             events.attempts
         };
         let host = Arc::downgrade(self);
-        let on_event = move |event| {
-            if let Some(host) = host.upgrade() {
-                host.handle_event(event, connection);
-            }
-        };
-        let remote = AgentConnection::open(Connection::open(&self.line, &self.options)?, &launch, on_event)?;
+        let remote =
+            AgentConnection::open(Connection::open(&self.line, &self.options)?, &launch, move |event| {
+                if let Some(host) = host.upgrade() {
+                    host.handle_event(event, connection);
+                }
+            })?;
         locked(&self.events).connection = connection;
         *locked(&self.agent) = Some(Arc::new(remote));
         Ok(())
@@ -163,13 +172,16 @@ impl RemoteHost {
     fn handle_event(&self, event: AgentEvent, connection: u64) {
         let mut events = locked(&self.events);
         match event {
-            AgentEvent::Ended(end) => drop(events.ended.insert(end.pid, end.status)),
+            AgentEvent::Ended(end) => {
+                events.ended.insert(end.pid, end.status);
+            }
             AgentEvent::Lost(why) => {
                 tracing::warn!(
                     "{}: the connection to the host is lost, so its agent kills the node: {why}",
                     self.label()
                 );
-                events.lost = (connection, why);
+                events.lost_connection = connection;
+                events.loss = why;
                 if let Some(sender) = &events.sender {
                     // If there is no receiver any more, the run is over.
                     let _over = sender.send(self.node);
@@ -183,7 +195,7 @@ impl RemoteHost {
     pub fn is_connected(&self) -> bool {
         let has_agent = locked(&self.agent).is_some();
         let events = locked(&self.events);
-        has_agent && events.lost.0 < events.connection
+        has_agent && !events.is_lost(events.connection)
     }
 
     /// Whether the host's agent still has to answer a request, for example because it copies the node's data.
@@ -204,8 +216,14 @@ impl RemoteHost {
     /// If the host cannot be reached within the time limit of the options, or a fault cannot be installed.
     pub fn reconnect(self: &Arc<Self>) -> Result<(), HarnessError> {
         let limit = self.options.reconnect_timeout;
-        let is_late = |begin: Instant| begin.elapsed() > limit || self.is_ending.load(Ordering::Relaxed);
-        self.reconnect_and(|| self.install_faults(), is_late).map_err(|error| {
+        let reconnected = self.reconnect_and(
+            || {
+                self.install_faults()
+                    .map_err(|why| HarnessError::new(format!("restore the faults of {}", self.label()), why))
+            },
+            |begin| begin.elapsed() > limit || self.is_ending.load(Ordering::Relaxed),
+        );
+        reconnected.map_err(|error| {
             HarnessError::new(format!("reconnect to {} within {} s", self.label(), limit.as_secs()), error)
         })
     }
@@ -233,24 +251,20 @@ impl RemoteHost {
     }
 
     /// Installs the faults that should be active on a new agent.
-    fn install_faults(&self) -> Result<(), HarnessError> {
-        let (conditions, seed, disk) = {
-            let active = locked(&self.active);
-            (active.paths.clone(), active.seed, active.disk)
-        };
-        let mut requests = vec![Request::Paths { conditions, seed }];
-        if let Some(faults) = disk {
-            requests.extend([Request::Mount, Request::SetDiskFaults(faults)]);
-        }
-        let failed = |why| HarnessError::new(format!("restore the faults of {}", self.label()), why);
-        for request in requests {
-            self.request(request).map(drop).map_err(failed)?;
-        }
+    fn install_faults(&self) -> Result<(), String> {
+        let active = locked(&self.active);
+        let paths = Request::Paths { conditions: active.paths.clone(), seed: active.seed };
+        let disk = active.disk;
+        drop(active);
 
-        let model = disk.map(|_| locked(&self.active).disk_model);
-        model.map_or(Ok(()), |model| {
-            self.request_of_disk(DiskRequest::SetModel(model)).map(drop).map_err(failed)
-        })
+        self.request(paths)?;
+        if let Some(faults) = disk {
+            self.request(Request::Mount)?;
+            self.request(Request::SetDiskFaults(faults))?;
+            let model = locked(&self.active).disk_model;
+            self.request_of_disk(DiskRequest::SetModel(model))?;
+        }
+        Ok(())
     }
 
     /// Sends the host's agent a request without waiting for the answer.
@@ -338,11 +352,10 @@ impl RemoteHost {
     /// # Errors
     /// If its agent cannot start it.
     pub fn start(self: &Arc<Self>, command: &Command) -> io::Result<RemoteProcess> {
-        let text = |word: &std::ffi::OsStr| word.to_string_lossy().into_owned();
-        let env = command.get_envs().filter_map(|(name, value)| Some((text(name), text(value?))));
+        let env = command.get_envs().filter_map(|(name, value)| Some((lossy(name), lossy(value?))));
         let line = Line {
-            program: text(command.get_program()),
-            args: command.get_args().map(text).collect(),
+            program: lossy(command.get_program()),
+            args: command.get_args().map(lossy).collect(),
             env: env.collect(),
         };
         let connection = locked(&self.events).connection;
@@ -362,6 +375,11 @@ impl RemoteHost {
         Some(self.deployment.path_on_host(&self.options.remote_dir))
     }
 
+    fn wipe(&self) -> Result<(), String> {
+        self.request(Request::Wipe)?;
+        Ok(())
+    }
+
     /// Removes the node's directory on the host. If the connection was lost, connects again for that.
     ///
     /// # Errors
@@ -369,12 +387,13 @@ impl RemoteHost {
     pub fn remove_directory(self: &Arc<Self>) -> Result<(), String> {
         // An attempt to reconnect that is still in progress ends soon.
         self.is_ending.store(true, Ordering::Relaxed);
-        let wipe = || self.request(Request::Wipe).map(drop);
-        let mut removed = wipe();
+        let mut removed = self.wipe();
         if removed.is_err() && !self.is_connected() {
-            let wipe = || wipe().map_err(|why| HarnessError::new("remove the directory", why));
-            let is_late = |begin: Instant| begin.elapsed() > self.options.silence_timeout;
-            removed = self.reconnect_and(wipe, is_late).map_err(|error| error.to_string());
+            let retried = self.reconnect_and(
+                || self.wipe().map_err(|why| HarnessError::new("remove the directory", why)),
+                |begin| begin.elapsed() > self.options.silence_timeout,
+            );
+            removed = retried.map_err(|error| error.to_string());
         }
         // The agent repairs what is left.
         self.disconnect();
@@ -403,10 +422,9 @@ impl ChildProcess for RemoteProcess {
 
     fn await_exit(&self) -> io::Result<()> {
         let events = locked(&self.host.events);
-        let waits = |events: &mut AgentEvents| {
-            !events.ended.contains_key(&self.pid) && events.lost.0 < self.connection
-        };
-        let waited = self.host.event_arrived.wait_while(events, waits);
+        let waited = self.host.event_arrived.wait_while(events, |events| {
+            !events.ended.contains_key(&self.pid) && !events.is_lost(self.connection)
+        });
         drop(waited.unwrap_or_else(PoisonError::into_inner));
         Ok(())
     }
@@ -438,11 +456,10 @@ impl ChildProcess for RemoteProcess {
 
     fn connection_loss(&self) -> Option<String> {
         let events = locked(&self.host.events);
-        let lost = !events.ended.contains_key(&self.pid) && events.lost.0 >= self.connection;
-        if !lost {
+        if events.ended.contains_key(&self.pid) || !events.is_lost(self.connection) {
             return None;
         }
-        Some(format!("the agent killed it because the connection to the host was lost: {}", events.lost.1))
+        Some(format!("the agent killed it because the connection to the host was lost: {}", events.loss))
     }
 
     fn wait(&mut self) -> io::Result<ExitStatus> {

@@ -1,7 +1,7 @@
 //! Determines how one host is reached. Its line in the hosts file takes precedence, then the command line,
 //! then `ssh_config`.
 
-use super::config::{HostConfig, expand_home};
+use super::config::{HostConfig, expand_home, home, local_user};
 use super::{HostLine, SshOptions};
 use cluster::HarnessError;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -114,8 +114,10 @@ impl<'a> Finder<'a> {
             }
             None => None,
         };
-        let local_user = || std::env::var("USER").unwrap_or_else(|_| "root".to_owned());
-        let user = line.user.as_deref().or(options.user.as_deref()).or(config.word("user"));
+        let user = match line.user.as_deref().or(options.user.as_deref()).or(config.word("user")) {
+            Some(user) => user.to_owned(),
+            None => std::env::var("USER").unwrap_or_else(|_| "root".to_owned()),
+        };
         let host = config.word("hostname").map(|name| name.replace("%h", typed).replace("%%", "%"));
         Ok(Finder {
             line,
@@ -124,7 +126,7 @@ impl<'a> Finder<'a> {
             typed,
             host: host.unwrap_or_else(|| line.control.clone()),
             port: line.port.or(options.port).or(port).unwrap_or(PORT),
-            user: user.map_or_else(local_user, str::to_owned),
+            user,
         })
     }
 
@@ -141,8 +143,11 @@ impl<'a> Finder<'a> {
         Ok(())
     }
 
+    fn is_on(&self, keyword: &str) -> bool {
+        self.config.word(keyword).is_some_and(|word| word.eq_ignore_ascii_case("yes"))
+    }
+
     fn route(self) -> Result<Route, String> {
-        let is_on = |keyword| self.config.word(keyword).is_some_and(|word| word.eq_ignore_ascii_case("yes"));
         // `no` and `off` would also accept keys that have changed; that is never done here.
         let lax = ["accept-new", "no", "off"].map(Some);
         let strict = self.config.word("stricthostkeychecking").map(str::to_lowercase);
@@ -154,9 +159,9 @@ impl<'a> Finder<'a> {
             known_hosts: [users, systems].concat(),
             accept_new_hosts: self.options.accept_new_hosts || lax.contains(&strict.as_deref()),
             keys: keys.map(|file| self.expand(file)).collect::<Result<_, _>>()?,
-            only_named_keys: is_on("identitiesonly"),
+            only_named_keys: self.is_on("identitiesonly"),
             agent: if self.options.agent { self.agent()? } else { None },
-            may_prompt: !is_on("batchmode"),
+            may_prompt: !self.is_on("batchmode"),
             host: self.host,
             port: self.port,
             user: self.user,
@@ -169,35 +174,48 @@ impl<'a> Finder<'a> {
         if let Some(alias) = self.config.word("hostkeyalias") {
             return vec![alias.to_owned()];
         }
-        let alias = self.line.alias.clone().filter(|_| self.config.word("hostname").is_none());
-        let hosts: Vec<String> = alias.into_iter().chain([self.host.clone()]).collect();
-        let with_port = hosts.iter().map(|host| format!("[{host}]:{}", self.port));
-        let with_port: Vec<String> = with_port.filter(|_| self.port != PORT).collect();
+
+        let mut hosts = Vec::new();
+        if let Some(alias) = &self.line.alias
+            && self.config.word("hostname").is_none()
+        {
+            hosts.push(alias.clone());
+        }
+        hosts.push(self.host.clone());
+        if self.port == PORT {
+            return hosts;
+        }
+
+        let with_port = hosts.iter().map(|host| format!("[{host}]:{}", self.port)).collect();
         [with_port, hosts].concat()
     }
 
     /// Returns the user's `known_hosts` files and those of the system.
     fn known_hosts(&self) -> Result<[Vec<PathBuf>; 2], String> {
-        let files = |keyword, usual: [&str; 2]| -> Result<Vec<PathBuf>, String> {
-            let usual = || usual.map(str::to_owned).to_vec();
-            let files = self.config.get(keyword).map_or_else(usual, |setting| setting.words.clone());
-            files.iter().filter(|file| *file != "none").map(|file| self.expand(file)).collect()
-        };
-        let own = match &self.options.known_hosts {
+        let of_user = match &self.options.known_hosts {
             Some(file) => vec![file.clone()],
-            None => files("userknownhostsfile", ["~/.ssh/known_hosts", "~/.ssh/known_hosts2"])?,
+            None => self.files("userknownhostsfile", &["~/.ssh/known_hosts", "~/.ssh/known_hosts2"])?,
         };
-        let system = ["/etc/ssh/ssh_known_hosts", "/etc/ssh/ssh_known_hosts2"];
-        Ok([own, files("globalknownhostsfile", system)?])
+        let of_system =
+            self.files("globalknownhostsfile", &["/etc/ssh/ssh_known_hosts", "/etc/ssh/ssh_known_hosts2"])?;
+        Ok([of_user, of_system])
+    }
+
+    /// Returns the files that a keyword names, or else the `usual` ones.
+    fn files(&self, keyword: &str, usual: &[&str]) -> Result<Vec<PathBuf>, String> {
+        let files = match self.config.get(keyword) {
+            Some(setting) => setting.words.iter().map(String::as_str).collect(),
+            None => usual.to_vec(),
+        };
+        files.into_iter().filter(|file| *file != "none").map(|file| self.expand(file)).collect()
     }
 
     fn agent(&self) -> Result<Option<PathBuf>, String> {
-        let variable = |name: &str| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
         Ok(match self.config.word("identityagent") {
             Some("none") => None,
-            None | Some("SSH_AUTH_SOCK") => variable("SSH_AUTH_SOCK"),
+            None | Some("SSH_AUTH_SOCK") => path_in_variable("SSH_AUTH_SOCK"),
             Some(path) => match path.strip_prefix('$').filter(|name| !name.starts_with('{')) {
-                Some(name) => variable(name),
+                Some(name) => path_in_variable(name),
                 None => Some(self.expand(path)?),
             },
         })
@@ -205,7 +223,6 @@ impl<'a> Finder<'a> {
 
     /// Expands `~`, `%` tokens and `${NAME}` in a path.
     fn expand(&self, path: &str) -> Result<PathBuf, String> {
-        let home = || std::env::home_dir().unwrap_or_default().display().to_string();
         let mut expanded = String::new();
         let mut rest = path;
         while let Some(at) = rest.find(['%', '$']) {
@@ -214,18 +231,19 @@ impl<'a> Finder<'a> {
             if let Some((name, after)) = rest.strip_prefix("${").and_then(|rest| rest.split_once('}')) {
                 let value = std::env::var(name)
                     .map_err(|_| format!("{path} in ssh_config: the environment variable {name} is unset"))?;
-                (expanded, rest) = (expanded + &value, after);
+                expanded.push_str(&value);
+                rest = after;
                 continue;
             }
             let mut letters = rest.chars();
             let value = match (letters.next(), letters.next()) {
                 (Some('%'), Some('%')) => "%".to_owned(),
-                (Some('%'), Some('d')) => home(),
+                (Some('%'), Some('d')) => home().display().to_string(),
                 (Some('%'), Some('h')) => self.host.clone(),
                 (Some('%'), Some('n')) => self.typed.to_owned(),
                 (Some('%'), Some('p')) => self.port.to_string(),
                 (Some('%'), Some('r')) => self.user.clone(),
-                (Some('%'), Some('u')) => std::env::var("USER").unwrap_or_default(),
+                (Some('%'), Some('u')) => local_user(),
                 (Some('%'), letter) => {
                     let letter = letter.map(String::from).unwrap_or_default();
                     return Err(format!(
@@ -233,14 +251,20 @@ impl<'a> Finder<'a> {
                     ));
                 }
                 _ => {
-                    (expanded, rest) = (expanded + "$", &rest[1..]);
+                    expanded.push('$');
+                    rest = &rest[1..];
                     continue;
                 }
             };
-            (expanded, rest) = (expanded + &value, letters.as_str());
+            expanded.push_str(&value);
+            rest = letters.as_str();
         }
         Ok(expand_home(&(expanded + rest)))
     }
+}
+
+fn path_in_variable(name: &str) -> Option<PathBuf> {
+    std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 #[cfg(test)]

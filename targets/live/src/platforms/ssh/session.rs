@@ -9,6 +9,7 @@ use cluster::HarnessError;
 use history::typed::shell_word;
 use nix::sys::signal::Signal;
 use ssh2::{HashType, MethodType, Session};
+use std::error::Error;
 use std::io::Read;
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::{Mutex, PoisonError};
@@ -49,15 +50,15 @@ impl Connection {
         let mut login = Login::new(&route, options);
         let mut disconnected = false;
         loop {
-            let connection = Connection::connect(&route, options, &place);
-            // Servers may block an address for a while after failed logins.
-            let connection = connection.map_err(|why| match disconnected {
-                true => HarnessError::new(
-                    format!("log in to {place}"),
-                    format!("{}; then: {why}", login.failures()),
-                ),
-                false => why,
-            })?;
+            let connection = match Connection::connect(&route, options, &place) {
+                Ok(connection) => connection,
+                // Servers may block an address for a while after failed logins.
+                Err(why) if disconnected => {
+                    let why = format!("{}; then: {why}", login.failures());
+                    return Err(HarnessError::new(format!("log in to {place}"), why));
+                }
+                Err(why) => return Err(why),
+            };
             match login.attempt(&connection.session) {
                 AttemptResult::LoggedIn => return Ok(connection),
                 AttemptResult::Disconnected => disconnected = true,
@@ -72,21 +73,20 @@ impl Connection {
 
     /// Connects and checks the host key.
     fn connect(route: &Route, options: &SshOptions, place: &str) -> Result<Connection, HarnessError> {
-        let doing = || format!("connect to {place}");
+        let doing = format!("connect to {place}");
         let addresses = (route.host.as_str(), route.port).to_socket_addrs();
-        let addresses = addresses.map_err(|why| HarnessError::new(doing(), why).advise(NO_ADDRESS))?;
+        let addresses = addresses.map_err(|why| HarnessError::new(&doing, why).advise(NO_ADDRESS))?;
         let socket = connect_to_any(addresses, options).map_err(|why| {
-            HarnessError::new(doing(), why).advise("is the host up, and is its sshd on this port?")
+            HarnessError::new(&doing, why).advise("is the host up, and is its sshd on this port?")
         })?;
-        let local_address = socket.local_addr().map_err(|why| HarnessError::new(doing(), why))?.ip();
-        let failed = |why: ssh2::Error| HarnessError::new(doing(), why);
-        let mut session = Session::new().map_err(failed)?;
+        let local_address = socket.local_addr().map_err(|why| HarnessError::new(&doing, why))?.ip();
+
+        let mut session = Session::new().map_err(|why| HarnessError::new(&doing, why))?;
         session.set_timeout(u32::try_from(options.silence_timeout.as_millis()).unwrap_or(u32::MAX));
-        session.set_tcp_stream(socket.try_clone().map_err(|why| HarnessError::new(doing(), why))?);
+        session.set_tcp_stream(socket.try_clone().map_err(|why| HarnessError::new(&doing, why))?);
+
         let known = known(route)?;
-        let algorithms = session.supported_algs(MethodType::HostKey).map_err(failed)?;
-        session.method_pref(MethodType::HostKey, &known.order(&algorithms).join(",")).map_err(failed)?;
-        session.handshake().map_err(failed)?;
+        handshake(&mut session, &known).map_err(|why| HarnessError::new(&doing, why))?;
         verify_host_key(&session, route, place)?;
         Ok(Connection { session, local_address, socket, place: place.to_owned() })
     }
@@ -96,21 +96,27 @@ impl Connection {
     /// # Errors
     /// If the connection fails. A command that fails is not an error.
     pub fn run(&self, command: &str) -> Result<CommandOutput, HarnessError> {
-        let failed = |why: &dyn std::fmt::Display| {
-            HarnessError::new(format!("run {command:?} on {}", self.place), why)
-        };
-        let mut channel = self.session.channel_session().map_err(|why| failed(&why))?;
-        channel.exec(command).map_err(|why| failed(&why))?;
+        self.try_run(command)
+            .map_err(|why| HarnessError::new(format!("run {command:?} on {}", self.place), why))
+    }
+
+    fn try_run(&self, command: &str) -> Result<CommandOutput, Box<dyn Error>> {
+        let mut channel = self.session.channel_session()?;
+        channel.exec(command)?;
         let mut out = String::new();
         let mut err = String::new();
-        channel.read_to_string(&mut out).map_err(|why| failed(&why))?;
-        channel.stderr().read_to_string(&mut err).map_err(|why| failed(&why))?;
+        channel.read_to_string(&mut out)?;
+        channel.stderr().read_to_string(&mut err)?;
+
         // The order matters: libssh2 fails later if a channel is dropped while it is open.
-        let ended = channel.send_eof().and_then(|()| channel.wait_eof()).and_then(|()| channel.close());
-        ended.and_then(|()| channel.wait_close()).map_err(|why| failed(&why))?;
+        channel.send_eof()?;
+        channel.wait_eof()?;
+        channel.close()?;
+        channel.wait_close()?;
+
         // If a signal ended the command, libssh2 returns zero as its exit status.
-        let code = match channel.exit_signal().map_err(|why| failed(&why))?.exit_signal {
-            None => channel.exit_status().map_err(|why| failed(&why))?,
+        let code = match channel.exit_signal()?.exit_signal {
+            None => channel.exit_status()?,
             Some(signal) => {
                 err += &format!("\nit was ended by SIG{signal}");
                 exit_code(&signal)
@@ -123,6 +129,13 @@ impl Connection {
     pub fn label(&self) -> &str {
         &self.place
     }
+}
+
+/// Exchanges keys with a host, which is asked for a type of key that is known for it.
+fn handshake(session: &mut Session, known: &KnownHost) -> Result<(), ssh2::Error> {
+    let algorithms = session.supported_algs(MethodType::HostKey)?;
+    session.method_pref(MethodType::HostKey, &known.order(&algorithms).join(","))?;
+    session.handshake()
 }
 
 /// Returns the exit code by which shells report that this signal, such as `KILL`, ended a command.
@@ -220,9 +233,10 @@ fn how_to_trust(route: &Route) -> String {
         port => (format!("-p {port} "), format!("[{host}]:{port}")),
     };
     // ssh-keyscan writes the name that it was given, but with `HostKeyAlias` only the alias is looked up.
-    let rename = match names.contains(&scanned) {
-        true => String::new(),
-        false => format!(" | sed {}", shell_word(&format!("s|^[^#][^ ]*|{}|", names[0]))),
+    let rename = if names.contains(&scanned) {
+        String::new()
+    } else {
+        format!(" | sed {}", shell_word(&format!("s|^[^#][^ ]*|{}|", names[0])))
     };
     let file = shell_word(&file.display().to_string());
     format!("ssh-keyscan {option}{host}{rename} >> {file}, or --accept-new-hosts")

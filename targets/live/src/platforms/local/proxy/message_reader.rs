@@ -62,7 +62,9 @@ impl MessageReader {
                 format!("invalid message length: {length} bytes"),
             ));
         }
-        let whole = length > 0 && self.buffer.remaining() >= length;
-        Ok(whole.then(|| self.buffer.split_to(length).freeze()))
+        if length == 0 || self.buffer.remaining() < length {
+            return Ok(None);
+        }
+        Ok(Some(self.buffer.split_to(length).freeze()))
     }
 }

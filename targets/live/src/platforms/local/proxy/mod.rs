@@ -93,12 +93,12 @@ async fn carry_streams(
     back: Arc<ProxiedLink>,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let (from_them, to_them) = stream.into_split();
+    let (from_caller, to_caller) = stream.into_split();
     let address = *to.borrow();
-    let (from_it, to_it) = dial(address).await?.into_split();
+    let (from_node, to_node) = dial(address).await?.into_split();
     tokio::try_join!(
-        carry(MessageReader::new(from_them, Framing::Opaque), to_it, forth),
-        carry(MessageReader::new(from_it, Framing::Opaque), to_them, back),
+        carry(MessageReader::new(from_caller, Framing::Opaque), to_node, forth),
+        carry(MessageReader::new(from_node, Framing::Opaque), to_caller, back),
     )?;
     Ok(())
 }
@@ -139,10 +139,10 @@ impl Sink for Receiver {
         if self.stream.as_ref().map(|(address, _)| *address) != now {
             self.stream = None;
         }
-        let stream = match (&mut self.stream, now) {
-            (Some((_, stream)), _) => stream,
-            (none, Some(address)) => &mut none.insert((address, dial(now).await?)).1,
-            (None, None) => return Err(io::ErrorKind::ConnectionRefused.into()),
+        let Some(address) = now else { return Err(io::ErrorKind::ConnectionRefused.into()) };
+        let (_, stream) = match &mut self.stream {
+            Some(connection) => connection,
+            unconnected => unconnected.insert((address, dial(now).await?)),
         };
         stream.write_all(bytes).await
     }
@@ -160,13 +160,15 @@ async fn carry(mut source: MessageReader, mut sink: impl Sink, link: Arc<Proxied
     let mut queue = TransitQueue::new(&link);
     let mut changes = link.watch();
     let mut ended = false;
-    let mut batch = Vec::new();
+    let mut batch: Vec<Bytes> = Vec::new();
     let mut bytes = Vec::new();
     loop {
         batch.extend(std::iter::from_fn(|| queue.take_due(tokio::time::Instant::now(), &link)));
         if !batch.is_empty() {
             bytes.clear();
-            batch.iter().for_each(|message: &Bytes| bytes.extend_from_slice(message));
+            for message in &batch {
+                bytes.extend_from_slice(message);
+            }
             sink.write(&bytes).await?;
             batch.clear();
         }

@@ -95,8 +95,10 @@ impl TransitQueue {
     /// Returns when the next message has to be delivered; `None` if there is no message, or a link in this
     /// condition holds all of them back.
     pub fn next_due(&self, condition: LinkCondition) -> Option<Instant> {
-        let due = self.0.next_due().filter(|_| !condition.cut && !condition.impairment.hold);
-        due.map(Instant::from_std)
+        if condition.cut || condition.impairment.hold {
+            return None;
+        }
+        self.0.next_due().map(Instant::from_std)
     }
 
     /// Applies the condition of `link` as far as its stream allows. Returns whether it drops all messages.

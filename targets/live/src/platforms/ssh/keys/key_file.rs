@@ -40,16 +40,15 @@ impl KeyFile {
     /// If it cannot be read.
     pub fn read(path: &Path) -> std::io::Result<KeyFile> {
         let text = String::from_utf8_lossy(&fs::read(path)?).into_owned();
-        let beside = || fs::read_to_string(format!("{}.pub", path.display())).ok();
-        let (form, public) = match openssh(&text) {
-            Some((cipher, public)) => {
-                (if cipher == "none" { KeyStatus::Plain } else { KeyStatus::Encrypted }, Some(public))
-            }
-            None => (form(&text), public(&text).or_else(|| public(&beside()?))),
+        let (mut status, public) = match openssh(&text) {
+            Some((cipher, public)) if cipher == "none" => (KeyStatus::Plain, Some(public)),
+            Some((_, public)) => (KeyStatus::Encrypted, Some(public)),
+            None => (form(&text), public(&text).or_else(|| public_beside(path))),
         };
-        let form =
-            if public.as_deref().is_some_and(in_hardware) { KeyStatus::Unusable(IN_HARDWARE) } else { form };
-        Ok(KeyFile { path: path.to_owned(), status: form, public })
+        if public.as_deref().is_some_and(in_hardware) {
+            status = KeyStatus::Unusable(IN_HARDWARE);
+        }
+        Ok(KeyFile { path: path.to_owned(), status, public })
     }
 }
 
@@ -80,6 +79,11 @@ fn public(text: &str) -> Option<Vec<u8>> {
     base64::decode(words.next()?).filter(|key| key_type(key) == Some(kind))
 }
 
+/// Reads the public key in the file `.pub` beside a private one.
+fn public_beside(path: &Path) -> Option<Vec<u8>> {
+    public(&fs::read_to_string(format!("{}.pub", path.display())).ok()?)
+}
+
 /// Parses the header of OpenSSH's private key format: the cipher, and the public key, which is never
 /// encrypted.
 fn openssh(text: &str) -> Option<(String, Vec<u8>)> {
@@ -87,19 +91,21 @@ fn openssh(text: &str) -> Option<(String, Vec<u8>)> {
     let body: String = body.split("-----END").next()?.split_ascii_whitespace().collect();
     let body = base64::decode(&body)?;
     let mut rest = body.strip_prefix(b"openssh-key-v1\0")?;
-    let mut field = || -> Option<&[u8]> {
-        let length = u32::from_be_bytes(rest.get(..4)?.try_into().ok()?) as usize;
-        let field = rest.get(4..)?.get(..length)?;
-        rest = &rest[4 + length..];
-        Some(field)
-    };
-    let cipher = String::from_utf8_lossy(field()?).into_owned();
-    let _function = field()?;
-    let _salt = field()?;
+
+    let cipher = String::from_utf8_lossy(take_field(&mut rest)?).into_owned();
+    let _function = take_field(&mut rest)?;
+    let _salt = take_field(&mut rest)?;
     // The number of keys, which is 1.
     rest = rest.get(4..)?;
-    let length = u32::from_be_bytes(rest.get(..4)?.try_into().ok()?) as usize;
-    Some((cipher, rest.get(4..)?.get(..length)?.to_vec()))
+    Some((cipher, take_field(&mut rest)?.to_vec()))
+}
+
+/// Removes the first field of SSH's binary format: a length of four bytes, and so many bytes.
+fn take_field<'b>(rest: &mut &'b [u8]) -> Option<&'b [u8]> {
+    let (length, after_length) = rest.split_first_chunk()?;
+    let (field, after_field) = after_length.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+    *rest = after_field;
+    Some(field)
 }
 
 #[cfg(test)]

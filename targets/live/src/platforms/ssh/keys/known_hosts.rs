@@ -76,9 +76,9 @@ impl KnownHost {
     /// Returns its keys under its first name, or else those under its other names; and whether it was the
     /// first.
     fn keys(&self) -> (bool, Vec<&KnownHostsEntry>) {
-        let plain = || self.entries.iter().filter(|entry| entry.marker == Marker::None);
-        let first: Vec<&KnownHostsEntry> = plain().filter(|entry| entry.name == 0).collect();
-        if first.is_empty() { (false, plain().collect()) } else { (true, first) }
+        let plain = self.entries.iter().filter(|entry| entry.marker == Marker::None);
+        let first: Vec<&KnownHostsEntry> = plain.clone().filter(|entry| entry.name == 0).collect();
+        if first.is_empty() { (false, plain.collect()) } else { (true, first) }
     }
 
     /// Returns whether `key`, the key that the host presents, can be trusted. It is in SSH's binary format.
@@ -102,12 +102,16 @@ impl KnownHost {
         let (_, keys) = self.keys();
         let types: Vec<&str> = keys.iter().filter_map(|entry| key_type(&entry.key)).collect();
         let plain = algorithms.iter().copied().filter(|name| !name.contains("-cert-"));
-        let known =
-            |name: &&str| types.contains(&if name.starts_with("rsa-sha2-") { "ssh-rsa" } else { *name });
-        let (mut first, last): (Vec<&str>, Vec<&str>) = plain.partition(known);
+        let (mut first, last): (Vec<&str>, Vec<&str>) =
+            plain.partition(|algorithm| types.contains(&key_type_of(algorithm)));
         first.extend(last);
         first
     }
+}
+
+/// Returns the type of the keys that a host key algorithm uses.
+fn key_type_of(algorithm: &str) -> &str {
+    if algorithm.starts_with("rsa-sha2-") { "ssh-rsa" } else { algorithm }
 }
 
 /// Appends the key of the host `name`, in SSH's binary format, to a `known_hosts` file in one write, without
@@ -117,14 +121,15 @@ impl KnownHost {
 /// If the file cannot be written, or the name has characters with a special meaning in this format.
 pub fn append(file: &Path, name: &str, key: &[u8]) -> io::Result<()> {
     let kind = key_type(key).ok_or_else(|| io::Error::other("the host's key is malformed"))?;
-    let own = name.strip_prefix('[').and_then(|name| name.split_once("]:")).map_or(name, |(host, _)| host);
-    if own.is_empty()
-        || own.contains(|letter: char| letter.is_whitespace() || "@?*#[]|,!'\"\\".contains(letter))
+    let host = name.strip_prefix('[').and_then(|name| name.split_once("]:")).map_or(name, |(host, _)| host);
+    if host.is_empty()
+        || host.contains(|letter: char| letter.is_whitespace() || "@?*#[]|,!'\"\\".contains(letter))
     {
         return Err(io::Error::other(format!(
-            "{own:?} contains characters with a special meaning in known_hosts files"
+            "{host:?} contains characters with a special meaning in known_hosts files"
         )));
     }
+
     let name = name.to_lowercase();
     let text = read(file)?;
     let hashed = text.split(|byte| *byte == b'\n').any(|line| line.trim_ascii_start().starts_with(b"|1|"));
@@ -144,6 +149,16 @@ fn read(file: &Path) -> io::Result<Vec<u8>> {
     }
 }
 
+/// Returns whether the host names of a line, which are patterns or a hash, include this name.
+fn includes(hosts: &str, name: &str) -> bool {
+    let name = name.to_lowercase();
+    if hosts.starts_with('|') {
+        name_hash::is_hash_of(hosts, &name)
+    } else {
+        pattern::matches_any(&name, hosts.to_lowercase().split(','))
+    }
+}
+
 /// Parses a line; `None` if it does not apply to a host with one of these names.
 fn entry(line: &str, names: &[String]) -> Option<(Marker, usize, Vec<u8>)> {
     let line = line.trim_start();
@@ -159,15 +174,8 @@ fn entry(line: &str, names: &[String]) -> Option<(Marker, usize, Vec<u8>)> {
     if marker != Marker::None {
         hosts = words.next()?;
     }
-    let is_meant = |name: &String| {
-        let name = name.to_lowercase();
-        if hosts.starts_with('|') {
-            name_hash::is_hash_of(hosts, &name)
-        } else {
-            pattern::matches_any(&name, hosts.to_lowercase().split(','))
-        }
-    };
-    let name = names.iter().position(is_meant)?;
+
+    let name = names.iter().position(|name| includes(hosts, name))?;
     let kind = words.next()?;
     let key = base64::decode(words.next()?)?;
     if key_type(&key) != Some(kind) {

@@ -13,12 +13,10 @@ const LENGTH: usize = 20;
 
 /// Returns whether `hashed`, a hashed name in a `known_hosts` file, stands for the name `host`.
 pub fn is_hash_of(hashed: &str, host: &str) -> bool {
-    let parts = hashed.strip_prefix("|1|").and_then(|rest| rest.split_once('|'));
-    let Some((salt, hash)) =
-        parts.and_then(|(salt, hash)| Some((base64::decode(salt)?, base64::decode(hash)?)))
-    else {
+    let Some((salt, hash)) = hashed.strip_prefix("|1|").and_then(|rest| rest.split_once('|')) else {
         return false;
     };
+    let (Some(salt), Some(hash)) = (base64::decode(salt), base64::decode(hash)) else { return false };
     salt.len() == LENGTH && hmac_sha1(&salt, host.as_bytes()).as_slice() == hash
 }
 

@@ -12,6 +12,13 @@ use std::sync::{Mutex, PoisonError};
 /// How many wrong passphrases are accepted, as in ssh.
 const ATTEMPTS: usize = 3;
 
+/// What a terminal sends for the keys that end or edit a line.
+const CTRL_C: u8 = 3;
+const CTRL_D: u8 = 4;
+const BACKSPACE: u8 = 8;
+const CTRL_U: u8 = 21;
+const DELETE: u8 = 127;
+
 /// The passphrases that decrypted a key; `None` if the user gave none. While one thread prompts, the others
 /// wait.
 static ACCEPTED_PHRASES: Mutex<BTreeMap<PathBuf, Option<String>>> = Mutex::new(BTreeMap::new());
@@ -58,7 +65,6 @@ pub fn with_passphrase<T>(
 /// Prompts for a secret with the program in `SSH_ASKPASS` or on the terminal, under the same conditions as
 /// ssh.
 fn prompt_user(prompt: &str) -> Option<String> {
-    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let has_display = variable("DISPLAY").or(variable("WAYLAND_DISPLAY")).is_some();
     let (program_first, may_use_program) = match variable("SSH_ASKPASS_REQUIRE").as_deref() {
         Some("force") => (true, true),
@@ -69,9 +75,15 @@ fn prompt_user(prompt: &str) -> Option<String> {
     if !program_first && let Ok(terminal) = OpenOptions::new().read(true).write(true).open("/dev/tty") {
         return prompt_on_terminal(terminal, prompt);
     }
-    variable("SSH_ASKPASS")
-        .filter(|_| may_use_program)
-        .and_then(|program| prompt_by_program(&program, prompt))
+    if !may_use_program {
+        return None;
+    }
+    prompt_by_program(&variable("SSH_ASKPASS")?, prompt)
+}
+
+/// Returns an environment variable, unless it is empty.
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 fn prompt_by_program(program: &str, prompt: &str) -> Option<String> {
@@ -88,28 +100,32 @@ fn prompt_on_terminal(mut terminal: File, prompt: &str) -> Option<String> {
     silent.local_flags.remove(LocalFlags::ECHO | LocalFlags::ICANON | LocalFlags::ISIG);
     tcsetattr(&terminal, SetArg::TCSAFLUSH, &silent).ok()?;
     let _shown = terminal.write_all(prompt.as_bytes());
+
     let mut phrase = Vec::new();
     let mut byte = [0];
-    let ended = loop {
+    let is_complete = loop {
         match terminal.read(&mut byte) {
             Ok(1) => match byte[0] {
-                b'\r' | b'\n' => break Some(()),
-                3 => break None,
-                4 if phrase.is_empty() => break None,
-                8 | 127 => drop(phrase.pop()),
-                21 => phrase.clear(),
+                b'\r' | b'\n' => break true,
+                CTRL_C => break false,
+                CTRL_D if phrase.is_empty() => break false,
+                BACKSPACE | DELETE => {
+                    phrase.pop();
+                }
+                CTRL_U => phrase.clear(),
                 letter => phrase.push(letter),
             },
             Err(why) if why.kind() == std::io::ErrorKind::Interrupted => {}
-            _ => break None,
+            _ => break false,
         }
     };
+
     let _shown = terminal.write_all(b"\n");
     let _restored = tcsetattr(&terminal, SetArg::TCSAFLUSH, &before);
-    if byte[0] == 3 {
+    if byte[0] == CTRL_C {
         let _ends = raise(Signal::SIGINT);
     }
-    ended.and_then(|()| String::from_utf8(phrase).ok())
+    if is_complete { String::from_utf8(phrase).ok() } else { None }
 }
 
 #[cfg(test)]
