@@ -39,7 +39,7 @@ fn try_warnings(
             warnings.push(format!(
                 "{node} reaches {peer} through the published port {address}, so partitions and packet faults do not affect \
                  this connection: configure the nodes with the addresses of their containers"
-));
+            ));
         }
     }
     Ok(warnings)

@@ -297,7 +297,7 @@ impl Confiner<'_> {
             if exists {
                 self.copy.refusals.push(format!(
                     "they name {service}, which is deployed outside the copy and could get its writes (--allow {service})"
-));
+                ));
             } else {
                 self.copy.warnings.push(format!(
                     "the manifests name {service}, which is a Service neither of them nor of the cluster"
@@ -310,7 +310,7 @@ impl Confiner<'_> {
             let annotations = with_commas(self.removed_annotations);
             self.copy.changes.push(format!(
                 "annotations for other controllers are removed: {annotations} (--allow with a key or its domain)"
-));
+            ));
         }
         self.copy.changes.extend(names.changes);
         self.copy.left_out.extend(sentences(self.left_out));
