@@ -2,7 +2,7 @@
 
 use super::{Injector, PendingResult, at_once, conclusion, notes, processes};
 use crate::control::node_control::NodeControl;
-use crate::node::Node;
+use crate::node::{Node, ProcessState};
 use crate::run_id::RunId;
 use history::internal::{Evidence, FaultResult};
 use history::{NodeId, Pressure, fact};
@@ -38,7 +38,7 @@ impl ResourceLimits {
 
     /// Limits a resource of a node, in place of an earlier limit of any resource. `pid` is the node's
     /// process, whose descendants are limited as well, and `pressure` says which resource is limited, and how
-    /// far. Returns the kernel's statistics of the node's control group at that moment.
+    /// far. Returns the kernel's statistics of the node's cgroup at that moment.
     ///
     /// # Errors
     /// If the kernel refuses.
@@ -62,7 +62,7 @@ impl ResourceLimits {
         self.lock().get(&node).filter(|limit| limit.lasts).map(|limit| limit.pressure)
     }
 
-    /// Returns the kernel's current statistics of a node's control group; `None` if no resource of the node
+    /// Returns the kernel's current statistics of a node's cgroup; `None` if no resource of the node
     /// is limited.
     ///
     /// # Errors
@@ -89,8 +89,7 @@ impl ResourceLimits {
     /// not, the next call tries again.
     pub fn remove_all(&self) -> Vec<(NodeId, Pressure, Result<(), String>)> {
         let limits = self.lock().clone();
-        let remove = |(node, limit): (NodeId, NodeLimit)| (node, limit.pressure, self.remove(node));
-        limits.into_iter().map(remove).collect()
+        limits.into_iter().map(|(node, limit)| (node, limit.pressure, self.remove(node))).collect()
     }
 
     fn remove(&self, node: NodeId) -> Result<(), String> {
@@ -186,8 +185,7 @@ async fn limit_node(
     pressure: Pressure,
 ) -> Result<CgroupStats, String> {
     let id = node.id();
-    let pid = node.state(|state| state.process.as_ref().filter(|_| state.runs()).map(|process| process.pid));
-    let pid = pid.ok_or_else(|| format!("{id} was down"))?;
+    let pid = node.state(ProcessState::running_pid).ok_or_else(|| format!("{id} was down"))?;
     let shared = Arc::clone(injector);
     match spawn_blocking(move || shared.resource_limits.limit(id, pid, pressure)).await {
         Ok(limited) => limited.map_err(|why| format!("{id} was skipped: {why}")),
@@ -206,7 +204,7 @@ async fn observe_effect(
     loop {
         let now = match injector.resource_limits.stats(node) {
             Some(Ok(now)) => now,
-            // A container's control group is removed with the container, also if the kernel has killed that
+            // A container's cgroup is removed with the container, also if the kernel has killed that
             // for lack of memory.
             Some(Err(why)) => return Err(format!("{node}: {why}")),
             None => return Err(format!("the limit of {node} was removed before it had an effect")),
