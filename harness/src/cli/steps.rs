@@ -3,21 +3,19 @@
 use super::args::TestArgs;
 use super::exit::Exit;
 use super::terminal::{self, signals};
-use crate::explore::steps::{self, Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
+use crate::explore::parallel::{self, Workers};
+use crate::explore::steps::{self, Failure, Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
 use crate::report::count::counted;
 use crate::spec::faults::registry;
 use crate::spec::secrets::Secrets;
 use crate::spec::{Faults, TestSpec, setup};
 use cluster::{HarnessError, Roles};
-use rayon::prelude::*;
 use serde_json::json;
-use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 /// Prints a row for each request and way of failing. Returns `Exit::Invalid` if one breaks a rule.
 pub fn steps(args: TestArgs, tries_pairs: bool) -> Exit {
     terminal::start_logging();
-    let (ways, roles, runner) = match setting(args, tries_pairs) {
+    let Setting { ways, roles, runner } = match setting(args, tries_pairs) {
         Ok(found) => found,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -31,11 +29,21 @@ pub fn steps(args: TestArgs, tries_pairs: bool) -> Exit {
     }
 }
 
-/// Returns the ways in which requests are to fail, the roles of the system, and how the command is run.
-fn setting(args: TestArgs, tries_pairs: bool) -> Result<(Vec<String>, Roles, Runner), HarnessError> {
+/// What the options of `steps` request.
+struct Setting {
+    /// The ways in which requests are to fail.
+    ways: Vec<String>,
+    roles: Roles,
+    runner: Runner,
+}
+
+fn refused(why: String) -> HarnessError {
+    HarnessError::new("use these ways of failing", why)
+}
+
+fn setting(args: TestArgs, tries_pairs: bool) -> Result<Setting, HarnessError> {
     let command = args.command.clone();
     let (spec, _) = super::test::spec_of(TestArgs { command: Vec::new(), ..args })?;
-    let refused = |why: String| HarnessError::new("use these ways of failing", why);
     let list = match &spec.faults {
         Faults::Default => WAYS,
         Faults::List(list) => list,
@@ -53,7 +61,10 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<(Vec<String>, Roles, Run
     }
     for way in list.split(',') {
         let requests = registry(&system).parse(way).map_err(|error| refused(error.to_string()))?;
-        if requests.iter().any(|it| it.intent.kind.name() != "request" || it.intent.variant.is_none()) {
+        if requests
+            .iter()
+            .any(|request| request.intent.kind.name() != "request" || request.intent.variant.is_none())
+        {
             return Err(refused(format!(
                 "{way} is no variant of `request`; use such faults as request:lose-reply"
             )));
@@ -63,7 +74,8 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<(Vec<String>, Roles, Run
     let ways = list.split(',').map(|way| way.trim().to_owned()).collect();
     let options = options_of_runs(std::env::args().skip(2), seed.is_some());
     let secrets = Secrets::of(&TestSpec { command: command.clone(), ..spec }, &system);
-    Ok((ways, system.application().roles.clone(), Runner { options, command, seed, secrets }))
+    let runner = Runner { options, command, seed, secrets };
+    Ok(Setting { ways, roles: system.application().roles.clone(), runner })
 }
 
 /// Returns the words that the user has typed before the command, without those that are for `steps` itself.
@@ -72,23 +84,31 @@ fn options_of_runs(words: impl Iterator<Item = String>, is_exact: bool) -> Vec<S
     let mut options = Vec::new();
     while let Some(word) = words.next() {
         match &*word {
-            "--nemesis" => drop(words.next()),
+            "--nemesis" => {
+                let _value = words.next();
+            }
             "--json" | "--pairs" => {}
-            "--seed" if is_exact => drop(words.next()),
+            "--seed" if is_exact => {
+                let _value = words.next();
+            }
             _ if is_exact && word.starts_with("--seed=") => {}
             _ if word.starts_with("--nemesis=") => {}
             _ => options.push(word),
         }
     }
     // The run ends with its command.
-    if is_exact && !options.iter().any(|it| it.replace('_', "-").starts_with("--time-limit")) {
+    if is_exact && !options.iter().any(|option| option.replace('_', "-").starts_with("--time-limit")) {
         options.push("--time-limit=10m".to_owned());
     }
     options
 }
 
-/// A request, and how it fails.
-type Failure<'f> = (&'f Step, &'f str);
+/// The failures of one run.
+struct Trial<'t> {
+    /// The first failure of a pair.
+    earlier: Option<Failure<'t>>,
+    failure: Failure<'t>,
+}
 
 /// Returns the failures to try for these requests, and adds the others to `left_out`.
 fn failures<'f>(
@@ -97,22 +117,24 @@ fn failures<'f>(
     is_exact: bool,
     left_out: &mut Vec<LeftOut>,
 ) -> Vec<Failure<'f>> {
-    let mut all: Vec<_> = requests
-        .iter()
-        .flat_map(|step| ways.iter().filter(|way| step.can_fail(way)).map(move |way| (step, &**way)))
-        .collect();
-    left_out.extend(requests.iter().filter(|step| !ways.iter().any(|way| step.can_fail(way))).map(|step| {
-        LeftOut {
-            name: step.name.clone(),
-            count: 1,
-            why: "these ways of failing need plain HTTP".to_owned(),
-            is_repetition: false,
+    let mut all = Vec::new();
+    for step in requests {
+        all.extend(ways.iter().filter(|way| step.can_fail(way)).map(|way| Failure { step, way }));
+        if !ways.iter().any(|way| step.can_fail(way)) {
+            left_out.push(LeftOut {
+                name: step.name.clone(),
+                count: 1,
+                why: "these ways of failing need plain HTTP".to_owned(),
+                is_repetition: false,
+            });
         }
-    }));
+    }
 
-    let is_lost = is_exact && ways.iter().any(|way| way == "request:lose");
+    let tries_lost_requests = is_exact && ways.iter().any(|way| way == "request:lose");
     let count = all
-        .extract_if(.., |(step, way)| is_lost && step.leaves_nothing && *way == "request:lose-reply")
+        .extract_if(.., |failure| {
+            tries_lost_requests && failure.step.leaves_nothing && failure.way == "request:lose-reply"
+        })
         .count();
     if count > 0 {
         left_out.push(LeftOut {
@@ -131,71 +153,60 @@ fn explore(
     tries_pairs: bool,
 ) -> Result<(Vec<Row>, Vec<LeftOut>), HarnessError> {
     let (requests, mut left_out) = steps.learn()?;
-    let more: usize = left_out.iter().map(|it| it.count).sum();
+    let more: usize = left_out.iter().map(|requests| requests.count).sum();
     let more = if more > 0 { format!(", and {more} more that are left out") } else { String::new() };
     let single = failures(&requests, ways, steps.runner.is_exact(), &mut left_out);
     let count = counted(requests.len(), "request", "requests");
     let runs = counted(single.len(), "run", "runs");
     terminal::print(&format!("{count} between nodes{more}; {runs}\n\n"));
 
-    let mut rows = try_all(steps, &single.iter().map(|it| (None, *it)).collect::<Vec<_>>())?;
+    let trials: Vec<_> = single.iter().map(|&failure| Trial { earlier: None, failure }).collect();
+    let mut rows = try_all(steps, &trials)?;
     if tries_pairs {
         let mut pairs = Vec::new();
         let mut further = Vec::new();
         for (first, row) in single.iter().zip(&rows).filter(|(_, row)| row.result == Finding::Holds) {
-            pairs.extend(
-                failures(&row.later.0, ways, true, &mut further)
-                    .into_iter()
-                    .map(|second| (Some(*first), second)),
-            );
-            further.extend(row.later.1.iter().cloned());
+            for second in failures(&row.later_steps, ways, true, &mut further) {
+                pairs.push(Trial { earlier: Some(*first), failure: second });
+            }
+            further.extend(row.later_left_out.iter().cloned());
         }
-        left_out.extend(further.into_iter().filter(|it| !it.is_repetition));
+        left_out.extend(further.into_iter().filter(|requests| !requests.is_repetition));
         terminal::print(&format!("\n{}\n\n", counted(pairs.len(), "pair", "pairs")));
         rows.extend(try_all(steps, &pairs)?);
     }
     Ok((rows, left_out))
 }
 
-/// Tries failures, each perhaps after an earlier one, and prints their rows in order. Exact runs use all
-/// processors.
-fn try_all(steps: &Steps<'_>, all: &[(Option<Failure<'_>>, Failure<'_>)]) -> Result<Vec<Row>, HarnessError> {
-    let width = all.iter().map(|(_, (step, _))| step.name.chars().count()).max().unwrap_or(0);
-    let way_width =
-        all.iter().map(|(_, (_, way))| way.trim_start_matches("request:").len()).max().unwrap_or(0);
-    let rows = Mutex::new((Vec::new(), BTreeMap::new()));
+/// Runs the trials, and prints their rows in order. Exact runs use all CPUs.
+fn try_all(steps: &Steps<'_>, trials: &[Trial<'_>]) -> Result<Vec<Row>, HarnessError> {
+    let request_width = trials.iter().map(|trial| trial.failure.step.name.chars().count()).max().unwrap_or(0);
+    let way_width = trials.iter().map(|trial| trial.failure.short_way().len()).max().unwrap_or(0);
+    let workers = if steps.runner.is_exact() { Workers::Pool } else { Workers::Threads(1) };
 
-    let try_out = |place: usize| {
-        let (earlier, (step, way)) = all[place];
-        let row = steps.try_out(earlier, step, way)?;
-        let (printed, early) = &mut *rows.lock().unwrap_or_else(PoisonError::into_inner);
-        early.insert(place, row);
+    parallel::try_map(
+        workers,
+        trials,
+        |trial| steps.try_out(trial.earlier, trial.failure),
+        |row| print_row(row, request_width, way_width),
+    )
+}
 
-        while let Some(row) = early.remove(&printed.len()) {
-            let result = match &row.result {
-                Finding::Holds => "holds".to_owned(),
-                Finding::Breaks(rules) => format!("BREAKS: {}", rules.join("; ")),
-                Finding::Unknown(why) => format!("unknown: {why}"),
-                Finding::Skipped(why) => format!("skipped: {why}"),
-            };
-            terminal::print(&format!("{:width$}  {:way_width$}  {result}\n", row.request, row.way));
-            terminal::data(|| json!(row));
-            printed.push(row);
-        }
-        Ok::<(), HarnessError>(())
+fn print_row(row: &Row, request_width: usize, way_width: usize) {
+    let result = match &row.result {
+        Finding::Holds => "holds".to_owned(),
+        Finding::Breaks(rules) => format!("BREAKS: {}", rules.join("; ")),
+        Finding::Unknown(why) => format!("unknown: {why}"),
+        Finding::Skipped(why) => format!("skipped: {why}"),
     };
-    if steps.runner.is_exact() {
-        (0..all.len()).par_bridge().try_for_each(try_out)
-    } else {
-        (0..all.len()).try_for_each(try_out)
-    }?;
-    Ok(rows.into_inner().unwrap_or_else(PoisonError::into_inner).0)
+    terminal::print(&format!("{:request_width$}  {:way_width$}  {result}\n", row.request, row.way));
+    terminal::data(|| json!(row));
 }
 
 /// Prints what was left out, how to repeat each failure, and the verdict.
 fn conclude(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Exit {
-    for (place, requests @ LeftOut { name, count, why, .. }) in left_out.iter().enumerate() {
-        let gap = if place == 0 { "\n" } else { "" };
+    for (index, requests @ LeftOut { name, count, why, .. }) in left_out.iter().enumerate() {
+        let gap = if index == 0 { "\n" } else { "" };
         let count = counted(*count, "request", "requests");
         terminal::print(&format!("{gap}left out:  {name} ({count}): {why}\n"));
         terminal::data(|| json!(requests));

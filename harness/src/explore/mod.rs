@@ -2,6 +2,7 @@
 //! faults.
 
 pub mod compare;
+pub mod parallel;
 pub mod replay;
 pub mod search;
 mod seeds;
@@ -27,7 +28,7 @@ pub trait Listener: Sync {
 
 impl Listener for Silent {}
 
-/// What one or many runs have shown, from the best to the worst. That of many runs is the worst of theirs.
+/// What one or many runs have shown, from the best to the worst. Many runs have the conclusion of the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Conclusion {

@@ -1,14 +1,14 @@
 //! Searches for a seed with which a test fails.
 
+use super::parallel::{self, Workers};
 use crate::run::{Executor, RunResult, Test};
 use crate::store::runs::remove_if_empty;
 use checkers::Verdict;
 use cluster::HarnessError;
-use rayon::prelude::*;
 use std::fs;
 use std::sync::atomic::AtomicBool;
 
-/// The number of seeds that are divided among the processors at a time.
+/// The number of seeds that are divided among the CPUs at a time.
 const BATCH: usize = 64;
 
 impl Test {
@@ -21,17 +21,25 @@ impl Test {
         let mut seeds = seeds.into_iter().peekable();
         let stop = AtomicBool::new(false);
         let executor = Executor::new(&stop);
-        let is_suspect =
-            |seed: &u64| executor.preview(&self.clone().seed(*seed)).is_none_or(|run| !run.has_passed());
+
         while seeds.peek().is_some() {
             let batch: Vec<u64> = seeds.by_ref().take(BATCH).collect();
-            for seed in batch.into_par_iter().filter(is_suspect).collect::<Vec<_>>() {
+            let passed_in_preview = parallel::map(Workers::Pool, &batch, |seed| {
+                executor.preview(&self.clone().seed(*seed)).is_some_and(|run| run.has_passed())
+            });
+
+            for (seed, has_passed) in batch.into_iter().zip(passed_in_preview) {
+                if has_passed {
+                    continue;
+                }
                 let result = self.clone().seed(seed).run()?;
                 if result.verdict() != Verdict::Valid || result.failure.is_some() {
                     return Ok(Some(result));
                 }
                 let _ = fs::remove_dir_all(&result.run_directory.path);
-                result.run_directory.path.ancestors().skip(1).take(2).for_each(remove_if_empty);
+                for parent in result.run_directory.path.ancestors().skip(1).take(2) {
+                    remove_if_empty(parent);
+                }
             }
         }
         Ok(None)

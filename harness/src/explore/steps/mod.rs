@@ -31,6 +31,21 @@ pub struct Steps<'s> {
     pub stop: &'s AtomicBool,
 }
 
+/// A request, and the way in which it fails.
+#[derive(Clone, Copy)]
+pub struct Failure<'f> {
+    pub step: &'f Step,
+    /// The fault, such as `request:lose`.
+    pub way: &'f str,
+}
+
+impl Failure<'_> {
+    /// Returns the way as a row shows it, such as `lose`.
+    pub fn short_way(&self) -> &str {
+        self.way.trim_start_matches("request:")
+    }
+}
+
 /// What one failure of one request has led to.
 #[derive(Debug, Serialize)]
 pub struct Row {
@@ -43,9 +58,12 @@ pub struct Row {
     /// The run directory, unless all held.
     pub run: Option<PathBuf>,
     pub reproduce: String,
-    /// In the simulator, the requests that have followed the failure, and those of them that are left out.
+    /// In the simulator, the requests that have followed the failure.
     #[serde(skip)]
-    pub later: (Vec<Step>, Vec<LeftOut>),
+    pub later_steps: Vec<Step>,
+    /// The requests after the failure that are left out.
+    #[serde(skip)]
+    pub later_left_out: Vec<LeftOut>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -69,79 +87,80 @@ impl Steps<'_> {
         let ended = self.runner.run(&self.runner.fault(&[]), self.stop)?;
         let (steps, left_out) = self.after(&ended, 0);
         let Ended { finding, run, .. } = ended;
-        let failed = |why: String| {
-            let advice = format!("Its output is in {}.", run.join(runs::OUTPUT_FILE).display());
-            HarnessError::new("list the requests of the command", why).advise(advice)
-        };
 
-        match finding {
-            Finding::Breaks(rules) => {
-                Err(failed(format!("it breaks this without any fault: {}", rules.join("; "))))
-            }
-            _ if steps.is_empty() => {
-                Err(failed("no node has sent a request to another one while it ran".to_owned()))
-            }
-            Finding::Unknown(why) | Finding::Skipped(why) => Err(failed(why)),
+        let why = match finding {
+            Finding::Breaks(rules) => format!("it breaks this without any fault: {}", rules.join("; ")),
+            _ if steps.is_empty() => "no node has sent a request to another one while it ran".to_owned(),
+            Finding::Unknown(why) | Finding::Skipped(why) => why,
             Finding::Holds => {
                 let _kept = fs::remove_dir_all(&run);
-                Ok((steps, left_out))
+                return Ok((steps, left_out));
             }
-        }
+        };
+        let advice = format!("Its output is in {}.", run.join(runs::OUTPUT_FILE).display());
+        Err(HarnessError::new("list the requests of the command", why).advise(advice))
     }
 
     /// Returns the steps among the listed requests after the one with this number.
     fn after(&self, ended: &Ended, number: u32) -> (Vec<Step>, Vec<LeftOut>) {
-        let later: Vec<_> =
-            ended.listed.iter().filter(|it| it["number"].as_u64() > Some(number.into())).cloned().collect();
+        let later: Vec<_> = ended
+            .listed
+            .iter()
+            .filter(|fact| fact["number"].as_u64() > Some(number.into()))
+            .cloned()
+            .collect();
         let (mut steps, mut left_out) = requests::steps(&later, &self.roles);
-        left_out.extend(LeftOut::unlisted(ended.listed.len() + ended.hits.len(), ended.count));
+        if let Some(unlisted) = LeftOut::unlisted(ended.listed.len() + ended.hits.len(), ended.count) {
+            left_out.push(unlisted);
+        }
 
         // Exact runs need no words to select a request.
-        for step in steps.iter_mut().filter(|_| self.runner.is_exact()) {
-            step.nth = step.number as usize;
+        if self.runner.is_exact() {
+            for step in &mut steps {
+                step.nth = step.number as usize;
+            }
         }
         (steps, left_out)
     }
 
-    /// Runs the command with these requests failing, each in its way, such as `request:lose`. The row is
-    /// about the last one.
+    /// Runs the command with a failure, perhaps after an earlier one. The row is about the last failure.
     ///
     /// # Errors
     /// If the cluster cannot be started, or the search is stopped.
-    pub fn try_out(
-        &self,
-        earlier: Option<(&Step, &str)>,
-        step: &Step,
-        way: &str,
-    ) -> Result<Row, HarnessError> {
-        let fault = self.runner.fault(&earlier.into_iter().chain([(step, way)]).collect::<Vec<_>>());
+    pub fn try_out(&self, earlier: Option<Failure<'_>>, failure: Failure<'_>) -> Result<Row, HarnessError> {
+        let Failure { step, way } = failure;
+        let fault = match earlier {
+            Some(earlier) => self.runner.fault(&[earlier, failure]),
+            None => self.runner.fault(&[failure]),
+        };
         let ended = self.runner.run(&fault, self.stop)?;
-        let later = self.after(&ended, step.number);
+        let (later_steps, later_left_out) = self.after(&ended, step.number);
         let Ended { finding, run, mut hits, spared, listed, .. } = ended;
         hits.retain(|hit| !self.runner.is_exact() || step.is_hit_by(hit));
 
         let is_unanswered =
-            hits.is_empty() && spared.is_empty() && listed.iter().any(|it| step.is_hit_by(it));
+            hits.is_empty() && spared.is_empty() && listed.iter().any(|fact| step.is_hit_by(fact));
         let result = match finding {
             Finding::Holds if is_unanswered && !way.contains("twice") => {
                 Finding::Skipped("it gets no reply while the command runs".to_owned())
             }
             finding => finding_of_step(step, finding, &hits, &spared),
         };
-        let run = Some(run).filter(|run| !result.is_harmless() || fs::remove_dir_all(run).is_err());
+        let is_deleted = result.is_harmless() && fs::remove_dir_all(&run).is_ok();
 
-        let short = |way: &str| way.trim_start_matches("request:").to_owned();
-        let request =
-            earlier.map(|(first, way)| format!("{}, {}; then ", first.name, short(way))).unwrap_or_default()
-                + &step.name;
+        let request = match earlier {
+            Some(first) => format!("{}, {}; then {}", first.step.name, first.short_way(), step.name),
+            None => step.name.clone(),
+        };
         Ok(Row {
             request,
-            way: short(way),
+            way: failure.short_way().to_owned(),
             reproduce: self.runner.command(&fault),
             fault,
             result,
-            run,
-            later,
+            run: if is_deleted { None } else { Some(run) },
+            later_steps,
+            later_left_out,
         })
     }
 }
@@ -181,7 +200,6 @@ pub fn claims(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Claims 
 /// Returns what a run shows about a step. It holds only if the fault has certainly had its effect on that
 /// request.
 fn finding_of_step(step: &Step, of_run: Finding, hits: &[Value], spared: &[Value]) -> Finding {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let spared = spared.iter().find(|fact| fact["number"] == step.nth);
 
     match (of_run, hits.first(), spared) {
@@ -201,6 +219,11 @@ fn finding_of_step(step: &Step, of_run: Finding, hits: &[Value], spared: &[Value
         }
         (of_run, Some(_), None) => of_run,
     }
+}
+
+/// Returns the text of a JSON string; for any other value, an empty one.
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]

@@ -47,6 +47,7 @@ pub struct LeftOut {
     pub is_repetition: bool,
 }
 
+/// A request as `request:list` has recorded it.
 #[derive(Deserialize)]
 struct Listed {
     caller: NodeId,
@@ -58,6 +59,41 @@ struct Listed {
     number: u32,
     /// Equal for requests with the same content.
     same_as: Option<u32>,
+}
+
+/// What tells a connection from others.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Connection {
+    caller: NodeId,
+    caller_port: Option<u16>,
+    server: NodeId,
+    port: u16,
+}
+
+/// The roles between which a request is sent, and the port of the server.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Route {
+    caller: String,
+    server: String,
+    port: u16,
+}
+
+impl Listed {
+    fn connection(&self) -> Connection {
+        Connection {
+            caller: self.caller,
+            caller_port: self.caller_port,
+            server: self.server,
+            port: self.port,
+        }
+    }
+
+    /// Returns its route, in which a node without a role has its name.
+    fn route(&self, roles: &Roles) -> Route {
+        let [caller, server] = [self.caller, self.server]
+            .map(|node| roles.of(node).map_or_else(|| node.to_string(), str::to_owned));
+        Route { caller, server, port: self.port }
+    }
 }
 
 impl Step {
@@ -91,35 +127,35 @@ impl LeftOut {
 /// neither.
 pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
     let listed: Vec<_> = facts.iter().filter_map(|fact| Listed::deserialize(fact).ok()).collect();
-    let role = |node: NodeId| roles.of(node).map_or_else(|| node.to_string(), str::to_owned);
-    let services: Vec<_> = listed.iter().map(|it| (role(it.caller), role(it.server), it.port)).collect();
+    let routes: Vec<_> = listed.iter().map(|request| request.route(roles)).collect();
 
     let mut steps = Vec::new();
     let mut left_out = Vec::<LeftOut>::new();
     let mut of_content = BTreeMap::<_, usize>::new();
     let mut of_kind = BTreeMap::<_, usize>::new();
-    for (place, content) in contents(&listed).into_iter().enumerate() {
-        let service @ (caller, server, port) = &services[place];
-        let request = &listed[place].request;
+    for (index, content) in contents(&listed).into_iter().enumerate() {
+        let route @ Route { caller, server, port } = &routes[index];
+        let request = &listed[index].request;
         let kind = kind(request);
-        let fits = |other: &usize| services[*other] == *service && selects(&kind, &listed[*other].request);
-        let nth = (0..=place).filter(fits).count();
+        let nth = (0..=index)
+            .filter(|other| routes[*other] == *route && selects(&kind, &listed[*other].request))
+            .count();
 
-        let tried = content.map(|content| of_content.entry((service, content)).or_default());
-        let tried_of_kind = of_kind.entry((service, kind.to_string())).or_default();
+        let tried = content.map(|content| of_content.entry((route, content)).or_default());
+        let tried_of_kind = of_kind.entry((route, kind.to_string())).or_default();
         let is_repetition = tried.as_ref().is_some_and(|tried| **tried > 0);
         if *tried_of_kind < MAX_OF_KIND && tried.as_ref().is_none_or(|tried| **tried < MAX_REPETITIONS) {
             *tried_of_kind += 1;
-            for tried in tried {
+            if let Some(tried) = tried {
                 *tried += 1;
             }
-            let number = listed[place].number;
-            let leaves_nothing = is_read(request) || is_in_transaction(&listed[..=place]);
-            let place = if nth > 1 { format!(" ({nth})") } else { String::new() };
+            let number = listed[index].number;
+            let leaves_nothing = is_read(request) || is_in_transaction(&listed[..=index]);
+            let suffix = if nth > 1 { format!(" ({nth})") } else { String::new() };
             let selection = format!("links={caller}/{server}:port={port}{}:nth={nth}", filter(&kind));
 
             steps.push(Step {
-                name: format!("{caller} → {server}: {request}{place}"),
+                name: format!("{caller} → {server}: {request}{suffix}"),
                 selection,
                 nth,
                 kind,
@@ -130,13 +166,15 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
         }
 
         let name = format!("{caller} → {server}: {kind}");
-        let why = match is_repetition {
-            true => "the same request is tried earlier".to_owned(),
-            false => {
-                format!("only {MAX_OF_KIND} of one kind are tried, and these are not known to repeat one")
-            }
+        let why = if is_repetition {
+            "the same request is tried earlier".to_owned()
+        } else {
+            format!("only {MAX_OF_KIND} of one kind are tried, and these are not known to repeat one")
         };
-        match left_out.iter_mut().find(|it| it.name == name && it.is_repetition == is_repetition) {
+        match left_out
+            .iter_mut()
+            .find(|earlier| earlier.name == name && earlier.is_repetition == is_repetition)
+        {
             Some(earlier) => earlier.count += 1,
             None => left_out.push(LeftOut { name, count: 1, why, is_repetition }),
         }
@@ -147,17 +185,18 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
 /// Returns for each request what is equal for its repetitions; `None` if none can be recognised.
 fn contents(listed: &[Listed]) -> Vec<Option<Vec<u32>>> {
     let mut transactions = BTreeMap::<_, Vec<Option<u32>>>::new();
-    let content = |it: &Listed| {
-        let transaction = transactions.entry((it.caller, it.caller_port, it.server, it.port)).or_default();
-        transaction.push(it.same_as);
-        match &*it.request.verb {
+    let mut contents = Vec::new();
+    for statement in listed {
+        let transaction = transactions.entry(statement.connection()).or_default();
+        transaction.push(statement.same_as);
+        contents.push(match &*statement.request.verb {
             verb if ENDS.contains(&verb) => std::mem::take(transaction).into_iter().collect(),
             // A statement that was prepared earlier may be a COMMIT.
             "EXECUTE" => transaction.iter().rev().take(2).copied().collect(),
-            _ => Some(vec![it.same_as?]),
-        }
-    };
-    listed.iter().map(content).collect()
+            _ => statement.same_as.map(|content| vec![content]),
+        });
+    }
+    contents
 }
 
 /// Returns whether a request certainly changes nothing. A SELECT may call a function, and a GET of HTTP may
@@ -167,28 +206,31 @@ fn is_read(request: &Request) -> bool {
     request.protocol == Protocol::Redis && OF_REDIS.split(' ').any(|verb| verb == request.verb)
 }
 
-/// Returns whether the last request is an ordinary statement in a transaction that has only had such.
+/// Returns whether the last request is an ordinary statement, in a transaction that has had only such
+/// statements.
 fn is_in_transaction(listed: &[Listed]) -> bool {
-    let connection = |it: &Listed| (it.caller, it.caller_port, it.server, it.port);
-    let mut own = listed
-        .iter()
-        .rev()
-        .filter(|it| listed.last().map(connection) == Some(connection(it)))
-        .map(|it| &it.request);
-    own.find(|it| !["SELECT", "INSERT", "UPDATE", "DELETE"].contains(&&*it.verb))
-        .is_some_and(|it| it.protocol == Protocol::Sql && ["BEGIN", "START"].contains(&&*it.verb))
+    let Some(last) = listed.last() else { return false };
+    let on_connection = listed.iter().filter(|earlier| earlier.connection() == last.connection());
+    let last_other = on_connection
+        .map(|earlier| &earlier.request)
+        .rfind(|request| !["SELECT", "INSERT", "UPDATE", "DELETE"].contains(&&*request.verb));
+    last_other.is_some_and(|request| {
+        request.protocol == Protocol::Sql && ["BEGIN", "START"].contains(&&*request.verb)
+    })
+}
+
+/// Returns whether a part of a path is a word or a version such as `v2`, and so is no id.
+fn is_fixed(part: &str) -> bool {
+    let is_version = part.strip_prefix('v').is_some_and(|number| number.parse::<u8>().is_ok());
+    is_version || part.chars().all(|letter| letter.is_ascii_alphabetic() || "-_.".contains(letter))
 }
 
 /// Returns a request without the parts of its path that look like ids.
 fn kind(request: &Request) -> Request {
-    let is_fixed = |part: &str| {
-        let is_version = part.strip_prefix('v').is_some_and(|number| number.parse::<u8>().is_ok());
-        is_version || part.chars().all(|letter| letter.is_ascii_alphabetic() || "-_.".contains(letter))
-    };
     let mut kind = request.clone();
     if request.is_http() {
         let parts = request.subject.split('/').map(|part| if is_fixed(part) { part } else { "*" });
-        kind.subject = Vec::from_iter(parts).join("/");
+        kind.subject = parts.collect::<Vec<_>>().join("/");
     }
     kind
 }
@@ -206,7 +248,7 @@ fn filter(Request { protocol, verb, subject, .. }: &Request) -> String {
 /// Returns whether the words for a kind also select this request, which may be of another.
 fn selects(kind: &Request, request: &Request) -> bool {
     let has_path = !kind.is_http() || matches_pattern(&kind.subject, &request.subject);
-    filter(kind).is_empty() || kind.protocol == request.protocol && kind.verb == request.verb && has_path
+    filter(kind).is_empty() || (kind.protocol == request.protocol && kind.verb == request.verb && has_path)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Runs the command of `steps` once, in another process of this program.
 
-use super::{Finding, Step};
+use super::{Failure, Finding, text};
 use crate::backends::nodes::program;
 use crate::explore::sweep::child::run_until_stopped;
 use crate::spec::command::quote_for_shell;
@@ -49,18 +49,19 @@ impl Runner {
     }
 
     /// Returns the text that lets these requests fail or, without any, lists them.
-    pub(super) fn fault(&self, failures: &[(&Step, &str)]) -> String {
-        let text = |(step, way): &(&Step, &str)| {
+    pub(super) fn fault(&self, failures: &[Failure<'_>]) -> String {
+        if failures.is_empty() {
+            let listing = if self.is_exact() { NONE } else { "request:list" };
+            return listing.to_owned();
+        }
+        let faults = failures.iter().map(|Failure { step, way }| {
             if self.is_exact() {
                 format!("{}:{way}", step.number)
             } else {
                 format!("{way}:{}", step.selection)
             }
-        };
-        match failures {
-            [] => if self.is_exact() { NONE } else { "request:list" }.to_owned(),
-            _ => failures.iter().map(text).collect::<Vec<_>>().join(","),
-        }
+        });
+        faults.collect::<Vec<_>>().join(",")
     }
 
     pub(super) fn command(&self, fault: &str) -> String {
@@ -78,72 +79,80 @@ impl Runner {
 
     pub(super) fn run(&self, fault: &str, stop: &AtomicBool) -> Result<Ended, HarnessError> {
         let program = program::find()?;
-        let failed = |why: String| HarnessError::new(format!("run the command under {fault}"), why);
         let mut words = self.words(&program.to_string_lossy(), fault);
         words.insert(1, "--json".to_owned());
 
         let mut command = Command::new(&program);
         let output = run_until_stopped(command.args(words).env_remove("GITHUB_ACTIONS"), stop);
-        let output = output.map_err(|error| failed(error.to_string()))?;
+        let output = output.map_err(|error| run_error(fault, error))?;
         if stop.load(Ordering::Relaxed) {
-            return Err(failed("it was interrupted".to_owned()));
+            return Err(run_error(fault, "it was interrupted"));
         }
 
         // The command prints to the same stream, but the lines of `up` come last.
         let printed = String::from_utf8_lossy(&output.stdout);
-        let last = |key: &str| {
-            let objects = printed
-                .lines()
-                .rev()
-                .filter_map(|line| serde_json::from_str::<Value>(&line[line.find('{')?..]).ok());
-            objects.into_iter().find(|line| line.get(key).is_some())
-        };
-        let Some(result) = last("analysis") else {
+        let Some(result) = last_object_with(&printed, "analysis") else {
             let errors = String::from_utf8_lossy(&output.stderr);
-            return Err(failed(errors.rsplit("tribunal: ").next().unwrap_or_default().trim().to_owned()));
+            return Err(run_error(fault, errors.rsplit("tribunal: ").next().unwrap_or_default().trim()));
         };
 
-        let run = PathBuf::from(
-            result["run"].as_str().ok_or_else(|| failed("it has no run directory".to_owned()))?,
-        );
+        let Some(run) = result["run"].as_str().map(PathBuf::from) else {
+            return Err(run_error(fault, "it has no run directory"));
+        };
         let whole = format!("{printed}{}", String::from_utf8_lossy(&output.stderr));
         let _only_for_reading = fs::write(run.join(OUTPUT_FILE), self.secrets.masked(&whole));
         let [hits, spared, repairs] =
             ["hit", "spared", "repaired"].map(|fact| evidence::read_repairs(&run, fact));
-        let count = repairs.iter().filter_map(|it| it["count"].as_u64()).sum::<u64>() as usize;
+        let count = repairs.iter().filter_map(|repair| repair["count"].as_u64()).sum::<u64>() as usize;
 
         // `tribunal fault` exits with 2 after a command that has passed, unless its fault was installed.
         let is_installed = hits.iter().any(|hit| hit["doubt"].is_null());
-        let has_passed = last("command").and_then(|line| {
-            Some(line["command"]["passed"].as_bool()? || !is_installed && line["command"]["code"] == 2)
+        let mut has_passed = last_object_with(&printed, "command").and_then(|line| {
+            Some(line["command"]["passed"].as_bool()? || (!is_installed && line["command"]["code"] == 2))
         });
         // In the simulator, the command is one of the checks.
-        let finding = finding(&result, has_passed.or(self.is_exact().then_some(true)));
+        if has_passed.is_none() && self.is_exact() {
+            has_passed = Some(true);
+        }
+        let finding = finding(&result, has_passed);
         let (listed, hits) = hits.into_iter().partition(|hit| hit["listed"] == true);
         Ok(Ended { finding, run, listed, hits, spared, count })
     }
 }
 
+fn run_error(fault: &str, why: impl std::fmt::Display) -> HarnessError {
+    HarnessError::new(format!("run the command under {fault}"), why)
+}
+
+/// Returns the last JSON object in the lines of an output that has this key.
+fn last_object_with(printed: &str, key: &str) -> Option<Value> {
+    let mut objects =
+        printed.lines().rev().filter_map(|line| serde_json::from_str::<Value>(&line[line.find('{')?..]).ok());
+    objects.find(|object| object.get(key).is_some())
+}
+
 /// Returns what a run has found. `has_passed` is the result of its command, if that has ended by itself.
 fn finding(result: &Value, has_passed: Option<bool>) -> Finding {
-    let reports = result["analysis"]["reports"].as_array().into_iter().flatten();
-    let with = |verdict: &'static str| reports.clone().filter(move |report| report["verdict"] == verdict);
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let reports = result["analysis"]["reports"].as_array().map_or(&[][..], Vec::as_slice);
 
-    let failure = if has_passed == Some(false) { Some(OF_COMMAND.to_owned()) } else { None };
-    let broken: Vec<_> = with("invalid")
-        .map(|report| text(&report["checker"]))
-        .chain(failure)
-        .map(|it| it.replace(OF_COMMAND, "the command fails"))
-        .collect();
-    let doubt = with("unknown")
-        .next()
-        .map(|report| format!("{}: {}", text(&report["checker"]), text(&report["summary"])));
+    let invalid = reports.iter().filter(|report| report["verdict"] == "invalid");
+    let mut broken: Vec<_> = invalid.map(|report| text(&report["checker"])).collect();
+    if has_passed == Some(false) {
+        broken.push(OF_COMMAND.to_owned());
+    }
+    if !broken.is_empty() {
+        return Finding::Breaks(
+            broken.iter().map(|rule| rule.replace(OF_COMMAND, "the command fails")).collect(),
+        );
+    }
 
-    match (broken.is_empty(), result["error"].as_str().map(str::to_owned).or(doubt), has_passed) {
-        (false, ..) => Finding::Breaks(broken),
-        (true, Some(why), _) => Finding::Unknown(why),
-        (true, None, None) => Finding::Unknown("the command was cut off".to_owned()),
-        (true, None, Some(_)) => Finding::Holds,
+    if let Some(error) = result["error"].as_str() {
+        Finding::Unknown(error.to_owned())
+    } else if let Some(report) = reports.iter().find(|report| report["verdict"] == "unknown") {
+        Finding::Unknown(format!("{}: {}", text(&report["checker"]), text(&report["summary"])))
+    } else if has_passed.is_none() {
+        Finding::Unknown("the command was cut off".to_owned())
+    } else {
+        Finding::Holds
     }
 }
