@@ -5,17 +5,19 @@ use crate::run::{Test, extension};
 use crate::spec::operations::Operations;
 use crate::spec::{Faults, Input, TestSpec, faults};
 use crate::store::run_directory::TestFile;
-use history::internal::{Fault, Kind, OpenFault};
-use history::{FaultKind, History, NodeId, Time};
+use history::internal::{CallView, Fault, Kind, OpenFault};
+use history::{Call, FaultKind, History, NodeId, Time};
 use nemesis::internal::{Action, Need, Step, Strike, describe};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
-use workloads::ScheduledCall;
 
-/// The numbers of operations and of faults that a reader can follow. Only a larger run is worth a stubborn
-/// effort.
-pub const READABLE: (usize, usize) = (10, 4);
+/// The number of operations that a reader can follow. Only a larger run is worth a stubborn effort.
+pub const READABLE_OPERATIONS: usize = 10;
+/// The number of faults that a reader can follow.
+pub const READABLE_FAULTS: usize = 4;
+/// A fault is as hard to follow as this number of operations.
+pub const WEIGHT_OF_FAULT: usize = 3;
 
 /// A version of a run with fewer operations, faults, nodes or clients, which may still show the anomaly.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -45,10 +47,11 @@ impl Display for Candidate {
         let nodes = counted(self.nodes, "node", "nodes");
         let clients = counted(self.clients, "client", "clients");
         write!(f, "{}, {nodes}, {clients}, {:.2} s", super::size_text(self.size()), self.time.as_secs_f64())?;
-        let which = if self.strikes.len() > 1 { "last " } else { "" };
-        self.strikes
-            .last()
-            .map_or(Ok(()), |it| write!(f, "; {which}{} at {}", it.fault.intent.kind, it.at.place))
+        if let Some(strike) = self.strikes.last() {
+            let which = if self.strikes.len() > 1 { "last " } else { "" };
+            write!(f, "; {which}{} at {}", strike.fault.intent.kind, strike.at.place)?;
+        }
+        Ok(())
     }
 }
 
@@ -81,25 +84,31 @@ impl Candidate {
 
     /// Returns whether a reader can follow all its operations and faults.
     pub fn is_readable(&self) -> bool {
-        self.size().0 <= READABLE.0 && self.size().1 <= READABLE.1
+        self.operation_count() <= READABLE_OPERATIONS && self.fault_count() <= READABLE_FAULTS
     }
 
     /// Returns its size as one number. A fault is harder to follow than an operation.
-    pub fn burden(&self) -> (bool, usize) {
-        (!self.is_readable(), self.size().0 + 3 * self.size().1)
+    pub fn burden(&self) -> usize {
+        self.operation_count() + WEIGHT_OF_FAULT * self.fault_count()
     }
 
     /// Returns the number of all things that passes leave out.
     pub fn parts(&self) -> usize {
-        let is_compound = |call: &&ScheduledCall| matches!(call.call, history::Call::Cas { .. });
-        let compound = self.operations.main.iter().filter(is_compound).count();
-        self.size().0 + self.size().1 + usize::from(self.nodes) + compound
+        let compound = self
+            .operations
+            .main
+            .iter()
+            .filter(|scheduled| matches!(scheduled.call, Call::Cas { .. }))
+            .count();
+        self.operation_count() + self.fault_count() + usize::from(self.nodes) + compound
     }
 
     /// Leaves out what is over before the time `from`, and moves the rest to the beginning.
     pub fn beginning_at(mut self, from: Time) -> Candidate {
         // A consumer keeps its keys, and a cluster its members.
-        self.operations.main.retain(|it| it.time >= from || matches!(it.call, history::Call::Assign { .. }));
+        self.operations.main.retain(|scheduled| {
+            scheduled.time >= from || matches!(scheduled.call.view(), CallView::Assign { .. })
+        });
         let mut kept: Vec<Step> = Vec::new();
         for step in std::mem::take(&mut self.faults) {
             if step.at < from {
@@ -110,8 +119,7 @@ impl Candidate {
         self.faults = kept;
 
         let by = from.since(Time::ZERO);
-        let calls = self.operations.main.iter_mut().map(|call| &mut call.time);
-        for time in calls.chain(self.faults.iter_mut().map(|step| &mut step.at)) {
+        for time in self.times_mut() {
             *time = *time - by;
         }
         for strike in &mut self.strikes {
@@ -135,14 +143,14 @@ impl Candidate {
         self
     }
 
-    /// Returns the runs in which the fault at this place and the next of its kind are one fault, at the time
+    /// Returns the runs in which the fault at this index and the next of its kind are one fault, at the time
     /// of either.
-    pub fn merging_fault(&self, place: usize) -> Vec<Candidate> {
-        let mut later = self.faults.iter().enumerate().skip(place + 1);
-        let next = later.find_map(|(next, step)| Some((next, union(&self.faults[place], step)?)));
+    pub fn merging_fault(&self, index: usize) -> Vec<Candidate> {
+        let mut later = self.faults.iter().enumerate().skip(index + 1);
+        let next = later.find_map(|(next, step)| Some((next, union(&self.faults[index], step)?)));
         let Some((next, both)) = next else { return Vec::new() };
 
-        let merged = [(place, next), (next, place)].map(|(kept, removed)| {
+        let merged = [(index, next), (next, index)].map(|(kept, removed)| {
             let mut merged = self.clone();
             merged.faults[kept].action = Action::Exact(both.clone().into());
             merged.faults.remove(removed);
@@ -151,10 +159,19 @@ impl Candidate {
         merged.into()
     }
 
-    /// Returns the number of operations, and the number of faults, among which repairs do not count.
+    /// Returns the number of operations and the number of faults.
     pub fn size(&self) -> (usize, usize) {
-        let faults = self.faults.iter().filter(|step| !step.action.is_repair()).count();
-        (self.operations.main.len() + self.operations.finale.len(), faults + self.strikes.len())
+        (self.operation_count(), self.fault_count())
+    }
+
+    /// Returns the number of operations in the main and the final phase.
+    pub fn operation_count(&self) -> usize {
+        self.operations.main.len() + self.operations.finale.len()
+    }
+
+    /// Returns the number of faults and strikes. Repairs do not count.
+    pub fn fault_count(&self) -> usize {
+        self.faults.iter().filter(|step| !step.action.is_repair()).count() + self.strikes.len()
     }
 
     /// Returns whether one of its faults has this need.
@@ -170,7 +187,7 @@ impl Candidate {
         self.operations.finale.clear();
         self.operations.own_final = false;
         self.faults.retain(|step| step.at <= last);
-        self.time = Duration::from_millis(last.0 / 1_000_000 + 10);
+        self.time = duration_including(last);
         self
     }
 
@@ -204,26 +221,31 @@ impl Candidate {
         let calls = self.operations.main.iter().map(|call| call.time);
         let mut times: Vec<Time> = calls
             .chain(self.faults.iter().map(|step| step.at))
-            .chain(self.strikes.iter().map(|it| Time::ZERO + it.from))
+            .chain(self.strikes.iter().map(|strike| Time::ZERO + strike.from))
             .collect();
         times.sort_unstable();
         times.dedup();
         times
     }
 
+    /// Returns the times of the calls of the main phase and of the faults, to change them. Strikes are left
+    /// out.
+    fn times_mut(&mut self) -> impl Iterator<Item = &mut Time> {
+        let calls = self.operations.main.iter_mut().map(|call| &mut call.time);
+        calls.chain(self.faults.iter_mut().map(|step| &mut step.at))
+    }
+
     /// Puts a further pause of `gap` before each operation and fault, and holds threads for as much longer.
     pub fn stretched(mut self, gap: Duration) -> Candidate {
         let times = self.times();
-        let moved = |time: Time| time + gap * times.partition_point(|it| *it <= time) as u32;
-        let calls = self.operations.main.iter_mut().map(|call| &mut call.time);
-        for time in calls.chain(self.faults.iter_mut().map(|step| &mut step.at)) {
-            *time = moved(*time);
+        for time in self.times_mut() {
+            *time = after_pauses(*time, &times, gap);
         }
 
         let added = gap * (times.len() as u32 + 1);
         for strike in &mut self.strikes {
             // A strike must wait already when a call of the same moment comes.
-            strike.from = (moved(Time::ZERO + strike.from) - gap / 2).since(Time::ZERO);
+            strike.from = (after_pauses(Time::ZERO + strike.from, &times, gap) - gap / 2).since(Time::ZERO);
             strike.at.held = strike.at.held.map(|held| held + added);
         }
         Candidate { time: self.time + added, ..self }
@@ -250,9 +272,8 @@ impl Candidate {
     /// Puts a further pause of `gap` before each of these ascending times, and holds threads for `gap`
     /// longer.
     pub fn with_pauses(mut self, before: &[Time], gap: Duration) -> Candidate {
-        let calls = self.operations.main.iter_mut().map(|call| &mut call.time);
-        for time in calls.chain(self.faults.iter_mut().map(|step| &mut step.at)) {
-            *time = *time + gap * before.partition_point(|pause| pause <= time) as u32;
+        for time in self.times_mut() {
+            *time = after_pauses(*time, before, gap);
         }
         let mut added = gap * before.len() as u32;
         for strike in &mut self.strikes {
@@ -292,27 +313,35 @@ impl Candidate {
             before = time;
             moved.insert(time, now);
         }
-        let calls = self.operations.main.iter_mut().map(|call| &mut call.time);
-        for time in calls.chain(self.faults.iter_mut().map(|step| &mut step.at)) {
+        for time in self.times_mut() {
             *time = moved[time];
         }
-        Candidate { time: Duration::from_millis(now.0 / 1_000_000 + 10), ..self }
+        Candidate { time: duration_including(now), ..self }
     }
 
     /// Moves all operations and faults from the time `from` on to an earlier time, by the duration `by`.
     pub fn move_earlier(mut self, from: Time, by: Duration) -> Candidate {
         let by_ns = by.as_nanos() as u64;
-        let calls = self.operations.main.iter_mut().map(|call| &mut call.time);
-        for time in calls.chain(self.faults.iter_mut().map(|step| &mut step.at)).filter(|time| **time >= from)
-        {
+        for time in self.times_mut().filter(|time| **time >= from) {
             time.0 -= by_ns;
         }
-        for it in self.strikes.iter_mut().filter(|it| Time::ZERO + it.from >= from) {
-            it.from -= by;
+        for strike in self.strikes.iter_mut().filter(|strike| Time::ZERO + strike.from >= from) {
+            strike.from -= by;
         }
         self.time = Duration::from_millis(self.time.saturating_sub(by).as_millis() as u64 + 1);
         self
     }
+}
+
+/// Returns the duration of a main phase that ends shortly after the time `last`, in whole milliseconds.
+pub fn duration_including(last: Time) -> Duration {
+    const MARGIN_MS: u64 = 10;
+    Duration::from_millis(last.0 / 1_000_000 + MARGIN_MS)
+}
+
+/// Returns where a time moves if a pause of `gap` is put before each of the ascending times `pauses`.
+fn after_pauses(time: Time, pauses: &[Time], gap: Duration) -> Time {
+    time + gap * pauses.partition_point(|pause| *pause <= time) as u32
 }
 
 /// Returns the kind of repair that ends the fault of a step. Starting the nodes ends kills and crashes alike.
@@ -336,7 +365,7 @@ fn ends(later: &Step, earlier: &Step) -> bool {
                 | Sicken { nodes, .. }
                 | Press { nodes, .. },
             ) => {
-                matches!(&earlier.action, Action::Exact(fault) if fault.victims().iter().all(|it| nodes.contains(it)))
+                matches!(&earlier.action, Action::Exact(fault) if fault.victims().iter().all(|node| nodes.contains(node)))
             }
             _ => false,
         }
@@ -371,11 +400,10 @@ fn within(mut fault: Fault, count: u16) -> Option<Fault> {
         Crash, Cut, Damage, Impair, Kill, Members, Pause, Press, Repair, Resume, Sicken, Skew, Start,
         Terminate,
     };
-    let is_left = |node: &NodeId| node.0 <= count;
 
     let remaining = match &mut fault {
         Fault::Basic(Cut { links, .. } | Impair { links, .. }) => {
-            links.retain(|link| link.ends().iter().all(|end| end.node().as_ref().is_none_or(is_left)));
+            links.retain(|link| link.ends().iter().all(|end| end.node().is_none_or(|node| node.0 <= count)));
             links.len()
         }
         Fault::Open(OpenFault { nodes, .. })
@@ -391,7 +419,7 @@ fn within(mut fault: Fault, count: u16) -> Option<Fault> {
             | Press { nodes, .. }
             | Damage { nodes, .. },
         ) => {
-            nodes.retain(is_left);
+            nodes.retain(|node| node.0 <= count);
             nodes.len()
         }
         Fault::Basic(Members { .. } | Repair { .. }) | Fault::Repair(_) => return Some(fault),
@@ -403,7 +431,9 @@ fn within(mut fault: Fault, count: u16) -> Option<Fault> {
 mod tests {
     use super::*;
     use history::internal::End;
-    use history::{Call, Key, Link};
+    use history::{Key, Link};
+    use serde_json::json;
+    use workloads::ScheduledCall;
 
     fn candidate() -> Candidate {
         let call = |millis, client, node| ScheduledCall {
@@ -466,5 +496,30 @@ mod tests {
         let compact = candidate().compact(Duration::from_millis(95));
         assert_eq!(compact.times(), [10, 100, 195, 290].map(Time::from_millis));
         assert_eq!(compact.time, Duration::from_millis(300));
+    }
+
+    fn scheduled(milliseconds: u64, call: &Call) -> ScheduledCall {
+        ScheduledCall {
+            time: Time::from_millis(milliseconds),
+            client: 0,
+            node: NodeId(1),
+            call: call.clone(),
+        }
+    }
+
+    #[test]
+    fn a_later_beginning_keeps_earlier_assignments_but_no_earlier_custom_operations() {
+        let assignment = Call::Assign { keys: vec![Key(1)], shared: false };
+        let early = Call::own("buy", &json!({"seat": 1}));
+        let late = Call::own("buy", &json!({"seat": 2}));
+        let main = vec![scheduled(100, &assignment), scheduled(200, &early), scheduled(700, &late)];
+        let whole = Candidate {
+            time: Duration::from_secs(1),
+            operations: Operations { main, ..Operations::default() },
+            ..Candidate::default()
+        };
+
+        let later = whole.beginning_at(Time::from_millis(500));
+        assert_eq!(later.operations.main, [scheduled(0, &assignment), scheduled(200, &late)]);
     }
 }

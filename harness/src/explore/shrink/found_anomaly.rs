@@ -27,13 +27,10 @@ pub struct WantedAnomaly {
 impl WantedAnomaly {
     pub fn new(report: &Report, anomaly: &Anomaly, symptom: Option<String>) -> WantedAnomaly {
         // The last line of a node that exits may be any.
-        let is_its =
-            |it: &String| !signs::is_exit(it) && signs::symptoms(&report.checker, anomaly).contains(it);
-        WantedAnomaly {
-            checker: report.checker.clone(),
-            name: anomaly.name.clone(),
-            symptom: symptom.filter(is_its),
-        }
+        let symptom = symptom.filter(|symptom| {
+            !signs::is_exit(symptom) && signs::symptoms(&report.checker, anomaly).contains(symptom)
+        });
+        WantedAnomaly { checker: report.checker.clone(), name: anomaly.name.clone(), symptom }
     }
 
     /// Finds the anomaly in the reports on a history with this number of clients.
@@ -44,23 +41,30 @@ impl WantedAnomaly {
     /// Returns each such anomaly of these reports.
     pub fn among<'r>(&'r self, reports: &'r [Report]) -> impl Iterator<Item = &'r Anomaly> {
         let of_checker = reports.iter().filter(|report| report.checker == self.checker);
-        let has_symptom =
-            |anomaly| self.symptom.iter().all(|it| signs::symptoms(&self.checker, anomaly).contains(it));
-        of_checker
-            .flat_map(|report| &report.anomalies)
-            // Earlier versions gave each failure of a suite the name of its check.
-            .filter(move |anomaly| {
-                (anomaly.name == self.name || self.name == self.checker) && has_symptom(anomaly)
-            })
+        of_checker.flat_map(|report| &report.anomalies).filter(|anomaly| self.matches(anomaly))
+    }
+
+    /// Returns whether an anomaly of the right checker has the wanted name and symptom.
+    fn matches(&self, anomaly: &Anomaly) -> bool {
+        // Earlier versions gave each failure of a suite the name of its check.
+        let has_name = anomaly.name == self.name || self.name == self.checker;
+        has_name
+            && self
+                .symptom
+                .as_ref()
+                .is_none_or(|symptom| signs::symptoms(&self.checker, anomaly).contains(symptom))
     }
 }
 
 /// Where an anomaly was found in a run.
 #[derive(Debug, Clone)]
 pub struct FoundAnomaly {
-    /// Parts of the operations that may suffice, the smallest first: those of the anomaly; with them all that
-    /// concern no single object, such as reads of the nodes' records; and all on the same objects.
-    pub parts: [Operations; 3],
+    /// The operations of the anomaly. They are the smallest part of the run that may suffice.
+    pub of_anomaly: Operations,
+    /// The same and all operations that concern no single object, such as reads of the nodes' records.
+    pub with_general: Operations,
+    /// All of the above, and all operations on the objects of the anomaly.
+    pub with_related: Operations,
     /// The time of its last event since the beginning of the main phase; `None` if that is in the final
     /// phase.
     pub last: Option<Time>,
@@ -76,38 +80,40 @@ impl FoundAnomaly {
 
     /// Finds what belongs to these events, whose indices ascend.
     fn of_events(events: &[usize], history: &History, clients: u32) -> FoundAnomaly {
-        let time = |event: &usize| Some(history.entries().get(*event)?.time);
-        let last = events.last().and_then(time);
+        let last = events.last().and_then(|event| history.entries().get(*event)).map(|entry| entry.time);
         let begin = history.began(Phase::Main).unwrap_or(Time::ZERO);
         let finale = history.began(Phase::Final).unwrap_or(Time::NEVER);
         let last = last.filter(|last| *last < finale).map(|last| Time::ZERO + last.since(begin));
-        let is_named = |op: &Op<'_>| is_among(op, events);
-        let keys: BTreeSet<Key> = history.ops().filter(is_named).flat_map(|op| op.call.keys()).collect();
-        let is_general = |op: &Op<'_>| is_named(op) || op.call.keys().next().is_none();
-        let is_related = |op: &Op<'_>| is_general(op) || op.call.keys().any(|key| keys.contains(&key));
-        let parts = [
-            Operations::select(history, clients, is_named),
-            Operations::select(history, clients, is_general),
-            Operations::select(history, clients, is_related),
-        ];
-        let is_final = |op: &Op<'_>| history.entries()[op.invoked].time >= finale;
-        FoundAnomaly { parts, last, final_calls: Operations::select(history, clients, is_final).finale }
+
+        let keys: BTreeSet<Key> =
+            history.ops().filter(|op| is_among(op, events)).flat_map(|op| op.call.keys()).collect();
+        let final_operations =
+            Operations::select(history, clients, |op| history.entries()[op.invoked].time >= finale);
+        FoundAnomaly {
+            of_anomaly: Operations::select(history, clients, |op| is_among(op, events)),
+            with_general: Operations::select(history, clients, |op| is_among(op, events) || is_general(op)),
+            with_related: Operations::select(history, clients, |op| {
+                is_among(op, events) || is_general(op) || op.call.keys().any(|key| keys.contains(&key))
+            }),
+            last,
+            final_calls: final_operations.finale,
+        }
     }
 
     /// Returns ever longer periods of the `whole` run around the anomaly, each moved to the beginning. A
     /// period is tried with the operations of the anomaly first, so that the faults which remain are the ones
     /// that have hit these operations.
     pub fn growing_windows(&self, whole: &Candidate) -> Vec<Candidate> {
-        let [own, _, related] = &self.parts;
+        let FoundAnomaly { of_anomaly, with_related, .. } = self;
         let end = Time::ZERO + whole.time;
-        let last = self.last.or(own.main.last().map(|call| call.time)).unwrap_or(end).min(end);
-        let first = own.main.first().map_or(last, |call| call.time);
+        let last = self.last.or(of_anomaly.main.last().map(|call| call.time)).unwrap_or(end).min(end);
+        let first = of_anomaly.main.first().map_or(last, |call| call.time);
 
         let mut windows = Vec::new();
         for margin in MARGINS.map(Duration::from_millis) {
             // With other delays, the anomaly may show a little later.
             let to = last + if self.last.is_some() { Duration::from_millis(MARGINS[0]) } else { margin };
-            for operations in [own, related, &whole.operations] {
+            for operations in [of_anomaly, with_related, &whole.operations] {
                 let part = Candidate { operations: operations.clone(), ..whole.clone() };
                 let mut window = part.truncate_after(to.min(end)).beginning_at(first - margin);
                 window.operations.own_final = self.last.is_none();
@@ -125,48 +131,58 @@ fn is_among(op: &Op<'_>, events: &[usize]) -> bool {
     [Some(op.invoked), op.completed].into_iter().flatten().any(|event| events.binary_search(&event).is_ok())
 }
 
+/// Returns whether an operation concerns no single object.
+fn is_general(op: &Op<'_>) -> bool {
+    op.call.keys().next().is_none()
+}
+
 /// Returns the operations of these events, each with the few before it, and the few before it on its own
 /// object. These may have prepared the bug: a server that syncs at intervals only loses a write that closely
 /// follows another.
 fn with_predecessors(events: &[usize], history: &History, clients: u32) -> Operations {
-    let ops = Vec::from_iter(history.ops());
+    let ops: Vec<_> = history.ops().collect();
     let mut kept = BTreeSet::new();
-    for (place, named) in ops.iter().enumerate().filter(|(_, op)| is_among(op, events)) {
-        let earlier = || ops[..=place].iter().rev();
-        let related = earlier().filter(|op| op.call.key() == named.call.key());
-        kept.extend(
-            earlier().take(PREDECESSORS + 1).chain(related.take(PREDECESSORS + 1)).map(|op| op.invoked),
-        );
+    for (index, named) in ops.iter().enumerate().filter(|(_, op)| is_among(op, events)) {
+        let backwards = ops[..=index].iter().rev();
+        let related = backwards.clone().filter(|op| op.call.key() == named.call.key());
+        kept.extend(backwards.take(PREDECESSORS + 1).map(|op| op.invoked));
+        kept.extend(related.take(PREDECESSORS + 1).map(|op| op.invoked));
     }
     Operations::select(history, clients, |op| kept.contains(&op.invoked))
 }
 
-/// Returns parts of the `whole` run that may suffice for an anomaly with this name, the smallest first: the
-/// operations of the first such anomaly; those of all of them, since an effect such as a lost write may hit
-/// another operation the next time; and the larger parts of [`FoundAnomaly`]. Before the largest of those,
-/// the first anomaly is tried with the operations just before it.
+/// Returns parts of the `whole` run that may suffice for an anomaly with this name, the smallest first.
 pub fn parts_of(whole: &Candidate, report: &Report, name: &str, history: &History) -> Vec<Candidate> {
-    let same = || report.anomalies.iter().filter(|anomaly| anomaly.name == name);
-    let Some(first) = same().next() else { return Vec::new() };
-    let all: BTreeSet<usize> = same().flat_map(|anomaly| anomaly.events.iter().copied()).collect();
-    let all = FoundAnomaly::of_events(&Vec::from_iter(all), history, whole.clients);
-    let FoundAnomaly { parts: [own, general, related], last, .. } =
-        FoundAnomaly::new(first, history, whole.clients);
-    let part = |operations: Operations, last: Option<Time>| {
-        let part = Candidate { operations, ..whole.clone() };
-        last.map_or(part.clone(), |last| part.truncate_after(last))
-    };
-    let [all_own, ..] = all.parts;
+    let anomalies: Vec<_> = report.anomalies.iter().filter(|anomaly| anomaly.name == name).collect();
+    let Some(first) = anomalies.first() else { return Vec::new() };
+    let found = FoundAnomaly::new(first, history, whole.clients);
+
+    // An effect such as a lost write may hit another operation the next time, so all such anomalies are tried
+    // together.
+    let all_events: BTreeSet<usize> =
+        anomalies.iter().flat_map(|anomaly| anomaly.events.iter().copied()).collect();
+    let all_events: Vec<usize> = all_events.into_iter().collect();
+    let all = FoundAnomaly::of_events(&all_events, history, whole.clients);
+
     let mut parts = vec![
-        part(own, last),
-        part(all_own, all.last),
-        part(general, last),
-        part(with_predecessors(&first.events, history, whole.clients), last),
-        part(related, last),
+        part(whole, found.of_anomaly, found.last),
+        part(whole, all.of_anomaly, all.last),
+        part(whole, found.with_general, found.last),
+        part(whole, with_predecessors(&first.events, history, whole.clients), found.last),
+        part(whole, found.with_related, found.last),
         whole.clone(),
     ];
     parts.dedup();
     parts
+}
+
+/// Returns the `whole` run with only these operations, up to the time `last` if there is one.
+fn part(whole: &Candidate, operations: Operations, last: Option<Time>) -> Candidate {
+    let part = Candidate { operations, ..whole.clone() };
+    match last {
+        Some(last) => part.truncate_after(last),
+        None => part,
+    }
 }
 
 #[cfg(test)]

@@ -12,12 +12,16 @@ pub fn minimize<T: Clone>(items: &[T], mut holds: impl FnMut(&[T]) -> bool) -> V
             let end = (at + size).min(kept.len());
             let rest = [&kept[..at], &kept[end..]].concat();
             if holds(&rest) {
-                (kept, changed) = (rest, true);
+                kept = rest;
+                changed = true;
             } else {
                 at = end;
             }
         }
-        size = if size > 1 { size / 2 } else { usize::from(changed) };
+        // Single items are tried again until none can be left out.
+        if size > 1 || !changed {
+            size /= 2;
+        }
     }
     kept
 }

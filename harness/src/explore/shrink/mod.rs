@@ -53,17 +53,15 @@ impl RunResult {
     /// # Errors
     /// If this run has no anomaly, or it did not occur again.
     pub fn shrink(&self) -> Result<RunResult, HarnessError> {
-        let failed = |why| HarnessError::new(format!("shrink {}", self.run_directory.path.display()), why);
+        let doing = format!("shrink {}", self.run_directory.path.display());
         let shrinker =
             Shrinker::new(self.test.clone(), &self.file, &self.history, &self.analysis, Limits::default());
-        let mut shrinker = shrinker.map_err(failed)?;
+        let mut shrinker = shrinker.map_err(|why| HarnessError::new(&doing, why))?;
         if !shrinker.minimize(|_| {}) {
-            return Err(shrinker
-                .trials
-                .last_error
-                .take()
-                .unwrap_or_else(|| failed(shrinker.why_not_reproduced())));
+            let last_error = shrinker.trials.last_error.take();
+            return Err(last_error.unwrap_or_else(|| HarnessError::new(doing, shrinker.why_not_reproduced())));
         }
+
         let mut result = shrinker.finish(&mut Silent)?;
         result.write()?;
         if !result.file.reproduce.is_empty() && portable::obstacle(&result.test.spec.on).is_none() {
@@ -104,10 +102,16 @@ pub struct Shrinker {
     is_rule: bool,
     /// Parts of the recorded run that may suffice, the smallest first.
     recorded_parts: Vec<Candidate>,
-    /// The same with the steps of its plan in place of its faults, if it is of a simulated protocol.
+    /// Such parts with the steps of the plan in place of the recorded faults, for a simulated protocol.
     planned_parts: Vec<Candidate>,
-    /// The recorded test with its strikes that have hit, if it has some of `--strike`.
-    struck: Option<(Test, Vec<String>)>,
+    /// The recorded test, if some of its `--strike`s have hit.
+    struck: Option<Struck>,
+}
+
+/// A test, and those of its strikes that have hit.
+struct Struck {
+    test: Test,
+    hits: Vec<String>,
 }
 
 impl Shrinker {
@@ -125,28 +129,32 @@ impl Shrinker {
         let (report, anomaly) = first_anomaly(&analysis.reports, limits.symptom.as_ref())
             .ok_or_else(|| format!("its verdict is {}, so there is no anomaly to keep", analysis.verdict))?;
         let wanted = WantedAnomaly::new(report, anomaly, limits.symptom.clone());
-        let whole = Candidate::recorded(&test.spec, file, history);
-        let experiment = if report.checker == OWN_MODEL {
-            Some(experiment::of(&whole, &test.spec, anomaly, history))
-        } else {
-            None
-        };
-        let whole = experiment.flatten().unwrap_or(whole);
+        let mut whole = Candidate::recorded(&test.spec, file, history);
+        if report.checker == OWN_MODEL
+            && let Some(experiment) = experiment::of(&whole, &test.spec, anomaly, history)
+        {
+            whole = experiment;
+        }
 
         let hits = faults::strikes::of_hits(history).map(|(_, strike, _)| strike);
-        let hits = Vec::from_iter(hits.filter(|hit| test.spec.strikes.contains(hit)));
+        let hits: Vec<_> = hits.filter(|hit| test.spec.strikes.contains(hit)).collect();
         let only_check = file.application.checks.iter().find(|name| **name == report.checker).cloned();
         let runs_programs = file.workload.starts_with(workloads::maelstrom::PREFIX);
 
         let has_plan = test.spec.on.properties().runs_without_files && !runs_programs && hits.is_empty();
         let plan = if has_plan { test.clone().planned().ok() } else { None };
-        let plan = plan.filter(|steps| steps.iter().any(|it| it.action.intent().is_some()));
+        let plan = plan.filter(|steps| steps.iter().any(|step| step.action.intent().is_some()));
         let found = FoundAnomaly::new(anomaly, history, whole.clients);
         let planned = plan.map(|faults| found.growing_windows(&Candidate { faults, ..whole.clone() }));
 
+        let struck = if hits.is_empty() || report.checker == OWN_MODEL {
+            None
+        } else {
+            Some(Struck { test: test.clone(), hits })
+        };
         let mut shrinker = Shrinker {
             planned_parts: planned.unwrap_or_default(),
-            struck: (!hits.is_empty() && report.checker != OWN_MODEL).then(|| (test.clone(), hits)),
+            struck,
             is_rule: only_check.is_some(),
             trials: Trials::new(test.checking_only(only_check), wanted, runs_programs, limits),
             best: whole,
@@ -159,14 +167,14 @@ impl Shrinker {
         Ok(shrinker)
     }
 
-    /// Lists the parts of the best run that may suffice. It has this history and these reports.
+    /// Lists the parts of the best run that may suffice. `history` and `reports` are those of that run.
     fn parts(&self, history: &History, reports: &[Report]) -> Vec<Candidate> {
         let whole = &self.best;
         let wanted = &self.trials.wanted;
-        let report = reports.iter().find(|it| it.checker == wanted.checker);
-        let Some((report, found)) = report.zip(wanted.find(reports, history, whole.clients)) else {
+        let Some(report) = reports.iter().find(|report| report.checker == wanted.checker) else {
             return Vec::new();
         };
+        let Some(found) = wanted.find(reports, history, whole.clients) else { return Vec::new() };
 
         match self.trials.target.cost {
             _ if wanted.checker == OWN_MODEL => vec![whole.clone()],
@@ -206,7 +214,7 @@ impl Shrinker {
     /// Shrinks the run, and passes the progress to `status`. Returns whether the anomaly has occurred again.
     pub fn minimize(&mut self, status: fn(&str)) -> bool {
         self.trials.status = status;
-        if let Some((test, hits)) = self.struck.take() {
+        if let Some(Struck { test, hits }) = self.struck.take() {
             self.bisect_strikes(&test, &hits);
         }
         if self.trials.target.cost == Cost::Low {
@@ -223,6 +231,7 @@ impl Shrinker {
         true
     }
 
+    /// Runs the passes of each stage, again and again until they leave out nothing more.
     fn apply(&mut self, stages: &[Stage]) {
         for stage in stages {
             let mut before = None;
@@ -251,7 +260,7 @@ impl Shrinker {
         }
         self.trials.deadline += TIME_BUDGET;
         let shown = (0..REAL_TRIES).filter_map(|_| self.trials.run_with_files(self.best.clone())).count();
-        if !self.trials.is_over() { Some((shown, REAL_TRIES)) } else { None }
+        if self.trials.is_over() { None } else { Some((shown, REAL_TRIES)) }
     }
 
     /// Returns the message for a search in which the anomaly did not occur again.
@@ -301,11 +310,13 @@ impl Shrinker {
         self.keep(candidate, shown)
     }
 
+    /// Makes a candidate the best one if a seed has `shown` the anomaly, and returns whether one has.
     fn keep(&mut self, candidate: Candidate, shown: Option<(u64, FoundAnomaly)>) -> bool {
         let Some((seed, found)) = shown else { return false };
         self.best = Candidate { seed, ..candidate };
-        // A run without files has superseded that of the bisection of strikes.
-        if let Some(larger) = self.trials.last_reproduction.take_if(|_| self.trials.target.runs_without_files)
+        // A run without files has superseded the run that the bisection of strikes has left.
+        if self.trials.target.runs_without_files
+            && let Some(larger) = self.trials.last_reproduction.take()
         {
             let _kept = std::fs::remove_dir_all(larger.run_directory.path);
         }
@@ -329,12 +340,14 @@ impl Shrinker {
 
         // A message may change with the size of a run, so only the user can tell whether the bug has changed
         // too.
-        let own = result.analysis.reports.iter().filter(|it| it.checker == self.trials.wanted.checker);
-        let left: Vec<_> = own
-            .flat_map(|it| &it.anomalies)
-            .flat_map(|it| signs::symptoms(&self.trials.wanted.checker, it))
+        let checker = &self.trials.wanted.checker;
+        let reports = result.analysis.reports.iter().filter(|report| report.checker == *checker);
+        let left: Vec<_> = reports
+            .flat_map(|report| &report.anomalies)
+            .flat_map(|anomaly| signs::symptoms(checker, anomaly))
             .collect();
-        if let Some(new) = left.first().filter(|_| !left.iter().any(|it| self.symptoms.contains(it))) {
+        let has_recorded_symptom = left.iter().any(|symptom| self.symptoms.contains(symptom));
+        if !has_recorded_symptom && let Some(new) = left.first() {
             reporter.warning(&format!(
                 "the smallest run may show another bug; the recorded one did not have {new:?}"
             ));
@@ -357,7 +370,7 @@ fn first_anomaly<'r>(reports: &'r [Report], symptom: Option<&String>) -> Option<
     let invalid = reports.iter().filter(|report| report.verdict == Verdict::Invalid);
     let mut all = invalid.flat_map(|report| report.anomalies.iter().map(move |anomaly| (report, anomaly)));
     let wanted = symptom.and_then(|symptom| {
-        all.clone().find(|(report, it)| signs::symptoms(&report.checker, it).contains(symptom))
+        all.clone().find(|(report, anomaly)| signs::symptoms(&report.checker, anomaly).contains(symptom))
     });
     wanted.or_else(|| all.next())
 }

@@ -103,7 +103,8 @@ impl Failed<'_> {
         });
         if !shrinker.accept(shrinker.best.clone(), Effort::Stubborn) {
             let other = self.remaining(&shrinker);
-            (shrinker.best, shrinker.recorded_parts) = (whole, parts);
+            shrinker.best = whole;
+            shrinker.recorded_parts = parts;
             let is_repeated = shrinker.reproduce();
             if is_repeated {
                 shrinker.apply(passes::ONLY_FAULTS);
@@ -129,8 +130,9 @@ impl Failed<'_> {
     /// `begin` of this run.
     fn request_of(&self, step: &Step, begin: Time) -> Option<Time> {
         let latest = begin + step.at.since(Time::ZERO);
-        let is_its = |event: &Event| matches!(event, Event::Inject(fault) if Action::Exact((**fault).clone().into()) == step.action);
-        let request = self.history.entries().iter().rfind(|it| it.time <= latest && is_its(&it.event))?;
+        let request = self.history.entries().iter().rfind(|entry| {
+entry.time <= latest && matches!(&entry.event, Event::Inject(fault) if Action::Exact((**fault).clone().into()) == step.action)
+})?;
         Some(request.time)
     }
 }

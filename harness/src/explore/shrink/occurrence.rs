@@ -28,7 +28,7 @@ pub struct Occurrence {
 pub fn time_of(anomaly: &Anomaly, history: &History) -> Option<Duration> {
     let begin = history.began(Phase::Main)?;
     let end = history.began(Phase::Final).unwrap_or(Time::NEVER);
-    let mut times = anomaly.events.iter().filter_map(|it| Some(history.entries().get(*it)?.time));
+    let mut times = anomaly.events.iter().filter_map(|event| Some(history.entries().get(*event)?.time));
     Some(times.rfind(|time| *time < end)?.since(begin))
 }
 
@@ -49,18 +49,22 @@ impl Occurrence {
                 _ => None,
             })
             .collect();
-        let exposures = |nodes: &[NodeId]| {
-            nodes
-                .iter()
-                .map(|node| faults.iter().map(|it| exposure(it, *node)).collect::<Vec<_>>())
-                .collect::<BTreeSet<_>>()
-        };
+        if faults.is_empty() {
+            return true;
+        }
 
-        let is_near =
-            |(own, other): (Duration, Duration)| own.abs_diff(other + candidate.skipped) <= TOLERANCE;
-        faults.is_empty()
-            || self.time.zip(time).is_none_or(is_near) && exposures(&self.nodes) == exposures(&nodes())
+        if let (Some(recorded), Some(now)) = (self.time, time)
+            && recorded.abs_diff(now + candidate.skipped) > TOLERANCE
+        {
+            return false;
+        }
+        exposures(&faults, &self.nodes) == exposures(&faults, &nodes())
     }
+}
+
+/// Returns for each node how much of each fault it gets.
+fn exposures(faults: &[&Fault], nodes: &[NodeId]) -> BTreeSet<Vec<usize>> {
+    nodes.iter().map(|node| faults.iter().map(|fault| exposure(fault, *node)).collect()).collect()
 }
 
 /// Returns how much of a fault a node gets. The number of its links tells the sides of a partition apart.

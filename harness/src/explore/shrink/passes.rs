@@ -1,7 +1,7 @@
 //! The ways in which a run is made smaller, and their order.
 
 use super::Shrinker;
-use super::candidate::{Candidate, READABLE};
+use super::candidate::{Candidate, READABLE_FAULTS, READABLE_OPERATIONS, duration_including};
 use super::minimize::minimize;
 use super::trials::Effort;
 use crate::check::signs;
@@ -62,12 +62,12 @@ pub const CHEAP: &[Stage] = &[
     always(Effort::Usual, &[FINAL_READS, MERGED_FAULTS, PAUSES, FAULTS, OPERATIONS, NODES, END]),
 ];
 
-/// The stages that follow those.
+/// The stages that follow [`CHEAP`].
 pub const LAST: &[Stage] = &[
     Stage {
         effort: Effort::Stubborn,
         passes: &[NODES, BEGINNING, FAULTS, MERGED_FAULTS, SNAPSHOTS, OPERATIONS, FINAL_READS],
-        is_needed: |it| !it.is_readable(),
+        is_needed: |best| !best.is_readable(),
     },
     always(Effort::Usual, &[CLIENTS, END]),
 ];
@@ -96,17 +96,22 @@ pub const ONLY_FAULTS: &[Stage] = &[
     always(Effort::Usual, &[FAULTS]),
 ];
 
-/// The stage that follows those. A fault may have stayed only because it chooses the right leader, which
-/// other seeds do too.
+/// The stage that follows [`ONLY_FAULTS`]. A fault may have stayed only because it chooses the right leader,
+/// which other seeds do too.
 pub const LAST_FAULTS: &[Stage] = &[Stage {
     effort: Effort::Stubborn,
     passes: &[FAULTS],
-    is_needed: |it| (2..=READABLE.1).contains(&it.size().1),
+    is_needed: |best| (2..=READABLE_FAULTS).contains(&best.fault_count()),
 }];
 
 /// Leaves out every second operation.
 fn halve(candidate: &mut Candidate) {
     candidate.operations.main = candidate.operations.main.iter().step_by(2).cloned().collect();
+}
+
+/// Returns the group of the fault that a step injects or repairs.
+fn group_of(step: &Step) -> String {
+    signs::group_of(step.action.kind().name()).to_owned()
 }
 
 impl Shrinker {
@@ -121,11 +126,20 @@ impl Shrinker {
         candidate != self.best && self.accept(candidate, effort)
     }
 
+    /// Tries candidates until one becomes the best.
+    fn accept_first(&mut self, candidates: impl IntoIterator<Item = Candidate>, effort: Effort) {
+        for candidate in candidates {
+            if self.accept(candidate, effort) {
+                return;
+            }
+        }
+    }
+
     /// Lets the workload make the final reads. The recorded ones would pin earlier operations: a read of the
     /// second page of a ledger needs a full first page.
     fn free_final_reads(&mut self, effort: Effort) {
-        if self.best.operations.main.len() > READABLE.0 && !self.best.operations.finale.is_empty() {
-            self.accept_change(effort, |it| it.operations.own_final = true);
+        if self.best.operations.main.len() > READABLE_OPERATIONS && !self.best.operations.finale.is_empty() {
+            self.accept_change(effort, |run| run.operations.own_final = true);
         }
     }
 
@@ -133,12 +147,15 @@ impl Shrinker {
     /// with it.
     fn leave_out_unrelated(&mut self, effort: Effort) {
         // Exact runs of servers have begun with these parts.
-        let Some(found) = self.found.clone().filter(|_| !self.is_costly()) else { return };
+        if self.is_costly() {
+            return;
+        }
+        let Some(found) = self.found.clone() else { return };
         if let Some(last) = found.last {
             self.accept_if_new(self.best.clone().truncate_after(last), effort);
         }
 
-        for operations in found.parts {
+        for operations in [found.of_anomaly, found.with_general, found.with_related] {
             let mut part = self.best.clone();
             part.operations.main = operations.main;
             if part.size() < self.best.size()
@@ -162,15 +179,14 @@ impl Shrinker {
     /// Leaves out all faults of a group at once, so that a shrinker which runs out of its budget has only
     /// needed groups.
     fn leave_out_kinds(&mut self, effort: Effort) {
-        let group = |step: &Step| signs::group_of(step.action.kind().name()).to_owned();
-        for left_out in self.best.faults.iter().map(group).collect::<BTreeSet<_>>() {
-            self.accept_change(effort, |it| it.faults.retain(|step| group(step) != left_out));
+        for left_out in self.best.faults.iter().map(group_of).collect::<BTreeSet<_>>() {
+            self.accept_change(effort, |run| run.faults.retain(|step| group_of(step) != left_out));
         }
     }
 
     fn leave_out_faults(&mut self, effort: Effort) {
         let strikes = self.best.strikes.clone();
-        minimize(&strikes, |rest| self.accept_change(effort, |it| it.strikes = rest.to_vec()));
+        minimize(&strikes, |rest| self.accept_change(effort, |run| run.strikes = rest.to_vec()));
 
         let faults = self.best.faults.clone();
         minimize(&faults, |rest| {
@@ -180,9 +196,8 @@ impl Shrinker {
     }
 
     fn merge_faults(&mut self, effort: Effort) {
-        for place in (0..self.best.faults.len().min(FEW)).rev() {
-            let mut merged = self.best.merging_fault(place).into_iter();
-            merged.any(|candidate| self.accept(candidate, effort));
+        for index in (0..self.best.faults.len().min(FEW)).rev() {
+            self.accept_first(self.best.merging_fault(index), effort);
         }
     }
 
@@ -191,13 +206,13 @@ impl Shrinker {
     fn hasten_snapshots(&mut self, effort: Effort) {
         let Some(current) = self.best.snapshot_every else { return };
         for every in [1, 2, 4, 10, 40].into_iter().filter(|every| *every < current) {
-            if self.best.operations.main.len() <= READABLE.0 {
+            if self.best.operations.main.len() <= READABLE_OPERATIONS {
                 return;
             }
-            // A run that needs no snapshot must not get any, so operations have to go too.
-
+            // A run that needs no snapshot must not get any. So the interval is shortened only if the run
+            // cannot do with half of its operations.
             if !self.accept_change(effort, halve)
-                && self.accept_change(effort, |it| it.snapshot_every = Some(every))
+                && self.accept_change(effort, |run| run.snapshot_every = Some(every))
             {
                 return;
             }
@@ -205,54 +220,66 @@ impl Shrinker {
     }
 
     fn lower_rate(&mut self, effort: Effort) {
-        while self.best.operations.main.len() > READABLE.0 && self.accept_change(effort, halve) {}
+        while self.best.operations.main.len() > READABLE_OPERATIONS && self.accept_change(effort, halve) {}
     }
 
     fn leave_out_main_calls(&mut self, effort: Effort) {
         let calls = self.best.operations.main.clone();
-        minimize(&calls, |rest| self.accept_change(effort, |it| it.operations.main = rest.to_vec()));
+        minimize(&calls, |rest| self.accept_change(effort, |run| run.operations.main = rest.to_vec()));
     }
 
     /// Leaves out requests before the pair of an experiment, unless later ones need their answers.
     fn leave_out_setup(&mut self, effort: Effort) {
         let calls = self.best.operations.main.clone();
-        let step = |call: &Call| Request::of(call).filter(|it| it.role == Role::Setup).map(|it| it.step.id);
-        let all: Vec<_> = calls.iter().filter_map(|it| step(&it.call)).collect();
+        let all: Vec<_> = calls.iter().filter_map(|scheduled| setup_step(&scheduled.call)).collect();
         minimize(&all, |rest| {
             let kept: Vec<_> = calls
                 .iter()
-                .filter(|it| step(&it.call).is_none_or(|id| rest.contains(&id)))
+                .filter(|scheduled| setup_step(&scheduled.call).is_none_or(|id| rest.contains(&id)))
                 .cloned()
                 .collect();
-            let texts: String = kept.iter().filter_map(|it| Some(it.call.own_text()?.1)).collect();
-            let is_whole = all.iter().all(|id| rest.contains(id) || !texts.contains(&format!("${{{id}/")));
-            is_whole && self.accept_change(effort, |it| it.operations.main = kept)
+            // A request refers to the answer of an earlier step as `${ID/…}`.
+            let texts: String = kept
+                .iter()
+                .filter_map(|scheduled| scheduled.call.own_text())
+                .map(|(_, arguments)| arguments)
+                .collect();
+            let has_all_answers =
+                all.iter().all(|id| rest.contains(id) || !texts.contains(&format!("${{{id}/")));
+            has_all_answers && self.accept_change(effort, |run| run.operations.main = kept)
         });
     }
 
     /// Turns each compare-and-set into a write, which needs no earlier one, and leaves out parts of
     /// transactions.
     fn simplify_calls(&mut self, effort: Effort) {
-        for place in 0..FEW {
-            let Some(scheduled) = self.best.operations.main.get(place).cloned() else { return };
-            let mut replace = |call| self.accept_change(effort, |it| it.operations.main[place].call = call);
+        for index in 0..FEW {
+            let Some(scheduled) = self.best.operations.main.get(index).cloned() else { return };
             match scheduled.call {
                 Call::Cas { key, new, .. } => {
-                    replace(Call::Write { key, value: new });
+                    self.accept_call(index, Call::Write { key, value: new }, effort);
                 }
                 Call::Txn { mops } => {
-                    minimize(&mops, |rest| !rest.is_empty() && replace(Call::Txn { mops: rest.to_vec() }));
+                    minimize(&mops, |rest| {
+                        !rest.is_empty() && self.accept_call(index, Call::Txn { mops: rest.to_vec() }, effort)
+                    });
                 }
                 _ => {}
             }
         }
     }
 
+    /// Tries the best run with another call at this index, and returns whether it has become the best one.
+    fn accept_call(&mut self, index: usize, call: Call, effort: Effort) -> bool {
+        self.accept_change(effort, |run| run.operations.main[index].call = call)
+    }
+
     fn leave_out_final_calls(&mut self, effort: Effort) {
         let calls = self.best.operations.finale.clone();
         minimize(&calls, |rest| {
-            self.accept_change(effort, |it| {
-                (it.operations.finale, it.operations.own_final) = (rest.to_vec(), false);
+            self.accept_change(effort, |run| {
+                run.operations.finale = rest.to_vec();
+                run.operations.own_final = false;
             })
         });
     }
@@ -264,7 +291,7 @@ impl Shrinker {
             return;
         }
         let best = self.best.clone();
-        (1..best.nodes).any(|nodes| self.accept(best.clone().with_nodes(nodes), effort));
+        self.accept_first((1..best.nodes).map(|nodes| best.clone().with_nodes(nodes)), effort);
     }
 
     fn leave_out_clients(&mut self, effort: Effort) {
@@ -273,19 +300,29 @@ impl Shrinker {
 
     fn leave_out_end(&mut self, effort: Effort) {
         let last = self.best.times().last().copied().unwrap_or(Time::ZERO);
-        let time = Duration::from_millis(last.0 / 1_000_000 + 10);
-        self.accept_change(effort, |it| it.time = it.time.min(time));
+        self.accept_change(effort, |run| run.time = run.time.min(duration_including(last)));
     }
 
     fn shorten_pauses(&mut self, effort: Effort) {
-        for place in 0..FEW {
+        for index in 0..FEW {
             let times = self.best.times();
-            let Some(time) = times.get(place).copied().filter(|_| times.len() <= FEW) else { return };
-            let pause = time.since(place.checked_sub(1).map_or(Time::ZERO, |before| times[before]));
+            if index >= times.len() || times.len() > FEW {
+                return;
+            }
+            let time = times[index];
+            let previous = if index == 0 { Time::ZERO } else { times[index - 1] };
+            let pause = time.since(previous);
             if pause > SHORT_PAUSE {
-                let mut cuts = [pause.saturating_sub(SHORT_PAUSE), pause / 2].into_iter();
-                cuts.any(|cut| self.accept(self.best.clone().move_earlier(time, cut), effort));
+                let best = self.best.clone();
+                let cuts = [pause.saturating_sub(SHORT_PAUSE), pause / 2];
+                self.accept_first(cuts.into_iter().map(|cut| best.clone().move_earlier(time, cut)), effort);
             }
         }
     }
+}
+
+/// Returns the id of the step of a call, if it belongs to the setup of an experiment.
+fn setup_step(call: &Call) -> Option<u32> {
+    let request = Request::of(call)?;
+    if request.role == Role::Setup { Some(request.step.id) } else { None }
 }

@@ -4,7 +4,7 @@
 //! The steps of the plan say what was meant, as in `kill:primaries@new-leader`, and so they hit with any
 //! seed. They are shrunk first. Then the faults of one such run are written down, and shrunk as usual.
 
-use super::candidate::{Candidate, READABLE};
+use super::candidate::{Candidate, READABLE_FAULTS, READABLE_OPERATIONS, WEIGHT_OF_FAULT};
 use super::trials::Effort;
 use super::{Shrinker, passes};
 use crate::spec::faults;
@@ -14,7 +14,11 @@ use nemesis::internal::Step;
 /// How often the shrinker begins anew.
 const RESTARTS: u64 = 8;
 /// The recorded faults are shrunk first if a part with at most so many shows the anomaly.
-const FEW_FAULTS: usize = 6 * READABLE.1;
+const FEW_FAULTS: usize = 6 * READABLE_FAULTS;
+/// The last stages are worth their time only up to this burden, which is twice that of a readable run.
+const NEARLY_READABLE: usize = 2 * (READABLE_OPERATIONS + WEIGHT_OF_FAULT * READABLE_FAULTS);
+/// A run with more operations and only one fault has a bug that needs many operations.
+const MANY_OPERATIONS: usize = 100;
 /// The distance between the first seeds of two restarts.
 const SEEDS: u64 = 100_000;
 
@@ -23,7 +27,7 @@ impl Shrinker {
     pub(super) fn minimize_cheap(&mut self) -> bool {
         let whole = self.best.clone();
         let mut small = self.recorded_parts.clone();
-        small.retain(|it| it.size().1 <= FEW_FAULTS && !self.planned_parts.is_empty());
+        small.retain(|part| part.fault_count() <= FEW_FAULTS && !self.planned_parts.is_empty());
 
         let mut smallest = None;
         for restart in 0..=RESTARTS {
@@ -33,15 +37,14 @@ impl Shrinker {
             };
             if has_begun {
                 self.apply(passes::CHEAP);
-                if self.best.burden().1 <= 2 * (READABLE.0 + 3 * READABLE.1) {
+                if self.best.burden() <= NEARLY_READABLE {
                     self.apply(passes::LAST);
                 }
-                smallest = smallest.into_iter().chain([self.best.clone()]).min_by_key(Candidate::burden);
+                // Any readable run is better than one that is not.
+                let results = smallest.into_iter().chain([self.best.clone()]);
+                smallest = results.min_by_key(|run: &Candidate| (!run.is_readable(), run.burden()));
             }
-            // The plan does not help with a bug that needs many operations, such as an overflow.
-            let needs_operations =
-                |it: &Candidate| it.faults.is_empty() || it.size().1 <= 1 && it.size().0 > 100;
-            if smallest.as_ref().is_some_and(|it| it.is_readable() || needs_operations(it)) {
+            if smallest.as_ref().is_some_and(|run| run.is_readable() || needs_many_operations(run)) {
                 break;
             }
         }
@@ -69,7 +72,8 @@ impl Shrinker {
     fn begin_with_plan(&mut self, seed: u64) -> bool {
         let parts = self.planned_parts.clone();
         let mut efforts = [Effort::Usual, Effort::Stubborn].into_iter();
-        if !efforts.any(|effort| parts.iter().any(|it| self.accept(Candidate { seed, ..it.clone() }, effort)))
+        if !efforts
+            .any(|effort| parts.iter().any(|part| self.accept(Candidate { seed, ..part.clone() }, effort)))
         {
             return false;
         }
@@ -82,15 +86,23 @@ impl Shrinker {
     }
 }
 
+/// Returns whether a shrunk run has a bug that needs many operations, such as an overflow. The plan does not
+/// help with such a bug.
+fn needs_many_operations(run: &Candidate) -> bool {
+    run.faults.is_empty() || (run.fault_count() <= 1 && run.operation_count() > MANY_OPERATIONS)
+}
+
+fn has_event_at(history: &History, time: Time) -> bool {
+    history.entries().binary_search_by_key(&time, |entry| entry.time).is_ok()
+}
+
 /// Returns the faults of a history at their true times. Events of one instant are recorded a nanosecond
 /// apart, and delays depend on each nanosecond.
 fn exact_steps(history: &History) -> Vec<Step> {
     let begin = history.began(Phase::Main).unwrap_or(Time::ZERO);
-    let has_event = |time: u64| history.entries().binary_search_by_key(&Time(time), |it| it.time).is_ok();
-
     let mut steps = faults::recorded_steps(history);
     for step in &mut steps {
-        while step.at.0 > 0 && has_event(begin.0 + step.at.0 - 1) {
+        while step.at.0 > 0 && has_event_at(history, Time(begin.0 + step.at.0 - 1)) {
             step.at.0 -= 1;
         }
     }

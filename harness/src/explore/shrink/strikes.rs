@@ -53,25 +53,25 @@ pub fn around_last(whole: &Candidate, history: &History, end: Option<Time>) -> V
     };
 
     let alone = Candidate { strikes: vec![last.clone()], ..whole.clone() };
-    let delay = last.at.after.max(last.at.held);
+    let delay = last.at.after.max(last.at.held).unwrap_or_default();
     let without_faults = Candidate { faults: Vec::new(), ..alone.clone() };
-    let window = |margin: Duration| {
-        let mut part = without_faults.clone();
+
+    let mut parts = Vec::new();
+    for margin in MARGINS {
         let from = hit.saturating_sub(margin);
-        let to = hit + delay.unwrap_or_default() + margin;
-        part.operations.main.retain(|call| (Time::ZERO + from..Time::ZERO + to).contains(&call.time));
-        (part.strikes[0].from, part.time) = (last.from.max(from), to);
-        part.move_earlier(Time::ZERO, from)
-    };
+        let to = hit + delay + margin;
+        let mut window = without_faults.clone();
+        window.operations.main.retain(|call| (Time::ZERO + from..Time::ZERO + to).contains(&call.time));
+        window.strikes[0].from = last.from.max(from);
+        window.time = to;
+        let window = window.move_earlier(Time::ZERO, from);
 
-    // Without the rest of the run, the count of visits means another thread, and the first is the one that
-    // others overtake.
-    let at_first_visit = |mut part: Candidate| {
-        part.strikes[0].at.nth = None;
-        part
-    };
-
-    let mut parts = MARGINS.map(window).map(|part| [at_first_visit(part.clone()), part]).concat();
+        // Without the rest of the run, the count of visits means another thread, and the first is the one
+        // that others overtake.
+        let mut at_first_visit = window.clone();
+        at_first_visit.strikes[0].at.nth = None;
+        parts.extend([at_first_visit, window]);
+    }
     parts.extend([without_faults, alone, whole.clone()]);
     parts.dedup();
     parts

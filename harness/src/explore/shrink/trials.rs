@@ -5,10 +5,12 @@ use super::found_anomaly::{FoundAnomaly, WantedAnomaly};
 use super::occurrence::{self, Occurrence};
 use super::{Limits, size_text};
 use crate::backends::{Cost, Properties};
+use crate::explore::parallel::{self, Workers};
 use crate::run::{Executor, RunResult, Simulated, Test};
 use crate::spec::{Faults, Operations, TestSpec};
+use checkers::Anomaly;
 use cluster::HarnessError;
-use rayon::prelude::*;
+use history::History;
 use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,6 +24,9 @@ const COSTLY_TIME_BUDGET: Duration = Duration::from_secs(15 * 60);
 pub const REAL_TRIES: u32 = 3;
 /// A run of Maelstrom nodes takes about so many times as long as a run of a built-in protocol.
 const COST_OF_PROGRAMS: u32 = 15;
+/// A simulated run counts once more for each so many operations and faults, and for each so many seconds.
+const STEPS_PER_WEIGHT: u32 = 25;
+const SECONDS_PER_WEIGHT: u32 = 2;
 
 /// How hard a candidate is tried before it counts as free of the anomaly. Every change affects the times of
 /// some messages, so one run without the anomaly says little. The value is the number of seeds for the
@@ -116,7 +121,7 @@ impl Trials {
         let tries = tries.min(self.budget.div_ceil(self.weight(candidate)));
         let mut seeds = (0..tries).map(|number| candidate.seed.wrapping_add(u64::from(number)));
         if self.target.runs_without_files {
-            return self.simulate(candidate, &Vec::from_iter(seeds));
+            return self.simulate(candidate, &seeds.collect::<Vec<_>>());
         }
         seeds.find_map(|seed| Some((seed, self.run_with_files(Candidate { seed, ..candidate.clone() })?)))
     }
@@ -127,8 +132,8 @@ impl Trials {
             return 1;
         }
         let weight = 1
-            + (candidate.operations.main.len() + candidate.faults.len()) as u32 / 25
-            + candidate.time.as_secs() as u32 / 2;
+            + (candidate.operations.main.len() + candidate.faults.len()) as u32 / STEPS_PER_WEIGHT
+            + candidate.time.as_secs() as u32 / SECONDS_PER_WEIGHT;
         if self.runs_programs { weight * COST_OF_PROGRAMS } else { weight }
     }
 
@@ -142,33 +147,29 @@ impl Trials {
         if self.is_over() {
             return None;
         }
-        let test = self.test(candidate);
-        let wanted = &self.wanted;
-        let stop = &*self.stop;
-        let deadline = self.deadline;
-        let recorded = &self.occurrence;
-        let is_traced = !self.runs_programs;
-        let attempt = |(number, seed): (usize, &u64)| {
-            let test = test.clone().seed(*seed);
-            let run = (Instant::now() < deadline).then(|| test.simulate(stop))?;
-            let found = run.map(|Simulated { reports, history, .. }| {
-                let anomaly = wanted.among(&reports).find(|anomaly| {
-                    let nodes = || test.nodes_of(anomaly, &history, is_traced);
-                    recorded
-                        .iter()
-                        .all(|it| it.is_repeated(candidate, occurrence::time_of(anomaly, &history), nodes))
-                })?;
-                Some(FoundAnomaly::new(anomaly, &history, candidate.clients))
-            });
-            Some((number, found.transpose()?))
+        let simulation = Simulation {
+            candidate,
+            test: self.test(candidate),
+            wanted: &self.wanted,
+            occurrence: self.occurrence.as_ref(),
+            is_traced: !self.runs_programs,
+            deadline: self.deadline,
+            stop: &self.stop,
         };
+        // An error ends the search too: a run that cannot take place, such as one of too few nodes, fails
+        // with every seed.
+        let first = parallel::find_first(Workers::Pool, seeds, |seed| simulation.run(*seed).transpose());
 
-        // A run that cannot take place, such as one of too few nodes, fails with every seed.
-        let first = seeds.par_iter().enumerate().by_exponential_blocks().find_map_first(attempt);
-        let runs = first.as_ref().map_or(seeds.len(), |(number, _)| number + 1);
+        let runs = first.as_ref().map_or(seeds.len(), |(index, _)| index + 1);
         self.count(runs as u32, self.weight(candidate));
-        self.last_error = first.as_ref().and_then(|(_, found)| found.as_ref().err().cloned());
-        first.and_then(|(number, found)| Some((seeds[number], found.ok()?)))
+        self.last_error = None;
+        match first? {
+            (index, Ok(found)) => Some((seeds[index], found)),
+            (_, Err(error)) => {
+                self.last_error = Some(error);
+                None
+            }
+        }
     }
 
     /// Runs a candidate in a run directory.
@@ -201,5 +202,38 @@ impl Trials {
             let _ = fs::remove_dir_all(&run_directory.path);
         }
         found
+    }
+}
+
+/// What the threads share that simulate one candidate with different seeds.
+struct Simulation<'s> {
+    candidate: &'s Candidate,
+    test: Test,
+    wanted: &'s WantedAnomaly,
+    occurrence: Option<&'s Occurrence>,
+    is_traced: bool,
+    deadline: Instant,
+    stop: &'s AtomicBool,
+}
+
+impl Simulation<'_> {
+    /// Runs the candidate with a seed, unless the deadline has passed. Returns the wanted anomaly if it
+    /// occurs.
+    fn run(&self, seed: u64) -> Result<Option<FoundAnomaly>, HarnessError> {
+        let test = self.test.clone().seed(seed);
+        if Instant::now() >= self.deadline {
+            return Ok(None);
+        }
+        let Simulated { reports, history, .. } = test.simulate(self.stop)?;
+        let anomaly =
+            self.wanted.among(&reports).find(|anomaly| self.repeats_occurrence(&test, anomaly, &history));
+        Ok(anomaly.map(|anomaly| FoundAnomaly::new(anomaly, &history, self.candidate.clients)))
+    }
+
+    /// Returns whether an anomaly has occurred in the same way as the recorded one, if that is required.
+    fn repeats_occurrence(&self, test: &Test, anomaly: &Anomaly, history: &History) -> bool {
+        let Some(recorded) = self.occurrence else { return true };
+        let time = occurrence::time_of(anomaly, history);
+        recorded.is_repeated(self.candidate, time, || test.nodes_of(anomaly, history, self.is_traced))
     }
 }

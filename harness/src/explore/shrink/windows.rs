@@ -5,8 +5,9 @@
 use super::candidate::Candidate;
 use crate::spec::operations::Operations;
 use checkers::{Anomaly, Report, fault_spans};
-use history::{Event, History, Op, Phase, Time};
+use history::{Event, History, Phase, Time};
 use nemesis::internal::Step;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The number of anomalies that are tried.
@@ -19,66 +20,101 @@ const MARGIN: Duration = Duration::from_millis(300);
 /// The same for work that the system does in the background.
 const WIDE_MARGIN: Duration = Duration::from_secs(3);
 
+/// Which operations a window has, besides those that its anomaly names.
+#[derive(Clone, Copy)]
+enum Others {
+    /// This number of operations before the first named one.
+    Preceding(usize),
+    /// All that begin in the window.
+    All,
+}
+
 /// Returns parts of the `whole` run that may suffice for the anomalies of a report, the smallest first.
 pub fn around(whole: &Candidate, report: &Report, history: &History) -> Vec<Candidate> {
-    let anomalies = || report.anomalies.iter().filter(|anomaly| !anomaly.events.is_empty()).take(ANOMALIES);
-    let narrow = anomalies().flat_map(|it| (0..=NEIGHBOURS).map(move |count| (it, Some(count), MARGIN)));
-    let wide = anomalies()
-        .take(1)
-        .flat_map(|it| [(it, Some(0), WIDE_MARGIN), (it, None, MARGIN), (it, None, WIDE_MARGIN)]);
-    let mut parts: Vec<Candidate> =
-        narrow.chain(wide).filter_map(|part| window(whole, history, part)).collect();
+    let with_events = report.anomalies.iter().filter(|anomaly| !anomaly.events.is_empty());
+    let anomalies: Vec<_> = with_events.take(ANOMALIES).collect();
+
+    let mut windows = Vec::new();
+    for anomaly in &anomalies {
+        for count in 0..=NEIGHBOURS {
+            windows.push(window(whole, history, anomaly, Others::Preceding(count), MARGIN));
+        }
+    }
+    if let Some(first) = anomalies.first() {
+        windows.push(window(whole, history, first, Others::Preceding(0), WIDE_MARGIN));
+        windows.push(window(whole, history, first, Others::All, MARGIN));
+        windows.push(window(whole, history, first, Others::All, WIDE_MARGIN));
+    }
+
+    let mut parts: Vec<Candidate> = windows.into_iter().flatten().collect();
     parts.dedup();
     parts.push(whole.clone());
     parts
 }
 
 /// Returns what happened from `margin` before an anomaly to as long after it, moved to the beginning: the
-/// faults, and the named operations with some of those before them, or else all.
+/// faults, the named operations, and some `others`.
 fn window(
     whole: &Candidate,
     history: &History,
-    part: (&Anomaly, Option<usize>, Duration),
+    anomaly: &Anomaly,
+    others: Others,
+    margin: Duration,
 ) -> Option<Candidate> {
-    let (anomaly, neighbours, margin) = part;
-    let time = |event: usize| history.entries()[event].time;
+    let entries = history.entries();
     let begin = history.began(Phase::Main)?;
     let end = history.began(Phase::Heal).unwrap_or(Time::NEVER);
-    let is_named = |op: &Op<'_>| anomaly.events.contains(&op.invoked);
-    let first = history.ops().find(is_named).map_or(*anomaly.events.first()?, |op| op.invoked);
-    let from = Time(time(first).0.saturating_sub(margin.as_nanos() as u64)).max(begin);
-    let to = (time(*anomaly.events.last()?) + margin).min(end);
+    let first_named = history.ops().map(|op| op.invoked).find(|event| anomaly.events.contains(event));
+    let first = first_named.unwrap_or(*anomaly.events.first()?);
+    let from = Time(entries[first].time.0.saturating_sub(margin.as_nanos() as u64)).max(begin);
+    let to = (entries[*anomaly.events.last()?].time + margin).min(end);
+
     let earlier: Vec<usize> = history.ops().map(|op| op.invoked).take_while(|event| *event < first).collect();
-    let earlier = &earlier[earlier.len().saturating_sub(neighbours.unwrap_or(0))..];
-    let is_kept = |op: &Op<'_>| match neighbours {
-        Some(_) => is_named(op) || earlier.contains(&op.invoked),
-        None => is_named(op) || (from..to).contains(&time(op.invoked)),
-    };
-    let mut operations = Operations::select(history, whole.clients, is_kept);
-    for call in operations.main.iter_mut() {
+    let mut operations = Operations::select(history, whole.clients, |op| {
+        let is_other = match others {
+            Others::Preceding(count) => earlier[earlier.len().saturating_sub(count)..].contains(&op.invoked),
+            Others::All => (from..to).contains(&entries[op.invoked].time),
+        };
+        is_other || anomaly.events.contains(&op.invoked)
+    });
+    for call in &mut operations.main {
         call.time = Time(call.time.0.saturating_sub(from.0 - begin.0));
     }
-    let spans = fault_spans(history).into_iter().filter(|span| {
-        !span.is_skipped()
-            && time(span.requested_at) < to
-            && span.ended.is_none_or(|(repair, _)| time(repair) > from)
-    });
-    let mut events: Vec<usize> =
-        spans.flat_map(|it| [Some(it.requested_at), it.ended.map(|(repair, _)| repair)]).flatten().collect();
-    events.sort_unstable();
-    events.dedup();
-    let step = |event: usize| match &history.entries()[event].event {
-        Event::Inject(fault) if time(event) < to => {
-            Some(Step::exact(Time::ZERO + time(event).since(from), (**fault).clone().into()))
-        }
-        _ => None,
-    };
-    let faults = events.into_iter().filter_map(step).collect();
+
+    let faults = faults_between(history, from, to);
     let time = Duration::from_millis(to.since(from).as_millis() as u64);
     if time.is_zero() {
         return None;
     }
     Some(Candidate { operations, faults, time, ..whole.clone() })
+}
+
+/// Returns the faults that are in force during a period, and their repairs in it. Their times count from its
+/// beginning.
+fn faults_between(history: &History, from: Time, to: Time) -> Vec<Step> {
+    let entries = history.entries();
+    let mut events = BTreeSet::new();
+    for span in fault_spans(history) {
+        let is_in_force = !span.is_skipped()
+            && entries[span.requested_at].time < to
+            && span.ended.is_none_or(|(repair, _)| entries[repair].time > from);
+        if is_in_force {
+            events.insert(span.requested_at);
+            if let Some((repair, _)) = span.ended {
+                events.insert(repair);
+            }
+        }
+    }
+
+    let mut steps = Vec::new();
+    for entry in events.into_iter().map(|event| &entries[event]) {
+        if let Event::Inject(fault) = &entry.event
+            && entry.time < to
+        {
+            steps.push(Step::exact(Time::ZERO + entry.time.since(from), (**fault).clone().into()));
+        }
+    }
+    steps
 }
 
 #[cfg(test)]
