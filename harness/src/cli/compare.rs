@@ -23,8 +23,8 @@ fn options(args: &CompareArgs, scenarios: Vec<String>) -> CompareOptions {
 }
 
 /// Tests each system several times, and prints and stores the measurements. Only a value or a verdict that is
-/// worse than in the earlier comparison that `--baseline` names makes it fail.
-pub fn compare(args: &CompareArgs, scenarios: Vec<String>) -> Exit {
+/// worse than in the earlier comparison that `--baseline` names makes it fail. `jobs` is `--jobs`.
+pub fn compare(args: &CompareArgs, scenarios: Vec<String>, jobs: Option<u16>) -> Exit {
     terminal::start_logging();
     let (plan, baseline) = match prepare(args, scenarios) {
         Ok(prepared) => prepared,
@@ -35,7 +35,7 @@ pub fn compare(args: &CompareArgs, scenarios: Vec<String>) -> Exit {
         Ok(stop) => stop,
         Err(error) => return terminal::fail(&error, Exit::Harness),
     };
-    let (comparison, conclusion) = Comparison::run(plan, &stop, &SweepProgress::new());
+    let (comparison, conclusion) = Comparison::run(plan, jobs, &stop, &SweepProgress::new());
     let exit = Exit::of(conclusion);
 
     terminal::print(&output::text(&comparison));
@@ -54,7 +54,10 @@ fn prepare(
     args: &CompareArgs,
     scenarios: Vec<String>,
 ) -> Result<(ComparePlan, Option<Comparison>), HarnessError> {
-    let baseline = args.baseline.as_deref().map(|path| baseline::read(path, &args.store)).transpose()?;
+    let baseline = match &args.baseline {
+        Some(path) => Some(baseline::read(path, &args.store)?),
+        None => None,
+    };
     let mut request = options(args, scenarios);
     if let Some(baseline) = &baseline {
         baseline::inherit(baseline, &mut request);
@@ -62,8 +65,8 @@ fn prepare(
     let plan = ComparePlan::of(&request, &CommandLine)?;
 
     if let Some(baseline) = &baseline {
-        for warning in baseline::differences(baseline, &plan, &CommandLine)?.iter() {
-            terminal::warn(warning);
+        for warning in baseline::differences(baseline, &plan, &CommandLine)? {
+            terminal::warn(&warning);
         }
     }
     Ok((plan, baseline))
@@ -73,7 +76,7 @@ fn prepare(
 fn publish(comparison: &Comparison, baseline: Option<&Comparison>, store: &Path) -> Exit {
     let regressions =
         baseline.map(|baseline| baseline::regressions(baseline, comparison)).unwrap_or_default();
-    for line in regressions.iter() {
+    for line in &regressions {
         terminal::print(&format!("worse than the baseline: {line}\n"));
     }
     terminal::data(

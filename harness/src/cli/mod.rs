@@ -100,7 +100,7 @@ fn run(command: Command) -> ExitCode {
             sweep::sweep(&args, &more, Some(&corpus), trust.is_given).into()
         }
         Command::Merge { args, corpus, known, .. } => sweep::merge(&args, &corpus, &known).into(),
-        Command::Compare { args, scenarios, .. } => compare::compare(&args, scenarios).into(),
+        Command::Compare { args, scenarios, jobs, .. } => compare::compare(&args, scenarios, jobs).into(),
         Command::Serve(args) => serve::serve(&args).into(),
         Command::Replay { args, more, trust, .. } => replay::replay(&args, &more, trust.is_given).into(),
         Command::Shrink { args, trust, .. } => shrink::shrink(&args, trust.is_given).into(),

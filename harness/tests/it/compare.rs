@@ -244,3 +244,20 @@ fn a_note_warns_if_a_scenario_can_lack_its_write() {
     };
     assert_eq!([10, 200].map(notes), [1, 0]);
 }
+
+#[test]
+fn a_simulated_comparison_is_the_same_with_any_number_of_jobs() {
+    let store = TempDir::new().unwrap();
+    let [serial, parallel] = [1, 2].map(|jobs| {
+        let systems = "raft multipaxos --scenarios no-fault,leader-crash --runs 2";
+        let mut rows = compare(&format!("{systems} --jobs {jobs} -- --rate 20 --nodes 3"), store.path());
+        for cell in rows.iter_mut().flatten() {
+            // The name of a run directory has the time of day.
+            assert!(cell["run"].take().is_string(), "{cell}");
+            assert_eq!(cell["verdicts"], json!(["valid", "valid"]), "{cell}");
+        }
+        rows
+    });
+    assert_eq!(serial.iter().flatten().count(), 4);
+    assert_eq!(serial, parallel);
+}

@@ -138,6 +138,9 @@ pub enum Command {
         /// random]
         #[arg(long, alias = "scenario", value_name = "LIST", value_delimiter = ',')]
         scenarios: Vec<String>,
+        /// Number of runs at the same time [default: one per CPU for simulated built-in protocols, else 1]
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+        jobs: Option<u16>,
         #[command(flatten)]
         output: Output,
     },

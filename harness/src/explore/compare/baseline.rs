@@ -40,8 +40,8 @@ const INHERITED: [&str; 13] = [
 pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
     let given = &request.test_options;
     let recorded = &baseline.options;
-    let has_other_workload =
-        value_of(given, "--workload").is_some_and(|it| Some(it) != value_of(recorded, "--workload"));
+    let has_other_workload = value_of(given, "--workload")
+        .is_some_and(|workload| Some(workload) != value_of(recorded, "--workload"));
     let faults = if choose_faults(given) || baseline.systems.is_empty() {
         &[][..]
     } else {
@@ -49,19 +49,20 @@ pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
     };
 
     let mut options = Vec::new();
-    for flag in INHERITED.iter().chain(faults).filter(|flag| !has_other_workload && !has_option(given, flag))
-    {
-        options.extend(value_of(recorded, flag).map(|value| format!("{flag}={value}")));
+    for flag in INHERITED.iter().chain(faults) {
+        if !has_other_workload
+            && !has_option(given, flag)
+            && let Some(value) = value_of(recorded, flag)
+        {
+            options.push(format!("{flag}={value}"));
+        }
     }
+
     // The first releases recorded the workload only with each system.
-    let columns = baseline.columns();
-    let workload = columns
-        .first()
-        .map(|it| it.workload())
-        .filter(|first| columns.iter().all(|it| it.workload() == *first));
-    if let Some(workload) = workload.filter(|_| {
-        !has_option(&[&given[..], recorded].concat(), "--workload") && !has_option(recorded, "--swarm")
-    }) {
+    let names_workload = has_option(given, "--workload")
+        || has_option(recorded, "--workload")
+        || has_option(recorded, "--swarm");
+    if !names_workload && let Some(workload) = common_workload(baseline) {
         options.push(format!("--workload={workload}"));
     }
     request.test_options.splice(0..0, options);
@@ -77,6 +78,13 @@ pub fn inherit(baseline: &Comparison, request: &mut CompareOptions) {
     if request.scenarios.is_empty() {
         request.scenarios.push(RANDOM.to_owned());
     }
+}
+
+/// Returns the workload of a comparison, if all its columns have the same.
+fn common_workload(comparison: &Comparison) -> Option<&str> {
+    let columns = comparison.columns();
+    let first = columns.first()?.workload();
+    if columns.iter().all(|column| column.workload() == first) { Some(first) } else { None }
 }
 
 /// Reads the baseline of a comparison that will be stored in `store`.
@@ -95,9 +103,9 @@ pub fn read(path: &Path, store: &Path) -> Result<Comparison, HarnessError> {
         );
     }
 
-    let failed = |why: String| HarnessError::new(format!("read the baseline {}", path.display()), why);
-    let text = read_text(path).map_err(failed)?;
-    serde_json::from_str(&text).map_err(|error| failed(error.to_string()))
+    let baseline =
+        read_text(path).and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string()));
+    baseline.map_err(|why| HarnessError::new(format!("read the baseline {}", path.display()), why))
 }
 
 /// Returns what the baseline lacks or measured differently from this plan, as warnings.
@@ -110,9 +118,8 @@ pub fn differences(
     syntax: &dyn Syntax,
 ) -> Result<Vec<String>, HarnessError> {
     let options = &plan.outline.options;
-    let levels: Vec<_> =
-        plan.outline.columns().into_iter().map(|it| (it.system.clone(), it.level.clone())).collect();
-    let systems: Vec<String> = levels.iter().map(|(system, _)| system.clone()).collect();
+    let columns = plan.outline.columns();
+    let systems: Vec<String> = columns.iter().map(|column| column.system.clone()).collect();
     let measured: Vec<String> = baseline.columns().iter().map(|before| before.system.clone()).collect();
     let missing: Vec<&str> =
         systems.iter().filter(|system| !measured.contains(system)).map(String::as_str).collect();
@@ -132,7 +139,7 @@ pub fn differences(
     for row in plan.outline.scenarios.iter().filter(|row| measurements(baseline, &row.name).is_empty()) {
         warnings.push(format!("the baseline has no values of the scenario {}", row.name));
     }
-    for (system, level) in &levels {
+    for SystemMeasurement { system, level, .. } in columns {
         let before = baseline.columns().into_iter().find(|before| before.system == *system);
         if let Some(before) = before.filter(|before| before.level != *level) {
             let before = &before.level;
@@ -173,19 +180,23 @@ pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
             found.push(format!("{place}: {} instead of {}", cell.measured.verdict, before.verdict));
         }
 
-        for (metric, values) in
-            if baseline.scenarios.is_empty() { &cell.old_values } else { &cell.measured.values }
-        {
+        // A baseline without scenarios is of a release that counted successes differently.
+        let metrics = if baseline.scenarios.is_empty() { &cell.old_values } else { &cell.measured.values };
+        for (metric, values) in metrics {
             let old = before.values(*metric);
-            let Some(noise) = noise(*metric, &row.name).filter(|_| !old.is_empty()) else { continue };
+            let Some(noise) = noise(*metric, &row.name) else { continue };
+            if old.is_empty() {
+                continue;
+            }
 
             // With this sign, larger is always worse.
             let sign = if metric.is_better_larger() { -1.0 } else { 1.0 };
             let worst_before = old.iter().map(|value| sign * value).fold(f64::MIN, f64::max);
             let best_now = values.iter().map(|value| sign * value).fold(f64::MAX, f64::min);
             if best_now - worst_before > noise.max(TOLERANCE * worst_before.abs()) {
-                let half = |values: &[f64]| number(quantile(values.to_vec(), 0.5).unwrap_or_default());
-                found.push(format!("{place}: {}: {} instead of {}", metric.name(), half(values), half(old)));
+                let [median, old_median] = [values.as_slice(), old]
+                    .map(|values| number(quantile(values.to_vec(), 0.5).unwrap_or_default()));
+                found.push(format!("{place}: {}: {median} instead of {old_median}", metric.name()));
             }
         }
     }
@@ -222,41 +233,29 @@ impl SystemMeasurement {
 }
 
 fn measurements<'b>(baseline: &'b Comparison, scenario: &str) -> Vec<&'b SystemMeasurement> {
-    match baseline.row(scenario) {
-        _ if scenario == RANDOM => baseline.systems.iter().collect(),
-        row => row.into_iter().flat_map(|row| &row.cells).map(|cell| &cell.measured).collect(),
+    if scenario == RANDOM {
+        return baseline.systems.iter().collect();
     }
+    let Some(row) = baseline.row(scenario) else { return Vec::new() };
+    row.cells.iter().map(|cell| &cell.measured).collect()
 }
 
 /// Returns by how much a metric may be worse in any case; `None` if it is not compared in this scenario.
 /// Among all metrics of all scenarios, some would be worse by chance.
 fn noise(metric: Metric, scenario: &str) -> Option<f64> {
+    let is_named = scenario != RANDOM;
     match metric {
-        Metric::UnavailableMs | Metric::BlockedMs => {
-            if scenario != RANDOM {
-                Some(500.0)
-            } else {
-                None
-            }
-        }
-        Metric::ServedPercent => {
-            if scenario != RANDOM {
-                Some(10.0)
-            } else {
-                None
-            }
-        }
+        Metric::UnavailableMs | Metric::BlockedMs if is_named => Some(500.0),
+        Metric::ServedPercent if is_named => Some(10.0),
+        Metric::UnavailableMs | Metric::BlockedMs | Metric::ServedPercent => None,
         Metric::AbortedPercent | Metric::TimeoutPercent | Metric::RefusedPercent => None,
-        Metric::CalmP50Ms | Metric::MessagesPerOk | Metric::BytesPerOk | Metric::SyncsPerOk => {
-            if [RANDOM, NO_FAULT].contains(&scenario) { Some(0.0) } else { None }
+        Metric::CalmP50Ms | Metric::MessagesPerOk | Metric::BytesPerOk | Metric::SyncsPerOk
+            if scenario == NO_FAULT =>
+        {
+            Some(0.0)
         }
-        _ => {
-            if scenario == RANDOM {
-                Some(0.0)
-            } else {
-                None
-            }
-        }
+        _ if is_named => None,
+        _ => Some(0.0),
     }
 }
 

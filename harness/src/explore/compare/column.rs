@@ -26,8 +26,11 @@ impl Column {
     /// # Errors
     /// If there is no such system, or the variant is no list of `NAME=VALUE`.
     pub fn parse(text: &str) -> Result<Column, HarnessError> {
-        let (argument, variant) =
-            text.split_once(':').filter(|_| !Path::new(text).exists()).unwrap_or((text, ""));
+        // The path of a definition may have a colon too.
+        let (argument, variant) = match text.split_once(':') {
+            Some(parts) if !Path::new(text).exists() => parts,
+            _ => (text, ""),
+        };
         let system = compose::find(argument, &Target::Auto).map_err(|error| HarnessError {
             why: error.why + &suggest::hint(argument, systems::names()),
             ..error

@@ -45,9 +45,12 @@ impl CommonFaults {
 
             let limits = systems.iter().filter(|(_, items)| !items.contains(&whole));
             let limits: Vec<String> = limits
-                .map(|(system, items)| match items.is_empty() {
-                    true => (*system).to_owned(),
-                    false => format!("{system}: only {}", items.join(", ")),
+                .map(|(system, items)| {
+                    if items.is_empty() {
+                        (*system).to_owned()
+                    } else {
+                        format!("{system}: only {}", items.join(", "))
+                    }
                 })
                 .collect();
             if !limits.is_empty() {

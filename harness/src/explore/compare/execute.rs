@@ -6,6 +6,7 @@ use super::scenario::RANDOM;
 use super::timeline::Timeline;
 use super::{Cell, Comparison, Row};
 use crate::check::fault_results::counts_by_label;
+use crate::explore::parallel::{self, Workers};
 use crate::explore::{Conclusion, Listener};
 use crate::run::{Executor, RunResult};
 use crate::spec::TestSpec;
@@ -16,8 +17,7 @@ use cluster::HarnessError;
 use history::{Outcome, Phase};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
-use std::{fs, thread};
+use std::{fs, iter};
 
 /// An empty file in each run that is kept only for the page. The next comparison in its store deletes such
 /// runs.
@@ -26,73 +26,83 @@ const MARK: &str = "kept-for-comparison";
 /// The width of the progress bar.
 const BAR: usize = 30;
 
+/// Counts the runs of a comparison that have begun.
+struct Progress {
+    begun: AtomicUsize,
+    total: usize,
+}
+
+impl Progress {
+    /// Counts a run that begins, and returns the progress bar.
+    fn begin_run(&self) -> String {
+        let earlier = self.begun.fetch_add(1, Ordering::Relaxed);
+        let bar = "#".repeat(BAR * earlier / self.total);
+        format!("[{bar:-<BAR$}] run {} of {}", earlier + 1, self.total)
+    }
+}
+
 impl Comparison {
     /// Executes and measures the runs of a plan until `stop` becomes true. The conclusion is valid unless the
     /// harness failed: verdicts are part of the measurements.
-    pub fn run(plan: ComparePlan, stop: &AtomicBool, listener: &dyn Listener) -> (Comparison, Conclusion) {
+    ///
+    /// `jobs` is the number of cells that are measured at the same time; `None` to choose it by their
+    /// targets.
+    pub fn run(
+        plan: ComparePlan,
+        jobs: Option<u16>,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> (Comparison, Conclusion) {
         let ComparePlan { outline: mut comparison, tests } = plan;
-        let total = tests.iter().flatten().count();
-        let begun = AtomicUsize::new(0);
-        let run = |spec: TestSpec| {
-            let number = begun.fetch_add(1, Ordering::Relaxed) + 1;
-            listener.status(&format!(
-                "[{:-<BAR$}] run {number} of {total}",
-                "#".repeat(BAR * (number - 1) / total)
-            ));
-            Executor { measures_resources: true, ..Executor::new(stop) }.execute(spec)
-        };
+        let progress = Progress { begun: AtomicUsize::new(0), total: tests.iter().flatten().count() };
+
         // Real clusters would disturb each other's measurements.
-        let is_parallel = tests.iter().flatten().all(|spec| {
+        let are_isolated = tests.iter().flatten().all(|spec| {
             spec.on.properties().is_simulated && protocols::catalog::lookup(&spec.system).is_some()
         });
-        let threads = if is_parallel { thread::available_parallelism().map_or(1, usize::from) } else { 1 };
+        let workers = Workers::Threads(parallel::job_count(jobs, are_isolated));
 
         let cells = comparison
             .scenarios
             .iter_mut()
-            .flat_map(|Row { name, cells, .. }| cells.iter_mut().zip(std::iter::repeat(name != RANDOM)));
-        let queue = Mutex::new(cells.zip(tests));
+            .flat_map(|Row { name, cells, .. }| cells.iter_mut().zip(iter::repeat(name != RANDOM)));
         let has_failed = AtomicBool::new(false);
-        let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
-        let work = || {
-            while let Some(((cell, is_named), runs)) = next() {
-                has_failed.fetch_or(
-                    cell.measure(runs, is_named, stop, listener, run) == Conclusion::Error,
-                    Ordering::Relaxed,
-                );
+        parallel::run_each(workers, cells.zip(tests), |((cell, is_named), tests)| {
+            let conclusion = cell.measure(tests, is_named, stop, listener, |spec| {
+                listener.status(&progress.begin_run());
+                Executor { measures_resources: true, ..Executor::new(stop) }.execute(spec)
+            });
+            if conclusion == Conclusion::Error {
+                has_failed.store(true, Ordering::Relaxed);
             }
-        };
-        thread::scope(|scope| {
-            for _ in 1..threads {
-                scope.spawn(work);
-            }
-            work();
         });
-        drop(queue);
         listener.status("");
 
-        let random = comparison.row(RANDOM).into_iter().flat_map(|row| &row.cells);
-        comparison.systems =
-            random.filter(|cell| !cell.verdicts.is_empty()).map(|cell| cell.measured.clone()).collect();
-        (comparison, if has_failed.into_inner() { Conclusion::Error } else { Conclusion::Valid })
+        if let Some(random) = comparison.row(RANDOM) {
+            let tested = random.cells.iter().filter(|cell| !cell.verdicts.is_empty());
+            comparison.systems = tested.map(|cell| cell.measured.clone()).collect();
+        }
+        let conclusion = if has_failed.into_inner() { Conclusion::Error } else { Conclusion::Valid };
+        (comparison, conclusion)
     }
 
     /// Deletes the runs that only earlier comparisons in this store have kept.
     pub(super) fn delete_earlier_runs(&self, store: &Path) -> Result<(), HarnessError> {
         let kept: Vec<_> = self.cells().filter_map(|cell| Some(store.join(cell.run.as_ref()?))).collect();
-        let is_earlier =
-            |path: &Path| files::metadata(path, MARK).is_ok() && kept.iter().all(|kept| kept != path);
-        runs::all(store)?
-            .iter()
-            .filter(|run| is_earlier(&run.run_directory.path))
-            .try_for_each(runs::ListedRun::delete)
+        for run in &runs::all(store)? {
+            let path = &run.run_directory.path;
+            if files::metadata(path, MARK).is_ok() && !kept.contains(path) {
+                run.delete()?;
+            }
+        }
+        Ok(())
     }
 }
 
 impl Cell {
     /// Calls `run` for each test until `stop` becomes true, and measures the results. An error ends only the
-    /// run in which it occurs. A run that was cut short is not measured, but an anomaly in it counts. So it
-    /// is with a run of a named scenario that lacks a fault.
+    /// run in which it occurs. A run is not measured if it was cut short, or lacks a fault of a named
+    /// scenario. An anomaly in such a run still counts.
     fn measure(
         &mut self,
         tests: Vec<TestSpec>,
@@ -103,19 +113,18 @@ impl Cell {
     ) -> Conclusion {
         let system = self.measured.system.clone();
         let mut conclusion = Conclusion::Valid;
-        let mut fail = |error: &HarnessError| {
-            listener.error(&HarnessError::new(format!("test {system}"), error));
-            conclusion = Conclusion::Error;
-            Some(error.why.clone())
-        };
 
-        for spec in tests.into_iter().take_while(|_| !stop.load(Ordering::Relaxed)) {
+        for spec in tests {
+            if stop.load(Ordering::Relaxed) {
+                break;
+            }
             let mut result = match run(spec) {
                 Ok(result) => result,
-                // The signal may have caused it.
+                // The signal may have caused the error.
                 Err(_) if stop.load(Ordering::Relaxed) => break,
                 Err(error) => {
-                    self.untested = fail(&error);
+                    self.report_error(&error, listener);
+                    conclusion = Conclusion::Error;
                     continue;
                 }
             };
@@ -128,12 +137,17 @@ impl Cell {
                     "{failure}\n  This does not affect the measurements of {system}. The run is kept in {}.",
                     result.run_directory.path.display()
                 )),
-                Some(failure) => self.untested = fail(failure),
+                Some(failure) => {
+                    self.report_error(failure, listener);
+                    conclusion = Conclusion::Error;
+                }
                 None => {}
             }
 
             let missed = result.analysis.faults.iter().find(|fault| is_named && fault.result != "installed");
-            if let Some(fault) = missed.filter(|_| !is_invalid) {
+            if let Some(fault) = missed
+                && !is_invalid
+            {
                 let why = format!("the fault {} was {}: {}", fault.label(), fault.result, fault.evidence);
                 listener.warning(&format!(
                     "seed {} of {system} is left out of a scenario, because {why}",
@@ -153,8 +167,16 @@ impl Cell {
             }
         }
 
-        self.untested.take_if(|_| !self.verdicts.is_empty());
+        if !self.verdicts.is_empty() {
+            self.untested = None;
+        }
         conclusion
+    }
+
+    /// Reports an error that has ended a run, and keeps it as the reason why the cell may have no verdict.
+    fn report_error(&mut self, error: &HarnessError, listener: &dyn Listener) {
+        listener.error(&HarnessError::new(format!("test {}", self.measured.system), error));
+        self.untested = Some(error.why.clone());
     }
 
     /// Adds the verdict of a run. Returns whether the cell now leads to this run.
@@ -205,6 +227,7 @@ impl Cell {
     }
 }
 
+/// Writes the results of a run that has failed or that its cell links to, and deletes any other run.
 fn keep_or_delete(mut result: RunResult, has_failed: bool, is_example: bool) -> Result<(), HarnessError> {
     if has_failed {
         return result.write().and(result.run_directory.link_latest());

@@ -3,7 +3,7 @@
 use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::{longest_outage, main_phase};
 use crate::run::RunResult;
-use history::{FailReason, FaultKind, History, Op, Outcome, Time, UnknownReason};
+use history::{FailReason, FaultKind, History, Outcome, Time, UnknownReason};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -115,9 +115,9 @@ impl Metric {
 pub fn is_answered(outcome: &Outcome) -> bool {
     match outcome {
         // HTTP services report a failed condition in the body of a success, or as 412.
-        Outcome::Fail(FailReason::Other(why)) => {
-            [cluster::internal::CAS_MISMATCH, "status 2", "status 412"].iter().any(|it| why.starts_with(it))
-        }
+        Outcome::Fail(FailReason::Other(why)) => [cluster::internal::CAS_MISMATCH, "status 2", "status 412"]
+            .iter()
+            .any(|prefix| why.starts_with(prefix)),
         _ => matches!(
             outcome,
             Outcome::Ok(_) | Outcome::Fail(FailReason::Mismatch { .. } | FailReason::NotHeld)
@@ -134,30 +134,43 @@ fn kind_of_failure(outcome: &Outcome) -> Metric {
     }
 }
 
+/// Returns the time of the event with this index.
+pub fn time_of(history: &History, event: usize) -> Time {
+    history.entries()[event].time
+}
+
 /// Returns the metrics of a run. A metric is missing if there was nothing to measure, such as no operation
 /// under a fault.
 pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap<Metric, f64> {
     let history = &result.history;
     let (begin, end) = main_phase(history);
-    let time = |event: usize| history.entries()[event].time;
-    let made: Vec<&FaultAttempt> =
+    let faults: Vec<&FaultAttempt> =
         result.analysis.faults.iter().filter(|attempt| attempt.result != "skipped").collect();
-    let is_faulty =
-        |at: Time| made.iter().any(|fault| fault.at <= at && fault.until.is_none_or(|until| at < until));
+
     let mut calls = 0_u64;
+    let mut failures = BTreeMap::from([
+        (Metric::AbortedPercent, 0_u64),
+        (Metric::TimeoutPercent, 0),
+        (Metric::RefusedPercent, 0),
+    ]);
     let mut calm = Vec::new();
     let mut faulty = Vec::new();
     let mut successes = Vec::new();
-    for op in history.ops().filter(|op| time(op.invoked) < end) {
+    for op in history.ops().filter(|op| time_of(history, op.invoked) < end) {
         calls += 1;
-        if let Some(done) = op.completed.filter(|_| is_success(op.outcome)) {
-            let from = time(op.invoked);
-            let to = time(done);
+        if !is_success(op.outcome) {
+            *failures.entry(kind_of_failure(op.outcome)).or_default() += 1;
+        } else if let Some(completed) = op.completed {
+            let from = time_of(history, op.invoked);
+            let to = time_of(history, completed);
             successes.push(to);
-            let latencies = if is_faulty(from) { &mut faulty } else { &mut calm };
+            let is_under_fault =
+                faults.iter().any(|fault| fault.at <= from && fault.until.is_none_or(|until| from < until));
+            let latencies = if is_under_fault { &mut faulty } else { &mut calm };
             latencies.push(to.since(from).as_secs_f64() * 1e3);
         }
     }
+
     let seconds = end.since(begin).as_secs_f64().max(1e-9);
     let ok = successes.len() as f64;
     let outage = longest_outage(successes.iter().copied(), (begin, end));
@@ -166,56 +179,81 @@ pub fn measure(result: &RunResult, is_success: fn(&Outcome) -> bool) -> BTreeMap
         (Metric::OkPerSecond, ok / seconds),
         (Metric::OutageMs, outage.as_secs_f64() * 1e3),
     ]);
-    for metric in [Metric::AbortedPercent, Metric::TimeoutPercent, Metric::RefusedPercent] {
-        let failed = history.ops().filter(|op| {
-            time(op.invoked) < end && !is_success(op.outcome) && kind_of_failure(op.outcome) == metric
-        });
-        measures.insert(metric, 100.0 * failed.count() as f64 / calls.max(1) as f64);
+    for (metric, count) in failures {
+        measures.insert(metric, 100.0 * count as f64 / calls.max(1) as f64);
     }
-    for (latencies, half, most) in
-        [(calm, Metric::CalmP50Ms, Metric::CalmP99Ms), (faulty, Metric::FaultyP50Ms, Metric::FaultyP99Ms)]
-    {
-        measures.extend(quantile(latencies.clone(), 0.5).map(|value| (half, value)));
-        measures.extend(quantile(latencies, 0.99).map(|value| (most, value)));
-    }
-    // The simulator applies a fault at once, although its evidence may come later.
-    let in_force = |fault: &FaultAttempt| {
-        if result.test.spec.on.properties().is_simulated
-            && [FaultKind::Partition, FaultKind::Packets].contains(&fault.kind)
-        {
-            fault.at
-        } else {
-            fault.seen
-        }
-    };
-    let recoveries = made.iter().filter_map(|fault| recovery(history, in_force(fault), is_success));
+
+    let recoveries =
+        faults.iter().filter_map(|fault| recovery(history, in_force_from(fault, result), is_success));
     let recoveries = recoveries.map(|time| time.as_secs_f64() * 1e3).collect();
-    measures.extend(quantile(recoveries, 0.5).map(|value| (Metric::RecoveryMs, value)));
+    for (metric, value) in [
+        (Metric::CalmP50Ms, quantile(calm.clone(), 0.5)),
+        (Metric::CalmP99Ms, quantile(calm, 0.99)),
+        (Metric::FaultyP50Ms, quantile(faulty.clone(), 0.5)),
+        (Metric::FaultyP99Ms, quantile(faulty, 0.99)),
+        (Metric::RecoveryMs, quantile(recoveries, 0.5)),
+    ] {
+        if let Some(value) = value {
+            measures.insert(metric, value);
+        }
+    }
+
     let observations = &result.observations;
-    let messages = Some(observations.messages_sent(&(begin..end)) as u64).filter(|count| *count > 0);
+    let messages = observations.messages_sent(&(begin..end)) as u64;
     for (metric, used) in [
-        (Metric::MessagesPerOk, messages),
+        (Metric::MessagesPerOk, if messages > 0 { Some(messages) } else { None }),
         (Metric::BytesPerOk, observations.bytes_sent),
         (Metric::SyncsPerOk, observations.syncs),
     ] {
-        measures.extend(used.filter(|_| ok > 0.0).map(|used| (metric, used as f64 / ok)));
+        if let Some(used) = used
+            && ok > 0.0
+        {
+            measures.insert(metric, used as f64 / ok);
+        }
     }
     measures
+}
+
+/// Returns when a fault of this run came into force.
+fn in_force_from(fault: &FaultAttempt, result: &RunResult) -> Time {
+    // The simulator applies a fault of the network at once, although its evidence may come later.
+    let is_of_network = [FaultKind::Partition, FaultKind::Packets].contains(&fault.kind);
+    if is_of_network && result.test.spec.on.properties().is_simulated { fault.at } else { fault.seen }
 }
 
 /// Returns the time from a fault that took effect at `fault` to the first success of an operation that began
 /// after it. If none succeeded, also not after the repair of all faults, this is the time to the end of the
 /// history. `None` if no operation of the main phase began after the fault, so that nothing shows its effect.
 fn recovery(history: &History, fault: Time, is_success: fn(&Outcome) -> bool) -> Option<Duration> {
-    let time = |event: usize| history.entries()[event].time;
     let (_, end) = main_phase(history);
-    let later = || history.ops().filter(|op| time(op.invoked) >= fault);
-    if !later().any(|op| time(op.invoked) < end) {
+    if !history.ops().any(|op| (fault..end).contains(&time_of(history, op.invoked))) {
         return None;
     }
-    let successes = later().filter(|op| is_success(op.outcome)).filter_map(|op| op.completed).map(time);
+    let successes = history
+        .ops()
+        .filter(|op| time_of(history, op.invoked) >= fault && is_success(op.outcome))
+        .filter_map(|op| Some(time_of(history, op.completed?)));
     let last = history.entries().last().map_or(fault, |entry| entry.time);
     Some(successes.min().unwrap_or(last).since(fault))
+}
+
+/// The smallest of some values, their median and the largest.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Spread {
+    pub least: f64,
+    pub median: f64,
+    pub most: f64,
+}
+
+impl Spread {
+    /// Returns `None` if there are no values.
+    pub fn of(values: &[f64]) -> Option<Spread> {
+        Some(Spread {
+            least: quantile(values.to_vec(), 0.0)?,
+            median: quantile(values.to_vec(), 0.5)?,
+            most: quantile(values.to_vec(), 1.0)?,
+        })
+    }
 }
 
 /// Returns the quantile at `share`; `None` if there are no values. 0.5 gives the median, which lies midway
@@ -231,12 +269,8 @@ pub fn quantile(mut values: Vec<f64>, share: f64) -> Option<f64> {
 /// out of the words, so that the same reason on two nodes counts as one.
 pub fn count_failures(history: &History) -> BTreeMap<String, usize> {
     let mut reasons = BTreeMap::new();
-    let reason = |op: Op<'_>| match op.outcome {
-        answered if is_answered(answered) => None,
-        other => Some(without_numbers(&other.to_string())),
-    };
-    for reason in history.ops().filter_map(reason) {
-        *reasons.entry(reason).or_default() += 1;
+    for op in history.ops().filter(|op| !is_answered(op.outcome)) {
+        *reasons.entry(without_numbers(&op.outcome.to_string())).or_default() += 1;
     }
     reasons
 }

@@ -16,7 +16,7 @@ mod timeline;
 mod workload;
 
 use checkers::Verdict;
-use measure::{Metric, quantile};
+use measure::{Metric, Spread};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use timeline::Timeline;
@@ -122,10 +122,9 @@ impl SystemMeasurement {
         self.values.get(&metric).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the smallest value of a metric, its median and its largest value.
-    fn spread(&self, metric: Metric) -> Option<[f64; 3]> {
-        let at = |share| quantile(self.values(metric).to_vec(), share);
-        Some([at(0.0)?, at(0.5)?, at(1.0)?])
+    /// Returns the spread of a metric over the runs; `None` if it was not measured.
+    fn spread(&self, metric: Metric) -> Option<Spread> {
+        Spread::of(self.values(metric))
     }
 
     fn workload(&self) -> &str {

@@ -13,6 +13,7 @@ use crate::spec::{Faults, TestSpec, passwords};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
 use history::CallKind;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// The most clients that a scenario gets by default.
@@ -64,16 +65,15 @@ impl ComparePlan {
 
         let mut notes = notes(request, &columns, &scenarios);
         if !choose_faults(&request.test_options) {
-            let common = CommonFaults::of(
-                &columns
-                    .iter()
-                    .map(|it| (it.column.name.clone(), it.file.nemesis_list.clone()))
-                    .collect::<Vec<_>>(),
-            );
+            let defaults: Vec<_> = columns
+                .iter()
+                .map(|prepared| (prepared.column.name.clone(), prepared.file.nemesis_list.clone()))
+                .collect();
+            let common = CommonFaults::of(&defaults);
             for column in &mut columns {
                 column.spec.faults = Faults::List(common.nemesis.clone());
             }
-            if scenarios.iter().any(|it| it.name == RANDOM) {
+            if scenarios.iter().any(|scenario| scenario.name == RANDOM) {
                 notes.extend(common.notes().lines().map(str::to_owned));
             }
             options.splice(0..0, ["--nemesis".to_owned(), common.nemesis]);
@@ -127,7 +127,9 @@ impl ComparePlan {
         }
 
         let Scenario { name, mut title, mut about, .. } = scenario;
-        if let Some(PreparedColumn { spec, file, .. }) = columns.first().filter(|_| name == RANDOM) {
+        if name == RANDOM
+            && let Some(PreparedColumn { spec, file, .. }) = columns.first()
+        {
             let faults = spec.faults.list().unwrap_or("those of the options");
             let time = spec.time_limit;
             about = format!(
@@ -146,8 +148,8 @@ impl ComparePlan {
 
 /// Returns the user's options for the runs, after a target and a workload if they name none.
 fn with_defaults(request: &CompareOptions, columns: &mut [Column]) -> Result<Vec<String>, HarnessError> {
-    let has = |flag: &str| has_option(&request.test_options, flag);
-    if has("--store") {
+    let given = &request.test_options;
+    if has_option(given, "--store") {
         let why = "the runs are stored in the directory of `tribunal compare`";
         return Err(
             HarnessError::new("use --store for the runs", why).advise("Write --store DIR before the `--`.")
@@ -155,14 +157,14 @@ fn with_defaults(request: &CompareOptions, columns: &mut [Column]) -> Result<Vec
     }
 
     let mut options: Vec<String> = Vec::new();
-    if !has("--on") {
+    if !has_option(given, "--on") {
         let systems: Vec<_> = columns.iter().map(|column| column.argument.clone()).collect();
         options.extend(["--on".to_owned(), default_target(&systems).name().to_owned()]);
     }
-    if !has("--workload") {
-        options.extend(workload::choose(columns, has("--keys")));
+    if !has_option(given, "--workload") {
+        options.extend(workload::choose(columns, has_option(given, "--keys")));
     }
-    options.extend(request.test_options.iter().cloned());
+    options.extend(given.iter().cloned());
     Ok(options)
 }
 
@@ -198,67 +200,79 @@ fn prepare(
         });
     }
 
-    let prepared = |(column, spec): (Column, TestSpec)| {
-        Ok(PreparedColumn { column, file: Test::from(spec.clone()).prepare()?.test_file(), spec })
-    };
-    columns.into_iter().zip(specs).map(prepared).collect()
+    let mut prepared = Vec::new();
+    for (column, spec) in columns.into_iter().zip(specs) {
+        let file = Test::from(spec.clone()).prepare()?.test_file();
+        prepared.push(PreparedColumn { column, spec, file });
+    }
+    Ok(prepared)
 }
 
 /// Makes the clients of the built-in protocols behave as those of a service do, so that a scenario measures
 /// the protocol. They try other nodes, and there are so many that new operations begin while earlier ones
 /// hang.
 fn choose_clients(spec: &mut TestSpec, columns: &[PreparedColumn]) {
-    spec.retry |= columns.iter().all(|it| it.column.system.detects_retries());
-    if columns.iter().all(|it| it.column.is_protocol()) && spec.concurrency.is_none() && spec.rate > 0.0 {
+    spec.retry |= columns.iter().all(|prepared| prepared.column.system.detects_retries());
+    if columns.iter().all(|prepared| prepared.column.is_protocol())
+        && spec.concurrency.is_none()
+        && spec.rate > 0.0
+    {
         let clients = (1.2 * spec.rate * spec.timeout().as_secs_f64()).clamp(10.0, MAX_CLIENTS);
         spec.concurrency = Some(format!("{clients:.0}"));
     }
 }
 
+/// Returns the nodes, the target, the load and the number of runs, in words.
 fn conditions(request: &CompareOptions, columns: &[PreparedColumn]) -> String {
-    let distinct = |value: fn(&TestFile) -> String| {
-        let values = std::collections::BTreeSet::from_iter(columns.iter().map(|it| value(&it.file)));
-        Vec::from_iter(values).join(" or ")
-    };
+    let nodes = distinct(columns, |file| file.nodes.to_string());
+    let target = distinct(columns, |file| match file.target.as_str() {
+        "sim" => "the simulator, in virtual time".to_owned(),
+        other => other.to_owned(),
+    });
+    let workload = distinct(columns, |file| file.workload.clone());
+    let rate =
+        distinct(
+            columns,
+            |file| if file.rate > 0.0 { file.rate.to_string() } else { "unlimited".to_owned() },
+        );
+    let runs = counted(request.runs, "run", "runs");
     format!(
-        "{} nodes on {}; workload {} at {} operations per second; {} for each cell.",
-        distinct(|it| it.nodes.to_string()),
-        distinct(|it| if it.target == "sim" {
-            "the simulator, in virtual time".to_owned()
-        } else {
-            it.target.clone()
-        }),
-        distinct(|it| it.workload.clone()),
-        distinct(|it| if it.rate > 0.0 { it.rate.to_string() } else { "unlimited".to_owned() }),
-        counted(request.runs, "run", "runs"),
+        "{nodes} nodes on {target}; workload {workload} at {rate} operations per second; {runs} for each cell."
     )
+}
+
+/// Returns the different values that the columns have, such as `3 or 5`.
+fn distinct(columns: &[PreparedColumn], value: fn(&TestFile) -> String) -> String {
+    let values: BTreeSet<_> = columns.iter().map(|prepared| value(&prepared.file)).collect();
+    values.into_iter().collect::<Vec<_>>().join(" or ")
 }
 
 /// Returns what limits the comparison of these columns.
 fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scenario]) -> Vec<String> {
     let mut notes = Vec::new();
     if columns.windows(2).any(|pair| pair[0].file.workload != pair[1].file.workload) {
-        let own = columns
+        let workloads = columns
             .iter()
-            .map(|it| format!("{} runs {}", it.column.name, it.file.workload))
+            .map(|PreparedColumn { column, file, .. }| format!("{} runs {}", column.name, file.workload))
             .collect::<Vec<_>>()
             .join(", ");
         notes.push(format!(
-            "No workload suits all systems: {own}. The rows of successes, latency, messages, bytes and syncs cannot be compared between \
+            "No workload suits all systems: {workloads}. The rows of successes, latency, messages, bytes and syncs cannot be compared between \
              workloads. Safety and outages can."
         ));
     }
     if columns.windows(2).any(|pair| pair[0].file.nodes != pair[1].file.nodes) {
         let sizes = columns
             .iter()
-            .map(|it| format!("{} has {}", it.column.name, it.file.nodes))
+            .map(|PreparedColumn { column, file, .. }| format!("{} has {}", column.name, file.nodes))
             .collect::<Vec<_>>()
             .join(", ");
         notes.push(format!("The numbers of nodes differ: {sizes}."));
     }
     for PreparedColumn { column, file, .. } in columns {
         if workload::needs_transactions(column)
-            && workloads::lookup(&file.workload).is_ok_and(|it| !it.calls.contains(&CallKind::Txn))
+            && workloads::lookup(&file.workload)
+                .is_ok_and(|workload| !workload.calls.contains(&CallKind::Txn))
         {
             notes.push(format!(
                 "The workload {} has no transactions, so {} never runs its commit protocol.",
@@ -266,30 +280,35 @@ fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scen
             ));
         }
     }
-    if columns.iter().any(|it| {
-        workload::needs_transactions(&it.column) && protocols::internal::is_leaderless(&it.file.system)
+    if columns.iter().any(|PreparedColumn { column, file, .. }| {
+        workload::needs_transactions(column) && protocols::internal::is_leaderless(&file.system)
     }) {
         notes.push("The commit protocols keep each key on one node, without a replica. Every node coordinates some transactions.".to_owned());
     }
-    if columns.iter().any(|it| it.file.system == "paxos-commit") {
+    if columns.iter().any(|prepared| prepared.file.system == "paxos-commit") {
         notes.push("This Paxos Commit sends each vote to all acceptors and bundles none, so it costs more than the published minimum.".to_owned());
     }
 
-    let may_lack_writes = columns.iter().any(|it| {
-        !it.spec.on.properties().replays_exactly || (it.file.rate > 0.0 && it.file.rate < STEADY_RATE)
+    let may_lack_writes = columns.iter().any(|PreparedColumn { spec, file, .. }| {
+        !spec.on.properties().replays_exactly || (file.rate > 0.0 && file.rate < STEADY_RATE)
     });
-    for scenario in scenarios.iter().filter(|it| may_lack_writes && it.needs_timely_write()) {
+    for scenario in scenarios.iter().filter(|scenario| may_lack_writes && scenario.needs_timely_write()) {
         notes.push(format!(
             "{} needs a write just before its fault. At a low --rate or on a busy machine, a run can lack that write and look too good.",
             scenario.name
         ));
     }
 
-    if scenarios.iter().any(|it| it.name != RANDOM) {
-        notes.push(match columns.iter().find(|it| !it.column.system.detects_retries()) {
-            Some(it) => format!("No client retries, because {} would apply an operation twice. So the clients of a node that is down or cut off fail.", it.column.name),
-            None => "Clients retry on other nodes until their timeout. In the random mix they do so only with --retry.".to_owned(),
-        });
+    if scenarios.iter().any(|scenario| scenario.name != RANDOM) {
+        let without_retries =
+            columns.iter().map(|prepared| &prepared.column).find(|column| !column.system.detects_retries());
+        if let Some(Column { name, .. }) = without_retries {
+            notes.push(format!(
+"No client retries, because {name} would apply an operation twice. So the clients of a node that is down or cut off fail."
+));
+        } else {
+            notes.push("Clients retry on other nodes until their timeout. In the random mix they do so only with --retry.".to_owned());
+        }
         if has_option(&request.test_options, "--time-limit") {
             notes.push("--time-limit applies only to the random mix. Each other scenario lasts as long as its plan needs.".to_owned());
         }

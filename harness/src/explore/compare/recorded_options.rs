@@ -17,13 +17,23 @@ pub fn has_option(options: &[String], flag: &str) -> bool {
 /// Returns the value of an option that takes one.
 pub fn value_of<'o>(options: &'o [String], flag: &str) -> Option<&'o str> {
     let mut words = options.iter().skip_while(|word| word.split('=').next() != Some(flag));
-    words.next()?.split_once('=').map(|(_, value)| value).or_else(|| words.next().map(String::as_str))
+    match words.next()?.split_once('=') {
+        Some((_, value)) => Some(value),
+        None => words.next().map(String::as_str),
+    }
 }
 
 /// Removes an option that takes a value.
 pub fn without_option(options: &[String], flag: &str) -> Vec<String> {
-    let is_part = |at: usize| has_option(&options[at..=at], flag) || at > 0 && options[at - 1] == flag;
-    (0..options.len()).filter(|at| !is_part(*at)).map(|at| options[at].clone()).collect()
+    let mut kept = Vec::new();
+    let mut is_value = false;
+    for word in options {
+        if !is_value && word.split('=').next() != Some(flag) {
+            kept.push(word.clone());
+        }
+        is_value = word == flag;
+    }
+    kept
 }
 
 /// Returns whether the options choose faults.

@@ -116,7 +116,7 @@ impl Scenario {
         Scenario {
             name: name.to_owned(),
             title,
-            about: Vec::from_iter(comments).join(" "),
+            about: comments.collect::<Vec<_>>().join(" "),
             plan: Some(plan.to_owned()),
         }
     }
@@ -158,22 +158,27 @@ impl Scenario {
 /// Returns whether a system documents to tolerate faults of this kind and variant, on at least as many nodes.
 fn is_tolerated(action: &Action, system: &SystemSpec, nodes: u16) -> bool {
     let Ok(documented) = registry(system).parse_selection(&system.survives()) else { return false };
+    if documented == Selection::All {
+        return true;
+    }
+
     let nodes = &NodeId::all(nodes);
     let context = ResolveContext { nodes, spares: &[], primaries: &nodes[..1], subject: Some(nodes[0]) };
 
     let series = action.resolve(&context, &mut Rng::new(0)).unwrap_or_default();
     let victims = series.first().map(|(_, fault)| fault).map(Fault::victims).unwrap_or_default();
-    let covers = |selector: &Selector| match selector {
-        Selector::These(these) => victims.iter().all(|node| these.contains(node)),
-        _ => selector.resolve(&context, &mut Rng::new(0)).is_ok_and(|most| victims.len() <= most.len()),
-    };
-
     let variant = action.intent().and_then(|intent| intent.variant);
-    let mut of_kind =
-        documented.or_all(&[]).iter().map(|request| &request.intent).filter(|it| it.kind == action.kind());
-    documented == Selection::All
-        || of_kind
-            .any(|it| (it.variant.is_none() || it.variant == variant) && it.of.as_ref().is_none_or(covers))
+    let intents = documented.or_all(&[]).iter().map(|request| &request.intent);
+    let mut tolerated = intents.filter(|intent| {
+        intent.kind == action.kind() && (intent.variant.is_none() || intent.variant == variant)
+    });
+    tolerated.any(|intent| match &intent.of {
+        None => true,
+        Some(Selector::These(these)) => victims.iter().all(|node| these.contains(node)),
+        Some(selector) => {
+            selector.resolve(&context, &mut Rng::new(0)).is_ok_and(|most| victims.len() <= most.len())
+        }
+    })
 }
 
 #[cfg(test)]

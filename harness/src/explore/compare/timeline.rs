@@ -1,9 +1,9 @@
 //! The course of one run: its throughput and latency over time, its outages, and when faults were in force.
 
-use super::measure::{Metric, is_answered, quantile};
+use super::measure::{Metric, is_answered, quantile, time_of};
 use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::main_phase;
-use history::{History, Time};
+use history::History;
 
 /// The shortest time without a successful write that counts as an outage, in seconds.
 const SHORTEST_OUTAGE: f64 = 0.25;
@@ -16,8 +16,21 @@ const WRITES_IN_OUTAGE: f64 = 12.0;
 const MAX_INTERVALS: f64 = 80.0;
 const SHORTEST_INTERVAL: f64 = 0.25;
 
-/// From and until a time, in seconds since the beginning of the main phase.
-pub type Period = (f64, f64);
+/// The median time between random arrivals, as a share of the mean time: ln 2.
+const MEDIAN_OF_ARRIVALS: f64 = 0.69;
+
+/// A part of a run. Its times are seconds since the beginning of the main phase.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Period {
+    pub from: f64,
+    pub to: f64,
+}
+
+impl Period {
+    pub fn seconds(&self) -> f64 {
+        self.to - self.from
+    }
+}
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Timeline {
@@ -47,68 +60,53 @@ struct Operation {
 impl Timeline {
     pub fn of(history: &History, attempts: &[FaultAttempt], planned_rate: f64) -> Timeline {
         let (begin, end) = main_phase(history);
-        let seconds = |time: Time| time.since(begin).as_secs_f64();
-        let at = |event: usize| seconds(history.entries()[event].time);
+        let main_seconds = end.since(begin).as_secs_f64();
 
-        let operations = history.ops().map(|op| Operation {
-            begin: at(op.invoked),
-            success: op.completed.filter(|_| is_answered(op.outcome)).map(at),
-            is_write: !op.call.is_read(),
+        let mut operations = Vec::new();
+        for op in history.ops() {
+            let invoked = time_of(history, op.invoked).since(begin).as_secs_f64();
+            let success = match op.completed {
+                Some(event) if is_answered(op.outcome) => {
+                    Some(time_of(history, event).since(begin).as_secs_f64())
+                }
+                _ => None,
+            };
+            if invoked < main_seconds {
+                operations.push(Operation { begin: invoked, success, is_write: !op.call.is_read() });
+            }
+        }
+
+        let faults = attempts.iter().filter(|fault| fault.result != "skipped").map(|fault| Period {
+            from: fault.at.since(begin).as_secs_f64(),
+            to: fault.until.unwrap_or(end).min(end).since(begin).as_secs_f64(),
         });
-        let faults = attempts
-            .iter()
-            .filter(|it| it.result != "skipped")
-            .map(|it| (seconds(it.at), seconds(it.until.unwrap_or(end).min(end))));
-        Timeline::new(
-            &Vec::from_iter(operations.filter(|op| op.begin < seconds(end))),
-            faults.collect(),
-            seconds(end),
-            planned_rate,
-        )
+        Timeline::new(&operations, faults.collect(), main_seconds, planned_rate)
     }
 
     fn new(operations: &[Operation], mut faults: Vec<Period>, end: f64, planned_rate: f64) -> Timeline {
         let has_writes = operations.iter().any(|op| op.is_write);
         let writes: Vec<_> = operations.iter().filter(|op| op.is_write || !has_writes).collect();
 
-        faults.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let mut beginnings: Vec<_> = faults.iter().map(|(from, _)| *from).collect();
+        faults.sort_by(|one, other| one.from.total_cmp(&other.from));
+        let mut beginnings: Vec<_> = faults.iter().map(|fault| fault.from).collect();
         // Steps in quick succession make up one failure, which is complete with the last.
         beginnings.reverse();
         beginnings.dedup_by(|earlier, later| *later - *earlier < SHORTEST_OUTAGE);
         let outages = outages(&writes, end);
-        let recovery = |fault: f64| {
-            let success = writes
-                .iter()
-                .filter(|op| op.begin >= fault)
-                .map(|op| op.success.unwrap_or(end))
-                .reduce(f64::min)?;
-            // A real fault takes a moment to come into force, so an outage that begins soon afterwards
-            // belongs to it.
-            let outage = outages.iter().find(|(from, to)| *from < fault + SHORTEST_OUTAGE && *to > success);
-            Some(1e3 * (outage.map_or(success, |(_, to)| *to) - fault))
-        };
-        let recoveries_ms = beginnings.into_iter().rev().filter_map(recovery).collect();
+        let recoveries_ms = beginnings
+            .into_iter()
+            .rev()
+            .filter_map(|fault| recovery_ms(fault, &writes, &outages, end))
+            .collect();
 
+        // Faults that overlap become one period.
         faults.dedup_by(|later, earlier| {
-            let overlaps = later.0 <= earlier.1;
+            let overlaps = later.from <= earlier.to;
             if overlaps {
-                earlier.1 = earlier.1.max(later.1);
+                earlier.to = earlier.to.max(later.to);
             }
             overlaps
         });
-        let exposed = operations.iter().filter(|op| {
-            faults.is_empty() || faults.iter().any(|(from, to)| (*from..*to).contains(&op.begin))
-        });
-        let sent = exposed.clone().count();
-        let served = exposed.filter(|op| op.success.is_some()).count();
-
-        // Clients that hang send less than before. What they could not send has not succeeded either.
-        let due = faults.first().filter(|(calm, _)| *calm >= 1.0).map_or(0.0, |(calm, _)| {
-            let rate = operations.iter().filter(|op| op.begin < *calm).count() as f64 / calm;
-            rate.min(planned_rate) * faults.iter().map(|(from, to)| to - from).sum::<f64>()
-        });
-        let sent = if (sent as f64) < due - 2.0 * due.sqrt() { due as usize } else { sent };
 
         let interval = SHORTEST_INTERVAL * (end / MAX_INTERVALS / SHORTEST_INTERVAL).ceil().max(1.0);
         let mut latencies = vec![Vec::new(); (end / interval + 0.01) as usize];
@@ -122,7 +120,7 @@ impl Timeline {
             interval,
             throughput: latencies.iter().map(|all| all.len() as f64 / interval).collect(),
             latency_ms: latencies.into_iter().map(|all| quantile(all, 0.5)).collect(),
-            served_percent: (sent > 0).then(|| 100.0 * served as f64 / sent as f64),
+            served_percent: served_percent(operations, &faults, planned_rate),
             faults,
             outages,
             recoveries_ms,
@@ -130,32 +128,71 @@ impl Timeline {
         }
     }
 
-    pub fn metrics(&self) -> impl Iterator<Item = (Metric, f64)> {
-        let unavailable = self.outages.iter().fold(0.0, |sum, (from, to)| sum + 1e3 * (to - from));
-        self.served_percent
-            .map(|share| (Metric::ServedPercent, share))
-            .into_iter()
-            .chain([(Metric::UnavailableMs, unavailable)])
+    pub fn metrics(&self) -> Vec<(Metric, f64)> {
+        let mut metrics = Vec::new();
+        if let Some(share) = self.served_percent {
+            metrics.push((Metric::ServedPercent, share));
+        }
+        let unavailable = self.outages.iter().fold(0.0, |sum, outage| sum + 1e3 * outage.seconds());
+        metrics.push((Metric::UnavailableMs, unavailable));
+        metrics
     }
 
     /// Returns whether one outage covers most of the only fault, and lasts until its repair.
     pub fn is_down_until_repair(&self) -> bool {
-        let [(from, to)] = self.faults[..] else { return false };
-        self.outages.iter().any(|outage| outage.0 <= from.midpoint(to) && outage.1 >= to)
+        let [fault] = self.faults[..] else { return false };
+        self.outages
+            .iter()
+            .any(|outage| outage.from <= fault.from.midpoint(fault.to) && outage.to >= fault.to)
     }
 
     /// Returns whether the last outage had not ended with the main phase.
     pub fn ends_in_outage(&self) -> bool {
-        self.outages.last().is_some_and(|(_, to)| *to >= self.end)
+        self.outages.last().is_some_and(|outage| outage.to >= self.end)
     }
 }
 
+/// Returns the time from a fault to the success of a write that began later; `None` if no write did.
+fn recovery_ms(fault: f64, writes: &[&Operation], outages: &[Period], end: f64) -> Option<f64> {
+    let later = writes.iter().filter(|op| op.begin >= fault);
+    let success = later.map(|op| op.success.unwrap_or(end)).reduce(f64::min)?;
+    // A real fault takes a moment to come into force, so an outage that begins soon afterwards belongs to it.
+    let outage = outages.iter().find(|outage| outage.from < fault + SHORTEST_OUTAGE && outage.to > success);
+    let recovered = outage.map_or(success, |outage| outage.to);
+    Some(1e3 * (recovered - fault))
+}
+
+/// Returns the share of successes among the operations that began under these faults; without faults, among
+/// all.
+fn served_percent(operations: &[Operation], faults: &[Period], planned_rate: f64) -> Option<f64> {
+    let exposed = operations.iter().filter(|op| {
+        faults.is_empty() || faults.iter().any(|fault| (fault.from..fault.to).contains(&op.begin))
+    });
+    let mut sent = exposed.clone().count();
+    let served = exposed.filter(|op| op.success.is_some()).count();
+
+    // Clients that hang send less than before. What they could not send has not succeeded either. At least a
+    // second without faults shows their rate, and a shortfall within two standard deviations is chance.
+    if let Some(first) = faults.first()
+        && first.from >= 1.0
+    {
+        let rate = operations.iter().filter(|op| op.begin < first.from).count() as f64 / first.from;
+        let due = rate.min(planned_rate) * faults.iter().map(Period::seconds).sum::<f64>();
+        if (sent as f64) < due - 2.0 * due.sqrt() {
+            sent = due as usize;
+        }
+    }
+    if sent == 0 { None } else { Some(100.0 * served as f64 / sent as f64) }
+}
+
+/// Returns the long periods in which no write succeeded.
 fn outages(writes: &[&Operation], end: f64) -> Vec<Period> {
-    // Clients that hang send nothing, so the mean would be too long. The median of random arrivals is 0.69 of
-    // their mean.
-    let usual = quantile(writes.windows(2).map(|pair| pair[1].begin - pair[0].begin).collect(), 0.5)
-        .unwrap_or_default()
-        / 0.69;
+    if writes.is_empty() {
+        return Vec::new();
+    }
+    // Clients that hang send nothing, so the mean time between writes is estimated from the median.
+    let gaps = writes.windows(2).map(|pair| pair[1].begin - pair[0].begin).collect();
+    let usual = quantile(gaps, 0.5).unwrap_or_default() / MEDIAN_OF_ARRIVALS;
     let shortest = SHORTEST_OUTAGE.max(WRITES_IN_OUTAGE * usual).min(end);
 
     let mut times: Vec<_> =
@@ -163,8 +200,8 @@ fn outages(writes: &[&Operation], end: f64) -> Vec<Period> {
     times.sort_by(f64::total_cmp);
     times
         .windows(2)
-        .map(|pair| (pair[0], pair[1]))
-        .filter(|(from, to)| !writes.is_empty() && to - from >= shortest)
+        .map(|pair| Period { from: pair[0], to: pair[1] })
+        .filter(|period| period.seconds() >= shortest)
         .collect()
 }
 
@@ -172,8 +209,12 @@ fn outages(writes: &[&Operation], end: f64) -> Vec<Period> {
 mod tests {
     use super::*;
 
+    fn period(from: f64, to: f64) -> Period {
+        Period { from, to }
+    }
+
     /// Returns ten seconds of alternating reads and writes, of which the writes fail in a period.
-    fn timeline(per_second: u32, (from, to): Period) -> Timeline {
+    fn timeline(per_second: u32, (from, to): (f64, f64)) -> Timeline {
         let operation = |number: u32| {
             let begin = f64::from(number) / f64::from(per_second);
             let is_write = number.is_multiple_of(2);
@@ -185,7 +226,7 @@ mod tests {
         };
         Timeline::new(
             &(0..10 * per_second).map(operation).collect::<Vec<_>>(),
-            vec![(2.0, 6.0), (1.875, 2.0)],
+            vec![period(2.0, 6.0), period(1.875, 2.0)],
             10.0,
             per_second.into(),
         )
@@ -194,7 +235,10 @@ mod tests {
     #[test]
     fn reads_do_not_hide_an_outage_of_writes() {
         let failover = timeline(200, (2.0, 3.0));
-        assert_eq!((&failover.outages[..], &failover.faults[..]), (&[(1.99, 3.0)][..], &[(1.875, 6.0)][..]));
+        assert_eq!(
+            (&failover.outages[..], &failover.faults[..]),
+            (&[period(1.99, 3.0)][..], &[period(1.875, 6.0)][..])
+        );
         assert_eq!(
             (&failover.recoveries_ms[..], failover.throughput[0], failover.throughput[9]),
             (&[1000.0][..], 200.0, 100.0)
@@ -212,12 +256,15 @@ mod tests {
             (0..1000).filter(|number| !(200..500).contains(number)).map(|number| f64::from(number) / 100.0);
         let operations =
             Vec::from_iter(sent.map(|begin| Operation { begin, success: Some(begin), is_write: true }));
-        assert_eq!(Timeline::new(&operations, vec![(2.0, 6.0)], 10.0, 100.0).served_percent, Some(25.0));
+        assert_eq!(
+            Timeline::new(&operations, vec![period(2.0, 6.0)], 10.0, 100.0).served_percent,
+            Some(25.0)
+        );
     }
 
     #[test]
     fn the_gaps_between_rare_operations_are_no_outages() {
         assert_eq!(timeline(4, (0.0, 0.0)).outages, []);
-        assert_eq!(timeline(4, (0.0, 10.0)).outages, [(0.0, 10.0)]);
+        assert_eq!(timeline(4, (0.0, 10.0)).outages, [period(0.0, 10.0)]);
     }
 }

@@ -11,14 +11,17 @@ const COMMIT: &str = "commit";
 /// faults.
 const KEYS_OF_COMMIT: &str = "1000";
 
+fn option(flag: &str, value: &str) -> [String; 2] {
+    [flag.to_owned(), value.to_owned()]
+}
+
 /// Returns the options for all columns. If no workload suits them all, the columns get options of their own.
 pub fn choose(columns: &mut [Column], has_keys: bool) -> Vec<String> {
-    let option = |flag: &str, value: &str| [flag.to_owned(), value.to_owned()];
     if !columns.iter().any(needs_transactions) {
         let common = workloads::WORKLOADS
             .iter()
             .find(|workload| columns.iter().all(|column| supports(&column.system, workload)));
-        return common.into_iter().flat_map(|workload| option("--workload", workload.name)).collect();
+        return common.map_or(Vec::new(), |workload| option("--workload", workload.name).to_vec());
     }
 
     let mut options = vec![option("--workload", COMMIT)];

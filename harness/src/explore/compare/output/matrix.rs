@@ -1,7 +1,7 @@
 //! What each cell of the matrix says, and the costs below it.
 
 use super::table;
-use crate::explore::compare::measure::Metric;
+use crate::explore::compare::measure::{Metric, Spread};
 use crate::explore::compare::scenario::{NO_FAULT, RANDOM};
 use crate::explore::compare::timeline::Timeline;
 use crate::explore::compare::{Cell, Comparison, Row};
@@ -14,6 +14,10 @@ const BLOCKED_MS: f64 = 1000.0;
 const HEALTHY_PERCENT: f64 = 90.0;
 /// From this factor on, a higher latency under the fault is shown.
 const SLOWER: f64 = 4.0;
+/// Fewer runs do not show the noise, so no column counts as the best.
+const MIN_RUNS: usize = 3;
+/// The share of the next lowest cost by which the best column must lead.
+const MIN_LEAD: f64 = 0.05;
 
 /// The result of a cell in a few words.
 #[derive(Serialize)]
@@ -26,39 +30,52 @@ pub struct Summary {
 }
 
 impl Summary {
+    /// Creates a summary that says nothing about availability.
+    fn of_safety(grade: &'static str, safety: String, details: Vec<String>) -> Summary {
+        Summary { grade, safety, availability: String::new(), details }
+    }
+
     pub fn of(cell: &Cell) -> Summary {
         let mark = if cell.outside_guarantees { "†" } else { "" };
-        let plain =
-            |grade, safety: String, details| Summary { grade, safety, availability: String::new(), details };
         let Some(worst) = cell.verdicts.iter().copied().max() else {
-            return plain("untested", "not tested".to_owned(), Vec::new());
+            return Summary::of_safety("untested", "not tested".to_owned(), Vec::new());
         };
         if worst == Verdict::Invalid {
-            let invalid = cell.verdicts.iter().filter(|it| **it == worst).count();
-            return plain(
+            let invalid = cell.verdicts.iter().filter(|verdict| **verdict == worst).count();
+            return Summary::of_safety(
                 "unsafe",
                 format!("UNSAFE{mark}"),
                 vec![format!("in {invalid} of {} runs", cell.verdicts.len())],
             );
         }
 
-        let spread = |metric| cell.measured.spread(metric).unwrap_or_default();
-        let down = spread(Metric::UnavailableMs);
-        let blocked = spread(Metric::BlockedMs);
-        let [_, served, _] = spread(Metric::ServedPercent);
-        let all = |holds: fn(&Timeline) -> bool| cell.timelines.iter().all(holds);
-        let is_stuck = all(Timeline::is_down_until_repair);
-        let availability = match down[2] > 0.0 {
-            true => format!("down {}", seconds(down)),
-            false if served < HEALTHY_PERCENT => "partly up".to_owned(),
-            false => "up".to_owned(),
+        let [down, blocked, served, faulty, calm] = [
+            Metric::UnavailableMs,
+            Metric::BlockedMs,
+            Metric::ServedPercent,
+            Metric::FaultyP50Ms,
+            Metric::CalmP50Ms,
+        ]
+        .map(|metric| cell.measured.spread(metric).unwrap_or_default());
+        let served = served.median;
+        let availability = if down.most > 0.0 {
+            format!("down {}", seconds(down))
+        } else if served < HEALTHY_PERCENT {
+            "partly up".to_owned()
+        } else {
+            "up".to_owned()
         };
 
-        let until = if all(Timeline::ends_in_outage) { "until the run ends" } else { "until the repair" };
+        let is_stuck = cell.timelines.iter().all(Timeline::is_down_until_repair);
+        let until = if cell.timelines.iter().all(Timeline::ends_in_outage) {
+            "until the run ends"
+        } else {
+            "until the repair"
+        };
         let mut details = vec![if is_stuck { until.to_owned() } else { format!("{served:.0} % ok") }];
-        let slowdown = spread(Metric::FaultyP50Ms)[1] / spread(Metric::CalmP50Ms)[1];
-        if blocked[2] >= BLOCKED_MS {
-            details.push(format!("blocked {:.1} s", blocked[2] / 1e3));
+        let slowdown = faulty.median / calm.median;
+        if blocked.most >= BLOCKED_MS {
+            details.push(format!("blocked {:.1} s", blocked.most / 1e3));
         } else if slowdown >= SLOWER && slowdown.is_finite() && !is_stuck {
             details.push(format!("{slowdown:.0}× slower"));
         }
@@ -82,12 +99,12 @@ impl Summary {
             .into_iter()
             .chain(&self.details)
             .filter(|part| !part.is_empty());
-        Vec::from_iter(parts.map(String::as_str)).join(", ")
+        parts.map(String::as_str).collect::<Vec<_>>().join(", ")
     }
 }
 
 /// Returns the range of some milliseconds in seconds; only the median if the runs nearly agree.
-fn seconds([least, median, most]: [f64; 3]) -> String {
+fn seconds(Spread { least, median, most }: Spread) -> String {
     if most - least <= (0.15 * median).max(100.0) {
         format!("{:.1} s", median / 1e3)
     } else {
@@ -109,13 +126,17 @@ pub fn legend(comparison: &Comparison) -> String {
 
 /// Returns why the cells of a row are not safe.
 pub fn remarks(row: &Row) -> Vec<String> {
-    let remark = |cell: &Cell| {
-        let failed = cell.run.as_ref().filter(|_| cell.verdicts.iter().any(|it| *it != Verdict::Valid));
-        let failed = failed.map(|run| format!("{} (the run {run})", cell.measured.verdict));
-        let why = cell.untested.as_ref().map(|why| format!("not tested: {why}")).or(failed)?;
-        Some(format!("{} in {} is {why}", cell.measured.system, row.name))
-    };
-    row.cells.iter().filter_map(remark).collect()
+    let mut remarks = Vec::new();
+    for cell in &row.cells {
+        let has_failed = cell.verdicts.iter().any(|verdict| *verdict != Verdict::Valid);
+        let why = match (&cell.untested, &cell.run) {
+            (Some(why), _) => format!("not tested: {why}"),
+            (None, Some(run)) if has_failed => format!("{} (the run {run})", cell.measured.verdict),
+            (None, _) => continue,
+        };
+        remarks.push(format!("{} in {} is {why}", cell.measured.system, row.name));
+    }
+    remarks
 }
 
 /// One cost of an operation, for each column.
@@ -140,51 +161,52 @@ pub fn row_of_costs(comparison: &Comparison) -> Option<&Row> {
 
 pub fn costs(comparison: &Comparison) -> Vec<Cost> {
     let Some(Row { cells, .. }) = row_of_costs(comparison) else { return Vec::new() };
-    let is_comparable =
-        cells.windows(2).all(|pair| pair[0].measured.workload() == pair[1].measured.workload());
-
-    let cost = |(metric, name): (Metric, &str)| {
-        let median = |cell: &Cell| Some(cell.measured.spread(metric)?[1]);
-        let most = cells.iter().filter_map(median).reduce(f64::max)?;
-        let best = clear_minimum(&cells.iter().map(|cell| cell.measured.values(metric)).collect::<Vec<_>>())
-            .filter(|_| is_comparable);
-
-        let cells = cells.iter().enumerate().map(|(column, cell)| CostCell {
-            text: table::cell(cell.measured.values(metric)),
-            share: median(cell)
-                .filter(|_| is_comparable && most > 0.0)
-                .map(|value| (100.0 * value / most).round() as u32),
-            is_best: best == Some(column),
-        });
-        Some(Cost { name: name.to_owned(), cells: cells.collect() })
-    };
     let names = [
         (Metric::CalmP50Ms, "median latency, ms"),
         (Metric::MessagesPerOk, "messages per operation"),
         (Metric::BytesPerOk, "bytes per operation"),
         (Metric::SyncsPerOk, "syncs per operation"),
     ];
-    names.into_iter().filter_map(cost).collect()
+    names.into_iter().filter_map(|(metric, name)| cost(cells, metric, name)).collect()
 }
 
-/// Returns the column whose values lie below those of each other column, by more than the values of either
-/// vary. Fewer than three runs do not show the noise.
-fn clear_minimum(columns: &[&[f64]]) -> Option<usize> {
-    let range = |values: &&[f64]| {
-        if values.len() >= 3 {
-            Some(values.iter().fold((f64::MAX, f64::MIN), |(low, high), it| (low.min(*it), high.max(*it))))
-        } else {
-            None
-        }
-    };
-    let ranges = columns.iter().map(range).collect::<Option<Vec<_>>>().filter(|ranges| ranges.len() > 1)?;
+/// Returns one cost of the cells of a row; `None` if no cell has measured it.
+fn cost(cells: &[Cell], metric: Metric, name: &str) -> Option<Cost> {
+    let columns: Vec<_> = cells.iter().map(|cell| cell.measured.values(metric)).collect();
+    let medians: Vec<_> =
+        columns.iter().map(|values| Spread::of(values).map(|spread| spread.median)).collect();
+    let most = medians.iter().flatten().copied().reduce(f64::max)?;
 
-    let beats = |(low, high): (f64, f64), other: (f64, f64)| {
-        other.0 - high > (high - low).max(other.1 - other.0).max(0.05 * other.0)
-    };
-    ranges
-        .iter()
-        .position(|range| ranges.iter().filter(|other| beats(*range, **other)).count() == ranges.len() - 1)
+    let is_comparable =
+        cells.windows(2).all(|pair| pair[0].measured.workload() == pair[1].measured.workload());
+    let best = if is_comparable { clear_minimum(&columns) } else { None };
+
+    let mut cells = Vec::new();
+    for (column, values) in columns.iter().enumerate() {
+        let share = match medians[column] {
+            Some(median) if is_comparable && most > 0.0 => Some((100.0 * median / most).round() as u32),
+            _ => None,
+        };
+        cells.push(CostCell { text: table::cell(values), share, is_best: best == Some(column) });
+    }
+    Some(Cost { name: name.to_owned(), cells })
+}
+
+/// Returns the column whose values are clearly below those of each other column.
+fn clear_minimum(columns: &[&[f64]]) -> Option<usize> {
+    if columns.len() < 2 || columns.iter().any(|values| values.len() < MIN_RUNS) {
+        return None;
+    }
+    let spreads: Vec<_> = columns.iter().map(|values| Spread::of(values)).collect::<Option<_>>()?;
+    spreads.iter().position(|spread| {
+        spreads.iter().filter(|other| is_clearly_below(spread, other)).count() == spreads.len() - 1
+    })
+}
+
+/// Returns whether the gap between two columns is larger than the variation of either.
+fn is_clearly_below(lower: &Spread, higher: &Spread) -> bool {
+    let noise = (lower.most - lower.least).max(higher.most - higher.least);
+    higher.least - lower.most > noise.max(MIN_LEAD * higher.least)
 }
 
 #[cfg(test)]

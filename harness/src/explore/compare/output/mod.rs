@@ -7,24 +7,32 @@ mod table;
 
 pub(super) use table::number;
 
+use super::measure::Spread;
 use super::scenario::{NO_FAULT, RANDOM};
 use super::{Comparison, DATA};
 use crate::store::files;
 use cluster::HarnessError;
 use matrix::Summary;
+use std::io;
 use std::path::{Path, PathBuf};
 
 const PAGE: &str = "compare.html";
 const CSV: &str = "compare.csv";
+/// The width at which notes are wrapped.
+const NOTE_WIDTH: usize = 130;
+
+/// Returns the first row of a table: the text of its corner, and the names of the columns.
+fn heads(comparison: &Comparison, corner: &str) -> (String, Vec<String>) {
+    (corner.to_owned(), comparison.columns().iter().map(|column| column.system.clone()).collect())
+}
 
 /// Returns a comparison for a terminal. The matrix comes last, so that it stays on the screen.
 pub fn text(comparison: &Comparison) -> String {
-    let heads = |corner: &str| {
-        (corner.to_owned(), comparison.columns().iter().map(|it| it.system.clone()).collect::<Vec<_>>())
-    };
     let mut parts = Vec::new();
-    if let Some(row) = comparison.row(RANDOM).filter(|_| !comparison.systems.is_empty()) {
-        parts.push(table::text([vec![heads(&row.title)], table::rows(row)].concat()));
+    if !comparison.systems.is_empty()
+        && let Some(row) = comparison.row(RANDOM)
+    {
+        parts.push(table::text([vec![heads(comparison, &row.title)], table::rows(row)].concat()));
     }
 
     let named: Vec<_> = comparison.scenarios.iter().filter(|row| row.name != RANDOM).collect();
@@ -33,32 +41,24 @@ pub fn text(comparison: &Comparison) -> String {
         let cells = named
             .iter()
             .map(|row| (row.name.clone(), row.cells.iter().map(|cell| Summary::of(cell).line()).collect()));
-        parts.push(table::text([heads("Failure scenario")].into_iter().chain(cells).collect()));
+        parts.push(table::text([heads(comparison, "Failure scenario")].into_iter().chain(cells).collect()));
 
         let costs = matrix::costs(comparison);
         if !costs.is_empty() {
             let when =
                 if comparison.row(NO_FAULT).is_some() { "without faults" } else { "in the random mix" };
-            let head = heads(&format!("Cost {when}: median (range)"));
-            let rows =
-                costs.into_iter().map(|cost| (cost.name, cost.cells.into_iter().map(|it| it.text).collect()));
+            let head = heads(comparison, &format!("Cost {when}: median (range)"));
+            let rows = costs
+                .into_iter()
+                .map(|cost| (cost.name, cost.cells.into_iter().map(|cell| cell.text).collect()));
             parts.push(table::text([head].into_iter().chain(rows).collect()));
         }
         notes.push(matrix::legend(comparison));
     }
 
     notes.extend(comparison.notes.iter().cloned().chain(named.into_iter().flat_map(matrix::remarks)));
-    parts.push(
-        notes
-            .iter()
-            .map(|note| {
-                textwrap::fill(
-                    note,
-                    textwrap::Options::new(130).word_splitter(textwrap::WordSplitter::NoHyphenation),
-                ) + "\n"
-            })
-            .collect(),
-    );
+    let wrapping = textwrap::Options::new(NOTE_WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    parts.push(notes.iter().map(|note| textwrap::fill(note, &wrapping) + "\n").collect());
     parts.join("\n")
 }
 
@@ -68,32 +68,31 @@ pub fn text(comparison: &Comparison) -> String {
 /// # Errors
 /// If they cannot be written.
 pub fn write(comparison: &Comparison, store: &Path) -> Result<(PathBuf, PathBuf), HarnessError> {
-    let failed = |error: std::io::Error| {
+    write_files(comparison, store).map_err(|error| {
         HarnessError::new(format!("write the comparison into {}", store.display()), error)
-    };
-    let json = serde_json::to_vec_pretty(comparison).map_err(|error| failed(error.into()))?;
-    let csv = csv(comparison);
-
-    files::create_directory(store, "")
-        .and_then(|_| files::replace(store, DATA, json))
-        .and_then(|()| files::replace(store, PAGE, page::html(comparison, &csv)))
-        .and_then(|()| files::replace(store, CSV, csv))
-        .map_err(failed)?;
+    })?;
     comparison.delete_earlier_runs(store)?;
     Ok((store.join(PAGE), store.join(DATA)))
 }
 
+fn write_files(comparison: &Comparison, store: &Path) -> io::Result<()> {
+    let json = serde_json::to_vec_pretty(comparison)?;
+    let csv = csv(comparison);
+    files::create_directory(store, "")?;
+    files::replace(store, DATA, json)?;
+    files::replace(store, PAGE, page::html(comparison, &csv))?;
+    files::replace(store, CSV, csv)
+}
+
+/// Returns a text as a field of CSV.
+fn quoted(text: &str) -> String {
+    // A spreadsheet would take such a text for a formula.
+    let guard = if text.starts_with(['=', '+', '-', '@']) { "'" } else { "" };
+    format!("\"{guard}{}\"", text.replace('"', "\"\""))
+}
+
 /// Returns a line for each metric of each cell. A cell without measurements has one line, for its verdict.
 fn csv(comparison: &Comparison) -> String {
-    // A spreadsheet would take such a text for a formula.
-    let quoted = |text: &str| {
-        format!(
-            "\"{}{}\"",
-            if text.starts_with(['=', '+', '-', '@']) { "'" } else { "" },
-            text.replace('"', "\"\"")
-        )
-    };
-
     let mut lines = "scenario,system,verdict,outside_guarantees,metric,runs,min,median,max\n".to_owned();
     for (row, cell) in
         comparison.scenarios.iter().flat_map(|row| row.cells.iter().map(move |cell| (row, cell)))
@@ -107,9 +106,9 @@ fn csv(comparison: &Comparison) -> String {
             cell.outside_guarantees
         );
         for (metric, values) in &measured.values {
-            let [min, median, max] = measured.spread(*metric).unwrap_or_default();
+            let Spread { least, median, most } = measured.spread(*metric).unwrap_or_default();
             lines += &format!(
-                "{start},{},{},{min:.3},{median:.3},{max:.3}\n",
+                "{start},{},{},{least:.3},{median:.3},{most:.3}\n",
                 serde_json::json!(metric),
                 values.len()
             );

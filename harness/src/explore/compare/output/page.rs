@@ -3,47 +3,70 @@
 use super::matrix::{self, Summary};
 use super::{plots, table};
 use crate::explore::compare::scenario::{NO_FAULT, RANDOM};
-use crate::explore::compare::{Cell, Comparison, Row};
+use crate::explore::compare::{Cell, Comparison, Row, SystemMeasurement};
 use crate::report::{markup, results};
 use crate::spec::command::quote_for_shell;
 use minijinja::{Value, context};
 
+/// Returns the page, which has the text `csv` for download.
 pub fn html(comparison: &Comparison, csv: &str) -> String {
-    let cell = |cell: &Cell| {
-        let page = cell.run.as_ref().map(|run| markup::address(&format!("{run}/{}", results::PAGE)));
-        context! { page, summary => Summary::of(cell), system => cell.measured.system, command => cell.command, why => cell.untested.as_ref().unwrap_or(&cell.measured.verdict) }
-    };
     let panels = plots::panels(comparison);
-    let row = |row: &Row| {
-        let faults = row.cells.iter().find_map(|cell| cell.timelines.first()).map(|first| &first.faults[..]);
-        let lasting =
-            if let Some([(from, to)]) = faults { Some(format!("{:.0} s", to - from)) } else { None };
-        context! {
-            name => row.name, title => row.title, about => row.about, lasting,
-            cells => Vec::from_iter(row.cells.iter().map(cell)),
-            plot => plots::over_time(row, &panels, row.name != RANDOM).map(Value::from_safe_string),
-            remarks => matrix::remarks(row),
-            table => table::rows(row),
-        }
-    };
+    let columns = comparison.columns().into_iter().enumerate();
+    let columns: Vec<_> = columns.map(|(index, measured)| values_of_column(index, measured)).collect();
+    let rows: Vec<_> = comparison.scenarios.iter().map(|row| values_of_row(row, &panels)).collect();
 
-    let columns = comparison.columns().into_iter().enumerate().map(|(at, it)| {
-        let (system, variant) = it.system.split_once(':').unwrap_or((&it.system, ""));
-        context! { system, variant => variant.replace(',', ", "), name => it.system, level => it.level, colour => plots::colour(at) }
-    });
     let values = context! {
         csv,
         conditions => comparison.conditions,
         notes => comparison.notes,
         options => quote_for_shell(&comparison.options),
         legend => matrix::legend(comparison),
-        columns => Vec::from_iter(columns),
-        rows => Vec::from_iter(comparison.scenarios.iter().map(row)),
+        columns,
+        rows,
         costs => matrix::costs(comparison),
         costs_are_calm => matrix::row_of_costs(comparison).is_some_and(|row| row.name == NO_FAULT),
         recoveries => plots::recoveries(comparison).map(Value::from_safe_string),
     };
     markup::page("Which system survives which failure", include_str!("page.html"), values)
+}
+
+fn values_of_column(index: usize, measured: &SystemMeasurement) -> Value {
+    let (system, variant) = measured.system.split_once(':').unwrap_or((&measured.system, ""));
+    context! {
+        system,
+        variant => variant.replace(',', ", "),
+        name => measured.system,
+        level => measured.level,
+        colour => plots::colour(index),
+    }
+}
+
+fn values_of_row(row: &Row, panels: &[plots::Panel]) -> Value {
+    let first_run = row.cells.iter().find_map(|cell| cell.timelines.first());
+    let lasting = match first_run.map(|run| run.faults.as_slice()) {
+        Some([only_fault]) => Some(format!("{:.0} s", only_fault.seconds())),
+        _ => None,
+    };
+    context! {
+        name => row.name,
+        title => row.title,
+        about => row.about,
+        lasting,
+        cells => row.cells.iter().map(values_of_cell).collect::<Vec<_>>(),
+        plot => plots::over_time(row, panels, row.name != RANDOM).map(Value::from_safe_string),
+        remarks => matrix::remarks(row),
+        table => table::rows(row),
+    }
+}
+
+fn values_of_cell(cell: &Cell) -> Value {
+    context! {
+        page => cell.run.as_ref().map(|run| markup::address(&format!("{run}/{}", results::PAGE))),
+        summary => Summary::of(cell),
+        system => cell.measured.system,
+        command => cell.command,
+        why => cell.untested.as_ref().unwrap_or(&cell.measured.verdict),
+    }
 }
 
 #[cfg(test)]

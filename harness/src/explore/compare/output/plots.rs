@@ -1,7 +1,7 @@
 //! The plots of a comparison. Each is a complete SVG document, so that it can be saved.
 
-use crate::explore::compare::measure::quantile;
-use crate::explore::compare::timeline::Timeline;
+use crate::explore::compare::measure::{Spread, quantile};
+use crate::explore::compare::timeline::{Period, Timeline};
 use crate::explore::compare::{Cell, Comparison, Row};
 use crate::report::markup::escaped;
 
@@ -13,6 +13,9 @@ const WIDTH: f64 = 1200.0;
 /// The top and the bottom of the panels over time.
 const TOP: f64 = 48.0;
 const BOTTOM: f64 = 218.0;
+const PANEL_WIDTH: f64 = 525.0;
+/// The colour of the periods in which a fault is in force.
+const FAULT_COLOUR: &str = "#e9e9e9";
 
 pub fn colour(column: usize) -> &'static str {
     COLOURS[column % COLOURS.len()]
@@ -50,11 +53,16 @@ impl Axis {
         }
     }
 
-    fn place(&self, value: f64, from: f64, to: f64) -> f64 {
-        let scaled = |value: f64| if self.is_logarithmic { value.log10() } else { value };
+    /// Returns the coordinate of a value, if the axis leads from the coordinate `from` to `to`.
+    fn coordinate(&self, value: f64, from: f64, to: f64) -> f64 {
         let low = self.ticks[0];
         let high = self.ticks[self.ticks.len() - 1];
-        from + (to - from) * (scaled(value.clamp(low, high)) - scaled(low)) / (scaled(high) - scaled(low))
+        let offset = self.scaled(value.clamp(low, high)) - self.scaled(low);
+        from + (to - from) * offset / (self.scaled(high) - self.scaled(low))
+    }
+
+    fn scaled(&self, value: f64) -> f64 {
+        if self.is_logarithmic { value.log10() } else { value }
     }
 }
 
@@ -78,94 +86,75 @@ pub struct Panel {
     title: &'static str,
     left: f64,
     axis: Axis,
+    /// Returns the quantity in the interval with an index.
     value: fn(&Timeline, usize) -> Option<f64>,
 }
 
 /// Returns the panels of throughput and latency.
 pub fn panels(comparison: &Comparison) -> [Panel; 2] {
-    let timelines = || comparison.cells().flat_map(|cell| &cell.timelines);
+    let timelines: Vec<_> = comparison.cells().flat_map(|cell| &cell.timelines).collect();
     // The burst after an outage would flatten all other lines, so it is cut off.
     let usual =
-        quantile(timelines().flat_map(|it| it.throughput.clone()).collect(), 0.95).unwrap_or_default();
-    let latency = Axis::logarithmic(timelines().flat_map(|it| it.latency_ms.iter().flatten().copied()));
+        quantile(timelines.iter().flat_map(|run| run.throughput.clone()).collect(), 0.95).unwrap_or_default();
+    let latency =
+        Axis::logarithmic(timelines.iter().flat_map(|run| run.latency_ms.iter().flatten().copied()));
     [
         Panel {
             title: "successful operations per second",
             left: 50.0,
             axis: Axis::linear(1.3 * usual),
-            value: |it, at| it.throughput.get(at).copied(),
+            value: |run, interval| run.throughput.get(interval).copied(),
         },
         Panel {
             title: "median latency, ms",
             left: 650.0,
             axis: latency,
-            value: |it, at| *it.latency_ms.get(at)?,
+            value: |run, interval| *run.latency_ms.get(interval)?,
         },
     ]
+}
+
+/// Returns the runs of a cell that are plotted.
+fn plotted_runs(cell: &Cell, has_fixed_times: bool) -> &[Timeline] {
+    if has_fixed_times || cell.timelines.is_empty() { &cell.timelines } else { &cell.timelines[..1] }
 }
 
 /// Plots a scenario. If its runs have their faults at different times, only the first run of each system is
 /// shown.
 pub fn over_time(row: &Row, panels: &[Panel], has_fixed_times: bool) -> Option<String> {
-    let runs = |cell: &'_ Cell| cell.timelines.len().min(if has_fixed_times { usize::MAX } else { 1 });
     let first = row.cells.iter().find_map(|cell| cell.timelines.first())?;
-    let ends = row
-        .cells
-        .iter()
-        .flat_map(|cell| &cell.timelines[..runs(cell)])
-        .map(|it| it.interval * it.throughput.len() as f64);
+    let columns: Vec<_> = row.cells.iter().map(|cell| plotted_runs(cell, has_fixed_times)).collect();
+    let ends = columns.iter().copied().flatten().map(|run| run.interval * run.throughput.len() as f64);
     let time = Axis::linear(ends.fold(0.0, f64::max));
-    let mut body = String::new();
 
+    let mut body = String::new();
     for panel in panels {
-        let left = panel.left;
-        let right = panel.left + 525.0;
-        let x = |seconds: f64| time.place(seconds, left, right);
-        for (from, to) in &first.faults {
-            body += &format!(
-                r##"<path class="fault" d="M{:.1} {TOP}V{BOTTOM}H{:.1}V{TOP}z" fill="#e9e9e9"/>"##,
-                x(*from),
-                x(*to)
-            );
+        body += &panel.background(&time, &first.faults);
+        for (column, runs) in columns.iter().enumerate() {
+            body += &panel.curve(&time, runs, colour(column));
         }
-        for tick in &panel.axis.ticks {
-            let y = panel.axis.place(*tick, BOTTOM, TOP);
-            body += &format!(
-                r##"<path d="M{left} {y:.1}H{right}" stroke="#ccc" stroke-width=".5"/>{}"##,
-                label(left - 6.0, y + 4.0, "end", &tick_text(*tick))
-            );
+    }
+
+    let mut legend = Vec::new();
+    for (column, cell) in row.cells.iter().enumerate() {
+        if !cell.timelines.is_empty() {
+            legend.push((colour(column), cell.measured.system.as_str()));
         }
-        body.extend(
-            time.ticks
-                .iter()
-                .map(|tick| label(x(*tick), BOTTOM + 16.0, "middle", &format!("{} s", tick_text(*tick)))),
-        );
-        body += &label(left, TOP - 8.0, "start", panel.title);
-        body.extend(
-            row.cells
-                .iter()
-                .enumerate()
-                .map(|(column, cell)| panel.curve(&cell.timelines[..runs(cell)], colour(column), &x)),
-        );
+    }
+    if !first.faults.is_empty() {
+        legend.push((FAULT_COLOUR, "fault in force"));
     }
 
     let mut x = 50.0;
     let mut y = BOTTOM + 38.0;
-    let systems = row
-        .cells
-        .iter()
-        .enumerate()
-        .filter(|(_, cell)| runs(cell) > 0)
-        .map(|(column, cell)| (colour(column), &*cell.measured.system));
-    for (colour, name) in systems.chain(first.faults.first().map(|_| ("#e9e9e9", "fault in force"))) {
+    for (colour, name) in legend {
         let width = 40.0 + 7.0 * name.chars().count() as f64;
         if x + width > WIDTH {
-            (x, y) = (50.0, y + 18.0);
+            x = 50.0;
+            y += 18.0;
         }
-        body += &format!(
-            r#"<path d="M{x} {y}h16v-9h-16z" fill="{colour}"/>{}"#,
-            label(x + 20.0, y, "start", name)
-        );
+        body += &format!(r#"<path d="M{x} {y}h16v-9h-16z" fill="{colour}"/>"#);
+        body += &label(x + 20.0, y, "start", name);
         x += width;
     }
     let shown = if has_fixed_times { "median and range of the runs" } else { "the first run" };
@@ -173,54 +162,88 @@ pub fn over_time(row: &Row, panels: &[Panel], has_fixed_times: bool) -> Option<S
 }
 
 impl Panel {
+    fn x(&self, time: &Axis, seconds: f64) -> f64 {
+        time.coordinate(seconds, self.left, self.left + PANEL_WIDTH)
+    }
+
+    fn y(&self, value: f64) -> f64 {
+        self.axis.coordinate(value, BOTTOM, TOP)
+    }
+
+    /// Draws the periods of faults, the axes and the title.
+    fn background(&self, time: &Axis, faults: &[Period]) -> String {
+        let left = self.left;
+        let right = self.left + PANEL_WIDTH;
+        let mut svg = String::new();
+        for fault in faults {
+            let from = self.x(time, fault.from);
+            let to = self.x(time, fault.to);
+            svg += &format!(
+                r#"<path class="fault" d="M{from:.1} {TOP}V{BOTTOM}H{to:.1}V{TOP}z" fill="{FAULT_COLOUR}"/>"#
+            );
+        }
+        for tick in &self.axis.ticks {
+            let y = self.y(*tick);
+            svg += &format!(r##"<path d="M{left} {y:.1}H{right}" stroke="#ccc" stroke-width=".5"/>"##);
+            svg += &label(left - 6.0, y + 4.0, "end", &tick_text(*tick));
+        }
+        for tick in &time.ticks {
+            svg += &label(self.x(time, *tick), BOTTOM + 16.0, "middle", &format!("{} s", tick_text(*tick)));
+        }
+        svg + &label(left, TOP - 8.0, "start", self.title)
+    }
+
     /// Draws the median of some runs as a line, and their range as a band. Both have gaps where no run has a
     /// value.
-    fn curve(&self, runs: &[Timeline], colour: &str, x: &dyn Fn(f64) -> f64) -> String {
+    fn curve(&self, time: &Axis, runs: &[Timeline], colour: &str) -> String {
         let Some(first) = runs.first() else { return String::new() };
-        let points = |at: usize| {
-            let values: Vec<_> = runs.iter().filter_map(|run| (self.value)(run, at)).collect();
-            let point = |share| {
-                Some(format!(
-                    "{:.1},{:.1} ",
-                    x((at as f64 + 0.5) * first.interval),
-                    self.axis.place(quantile(values.clone(), share)?, BOTTOM, TOP)
-                ))
-            };
-            Some([point(0.0)?, point(0.5)?, point(1.0)?])
-        };
+
+        // For each interval with a value, its horizontal coordinate and the spread of the runs.
+        let mut points = Vec::new();
+        for interval in 0..first.throughput.len() {
+            let values: Vec<_> = runs.iter().filter_map(|run| (self.value)(run, interval)).collect();
+            let x = self.x(time, (interval as f64 + 0.5) * first.interval);
+            points.push(Spread::of(&values).map(|spread| (x, spread)));
+        }
 
         let mut band = String::new();
         let mut line = String::new();
-        for piece in (0..first.throughput.len())
-            .map(points)
-            .collect::<Vec<_>>()
-            .split(Option::is_none)
-            .filter(|piece| !piece.is_empty())
-        {
-            let edge = |which: usize| piece.iter().flatten().map(move |points| points[which].as_str());
-            band += &format!("M{}z", String::from_iter(edge(0).chain(edge(2).rev())));
-            line += &format!("M{}h0", String::from_iter(edge(1)));
+        for piece in points.split(Option::is_none).filter(|piece| !piece.is_empty()) {
+            let piece = piece.iter().flatten();
+            let lower: String = piece.clone().map(|(x, spread)| self.point(*x, spread.least)).collect();
+            let upper: String = piece.clone().rev().map(|(x, spread)| self.point(*x, spread.most)).collect();
+            let middle: String = piece.map(|(x, spread)| self.point(*x, spread.median)).collect();
+            band += &format!("M{lower}{upper}z");
+            line += &format!("M{middle}h0");
         }
         format!(
             r#"<path d="{band}" fill="{colour}" opacity=".12"/><path d="{line}" fill="none" stroke="{colour}" stroke-width="1.6" stroke-linecap="round"/>"#
         )
     }
+
+    /// Returns a point of a path.
+    fn point(&self, x: f64, value: f64) -> String {
+        format!("{x:.1},{:.1} ", self.y(value))
+    }
 }
 
 /// Plots the recovery time of each fault as a dot, with a line for each system.
 pub fn recoveries(comparison: &Comparison) -> Option<String> {
-    let all = || comparison.cells().flat_map(|cell| cell.recoveries_ms.iter().copied());
-    all().next()?;
-    let axis = Axis::logarithmic(all());
+    const LEFT: f64 = 280.0;
+    const RIGHT: f64 = WIDTH - 50.0;
+
+    if comparison.cells().all(|cell| cell.recoveries_ms.is_empty()) {
+        return None;
+    }
+    let axis = Axis::logarithmic(comparison.cells().flat_map(|cell| cell.recoveries_ms.iter().copied()));
     let columns = comparison.columns();
-    let x = |ms: f64| axis.place(ms, 280.0, WIDTH - 50.0);
     let bottom = 36.0 + 34.0 * columns.len() as f64;
 
     let mut body = String::new();
     for tick in &axis.ticks {
-        let text = label(x(*tick), bottom + 16.0, "middle", &format!("{} ms", tick_text(*tick)));
-        body +=
-            &format!(r##"<path d="M{:.1} 30V{bottom}" stroke="#ccc" stroke-width=".5"/>{text}"##, x(*tick));
+        let x = axis.coordinate(*tick, LEFT, RIGHT);
+        body += &format!(r##"<path d="M{x:.1} 30V{bottom}" stroke="#ccc" stroke-width=".5"/>"##);
+        body += &label(x, bottom + 16.0, "middle", &format!("{} ms", tick_text(*tick)));
     }
     for (column, measured) in columns.iter().enumerate() {
         let y = 50.0 + 34.0 * column as f64;
@@ -232,7 +255,8 @@ pub fn recoveries(comparison: &Comparison) -> Option<String> {
             .flat_map(|row| row.cells[column].recoveries_ms.iter().map(|ms| (*ms, &row.title)))
             .collect();
         for (number, (ms, title)) in times.iter().enumerate() {
-            let x = x(*ms);
+            let x = axis.coordinate(*ms, LEFT, RIGHT);
+            // The dots are scattered vertically, so that those of equal times do not hide each other.
             let y = y - 9.0 + (number * 7 % 19) as f64;
             let colour = colour(column);
             let title = escaped(title);
@@ -241,8 +265,8 @@ pub fn recoveries(comparison: &Comparison) -> Option<String> {
             );
         }
         if let Some(median) = quantile(times.iter().map(|(ms, _)| *ms).collect(), 0.5) {
-            body +=
-                &format!(r#"<path d="M{:.1} {}v28" stroke="black" stroke-width="2"/>"#, x(median), y - 14.0);
+            let x = axis.coordinate(median, LEFT, RIGHT);
+            body += &format!(r#"<path d="M{x:.1} {}v28" stroke="black" stroke-width="2"/>"#, y - 14.0);
         }
     }
     Some(document(

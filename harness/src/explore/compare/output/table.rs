@@ -1,7 +1,7 @@
 //! The table with all measurements of a scenario, and the layout of tables in a terminal.
 
 use crate::explore::compare::Row;
-use crate::explore::compare::measure::{Metric, quantile};
+use crate::explore::compare::measure::{Metric, Spread};
 use std::fmt::Write;
 
 /// The largest number of characters in a line of a cell on a terminal.
@@ -24,15 +24,15 @@ pub fn rows(scenario: &Row) -> Vec<(String, Vec<String>)> {
     kinds.sort_unstable();
     kinds.dedup();
     for kind in kinds {
-        let cell = |count: usize| if count == 0 { "not exposed".to_owned() } else { count.to_string() };
-        let cells = systems.iter().map(|system| cell(system.faults.get(kind).copied().unwrap_or(0)));
+        let cells = systems.iter().map(|system| match system.faults.get(kind) {
+            None | Some(0) => "not exposed".to_owned(),
+            Some(count) => count.to_string(),
+        });
         rows.push((format!("faults: {kind}"), cells.collect()));
     }
     let reasons = systems.iter().map(|system| {
-        let mut reasons: Vec<(&String, &usize)> = system.reasons.iter().collect();
-        reasons.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-        let named = reasons.iter().take(1).map(|(reason, count)| format!("{count} {}", reason.trim()));
-        named.collect::<Vec<_>>().join("; ")
+        let most_frequent = system.reasons.iter().min_by_key(|(_, count)| std::cmp::Reverse(**count));
+        most_frequent.map_or(String::new(), |(reason, count)| format!("{count} {}", reason.trim()))
     });
     rows.push(("most frequent failures".to_owned(), reasons.collect()));
     rows
@@ -40,13 +40,11 @@ pub fn rows(scenario: &Row) -> Vec<(String, Vec<String>)> {
 
 /// Returns the median of the values with their range.
 pub fn cell(values: &[f64]) -> String {
-    let at = |share| quantile(values.to_vec(), share);
-    match (at(0.5), at(0.0), at(1.0)) {
-        (Some(half), Some(least), Some(most)) if values.len() > 1 => {
-            format!("{} ({}–{})", number(half), number(least), number(most))
-        }
-        (Some(half), ..) => number(half),
-        _ => "–".to_owned(),
+    let Some(Spread { least, median, most }) = Spread::of(values) else { return "–".to_owned() };
+    if values.len() > 1 {
+        format!("{} ({}–{})", number(median), number(least), number(most))
+    } else {
+        number(median)
     }
 }
 
@@ -65,11 +63,9 @@ pub fn number(value: f64) -> String {
 pub fn text(rows: Vec<(String, Vec<String>)>) -> String {
     let rows: Vec<_> = rows.into_iter().flat_map(|(name, cells)| wrapped(name, &cells)).collect();
 
-    let width =
-        |cells: &mut dyn Iterator<Item = &String>| cells.map(|cell| cell.chars().count()).max().unwrap_or(0);
-    let first = width(&mut rows.iter().map(|(name, _)| name));
+    let first = widest(rows.iter().map(|(name, _)| name));
     let widths: Vec<usize> = (0..rows.first().map_or(0, |(_, cells)| cells.len()))
-        .map(|column| width(&mut rows.iter().map(|(_, cells)| &cells[column])))
+        .map(|column| widest(rows.iter().map(|(_, cells)| &cells[column])))
         .collect();
 
     let mut page = String::new();
@@ -84,14 +80,22 @@ pub fn text(rows: Vec<(String, Vec<String>)>) -> String {
     page
 }
 
+/// Returns the number of characters of the longest cell.
+fn widest<'c>(cells: impl Iterator<Item = &'c String>) -> usize {
+    cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+}
+
 /// Returns a row as several, so that its cells fit into their columns. Only the first of them has the name.
-fn wrapped(name: String, cells: &[String]) -> Vec<(String, Vec<String>)> {
+fn wrapped(mut name: String, cells: &[String]) -> Vec<(String, Vec<String>)> {
     let cells: Vec<Vec<String>> = cells.iter().map(|cell| lines(cell)).collect();
     let height = cells.iter().map(Vec::len).max().unwrap_or(0).max(1);
 
-    let names = std::iter::once(name).chain(std::iter::repeat(String::new()));
-    let line = |at: usize| cells.iter().map(|lines| lines.get(at).cloned().unwrap_or_default()).collect();
-    names.zip((0..height).map(line)).collect()
+    let mut rows = Vec::new();
+    for index in 0..height {
+        let line = cells.iter().map(|lines| lines.get(index).cloned().unwrap_or_default()).collect();
+        rows.push((std::mem::take(&mut name), line));
+    }
+    rows
 }
 
 /// Breaks a cell into lines between its words. Only a word that is longer than a line is broken itself.
