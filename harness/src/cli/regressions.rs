@@ -5,11 +5,11 @@ use super::terminal::{self, Terminal, github, progress, signals};
 use crate::explore::replay::regression::{Regression, Status};
 use crate::recorded::code::Code;
 use crate::report::count::counted;
-use crate::report::{markup, results};
+use crate::report::junit::{self, Case, Layout, Suite};
+use crate::report::results;
 use crate::store::files;
 use crate::store::history_file::HistoryFile;
 use cluster::HarnessError;
-use minijinja::context;
 use serde::Serialize;
 use serde_json::json;
 use std::fs;
@@ -44,9 +44,13 @@ pub fn files_in(directory: &Path) -> Vec<PathBuf> {
             continue;
         };
         for entry in entries.flatten() {
-            if entry.file_type().is_ok_and(|it| it.is_dir()) {
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 directories.push(entry.path());
-            } else if entry.path().extension().is_some_and(|it| it.eq_ignore_ascii_case("tribunal")) {
+            } else if entry
+                .path()
+                .extension()
+                .is_some_and(|extension| extension.eq_ignore_ascii_case("tribunal"))
+            {
                 found.push(entry.path());
             }
         }
@@ -56,6 +60,14 @@ pub fn files_in(directory: &Path) -> Vec<PathBuf> {
 }
 
 impl Outcome {
+    fn undecided(text: String) -> Outcome {
+        Outcome { status: "undecided", text, run: None, exit: Exit::Unknown }
+    }
+
+    fn error(error: &HarnessError) -> Outcome {
+        Outcome { status: "error", text: error.to_string(), run: None, exit: Exit::Harness }
+    }
+
     /// Runs a regression test of this code.
     ///
     /// # Errors
@@ -64,30 +76,25 @@ impl Outcome {
         let status = regression.run(&*signals::stop_flag()?, &Terminal);
         progress::show("");
 
-        let (status, exit, text, run) = match status? {
-            Status::Fixed { .. } if code.is_outdated() => (
-                "undecided",
-                Exit::Unknown,
-                "the anomaly did not occur, but today's code was not run".to_owned(),
-                None,
-            ),
+        Ok(match status? {
+            Status::Fixed { .. } if code.is_outdated() => {
+                Outcome::undecided("the anomaly did not occur, but today's code was not run".to_owned())
+            }
             Status::Fixed { runs, longer_by } => {
                 let runs = counted(runs, "run", "runs");
                 let mut text = format!("no anomaly in {runs} with its faults and other seeds and timings");
                 if !longer_by.is_zero() {
                     text += &format!(", also with faults that last {:.0} s longer", longer_by.as_secs_f64());
                 }
-                ("fixed", Exit::Valid, text, None)
+                Outcome { status: "fixed", text, run: None, exit: Exit::Valid }
             }
-            Status::Undecided(why) => {
-                ("undecided", Exit::Unknown, format!("the anomaly did not occur, but {why}"), None)
-            }
+            Status::Undecided(why) => Outcome::undecided(format!("the anomaly did not occur, but {why}")),
             Status::Failed(mut run) => {
                 if let Err(error) = run.write() {
                     terminal::warn(&error.to_string());
                 }
-                let mut anomalies = run.analysis.reports.iter().flat_map(|it| &it.anomalies);
-                let which = if anomalies.any(|it| it.name == regression.anomaly) {
+                let mut anomalies = run.analysis.reports.iter().flat_map(|report| &report.anomalies);
+                let which = if anomalies.any(|anomaly| anomaly.name == regression.anomaly) {
                     "still there"
                 } else {
                     "another anomaly"
@@ -95,13 +102,23 @@ impl Outcome {
                 let path = &run.run_directory.path;
                 let reason = run.reason().unwrap_or_default();
                 let text = format!("{which}: {reason}; see {}", path.join(results::PAGE).display());
-                ("failed", Exit::Invalid, text, Some(path.display().to_string()))
+                Outcome { status: "failed", text, run: Some(path.display().to_string()), exit: Exit::Invalid }
             }
-        };
-        Ok(Outcome { status, text, run, exit })
+        })
     }
 
-    /// Prints it as the outcome of this file.
+    /// Returns the test case for the file with this name.
+    fn junit_case(&self, file: &str) -> Case {
+        let message = self.text.clone();
+        let outcome = match self.status {
+            "fixed" => junit::Outcome::Passed,
+            "failed" => junit::Outcome::Failure { message, details: None },
+            _ => junit::Outcome::Error { message, details: None },
+        };
+        Case::new("regressions", file, outcome)
+    }
+
+    /// Prints the outcome of this file.
     pub fn print(&self, file: &Path) {
         terminal::print(&format!("{:12}{}: {}\n", self.status.to_uppercase(), file.display(), self.text));
         terminal::data(|| json!({"file": file.display().to_string(), "regression": self}));
@@ -117,19 +134,13 @@ pub fn run_all(
 ) -> Exit {
     let mut outcomes = Vec::new();
     for file in bugs {
-        let failed = |error: HarnessError| Outcome {
-            status: "error",
-            text: error.to_string(),
-            run: None,
-            exit: Exit::Harness,
-        };
-        let outcome = test(file).unwrap_or_else(failed);
+        let outcome = test(file).unwrap_or_else(|error| Outcome::error(&error));
         outcome.print(file);
         outcomes.push((file.display().to_string(), outcome));
     }
 
     let [fixed, failed, undecided, errors] = ["fixed", "failed", "undecided", "error"]
-        .map(|status| outcomes.iter().filter(|it| it.1.status == status).count());
+        .map(|status| outcomes.iter().filter(|(_, outcome)| outcome.status == status).count());
     let summary = format!(
         "\n{}: {fixed} fixed, {failed} failed, {undecided} undecided, {}\njunit:      {}\n",
         counted(bugs.len(), "bug", "bugs"),
@@ -138,16 +149,15 @@ pub fn run_all(
     );
     terminal::print(&summary);
     github::publish_groups(
-        outcomes.iter().map(|(file, it)| (file.clone(), it.exit, it.text.clone())),
+        outcomes.iter().map(|(file, outcome)| (file.clone(), outcome.exit, outcome.text.clone())),
         &summary,
     );
 
-    let exit = outcomes.iter().fold(Exit::Valid, |exit, (_, it)| exit.combine(it.exit));
-    let junit = markup::filled(
-        include_str!("regressions.xml"),
-        context! { outcomes, failed, errors => undecided + errors },
-    );
-    match fs::create_dir_all(store).and_then(|()| files::replace(store, JUNIT, junit)) {
+    let exit = outcomes.iter().fold(Exit::Valid, |exit, (_, outcome)| exit.combine(outcome.exit));
+    let cases = outcomes.iter().map(|(file, outcome)| outcome.junit_case(file)).collect();
+    let suite = Suite { name: "regressions".to_owned(), seconds: None, cases };
+    let document = junit::document(&[suite], Layout::LinePerCase);
+    match fs::create_dir_all(store).and_then(|()| files::replace(store, JUNIT, document)) {
         Ok(()) => exit,
         Err(why) => {
             exit.combine(terminal::fail(&HarnessError::new(format!("write {JUNIT}"), why), Exit::Harness))

@@ -1,101 +1,171 @@
-//! Results in JUnit's XML format, which CI systems display: a suite for each history, a test case for each
-//! checker.
+//! Writes JUnit's XML format, which CI systems display.
 
-use crate::check::analyze::Analysis;
 use crate::report::markup::escaped;
-use checkers::{Report, Verdict};
-use cluster::HarnessError;
 use std::fmt::Write;
 
-/// The last line of a document.
-const END: &str = "</testsuites>\n";
+/// A `<testsuite>`. Its counts follow from its cases.
+pub struct Suite {
+    pub name: String,
+    /// The duration, if it was measured.
+    pub seconds: Option<f64>,
+    pub cases: Vec<Case>,
+}
 
-/// Returns the JUnit document (XML) for the results of some histories, each with its name.
-pub fn document(results: &[(String, &Analysis)]) -> String {
-    let mut page =
+/// A `<testcase>`.
+pub struct Case {
+    pub classname: String,
+    pub name: String,
+    pub outcome: Outcome,
+    /// The text of its `<system-out>`.
+    pub output: Option<String>,
+}
+
+/// How a test case has ended. A `message` is shown in lists, and the `details` on request.
+pub enum Outcome {
+    Passed,
+    Failure { message: String, details: Option<String> },
+    Error { message: String, details: Option<String> },
+    Skipped { message: String },
+}
+
+/// Where a document breaks its lines.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Layout {
+    /// Each element begins a line, and the document ends with a line break.
+    LinePerElement,
+    /// A test case shares its line with its contents.
+    LinePerCase,
+}
+
+/// Returns the document with these suites.
+pub fn document(suites: &[Suite], layout: Layout) -> String {
+    let mut xml =
         String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"tribunal\">\n");
-    for (name, analysis) in results {
-        let count =
-            |verdict| analysis.reports.iter().filter(|report: &&Report| report.verdict == verdict).count();
-        let _ = writeln!(
-            page,
-            "  <testsuite name=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"{}\" time=\"{:.3}\">",
-            escaped(name),
-            analysis.reports.len(),
-            count(Verdict::Invalid),
-            count(Verdict::Unknown),
-            analysis.numbers.seconds,
-        );
-        for report in analysis.reports.iter() {
-            push_case(&mut page, name, report);
-        }
-        page.push_str("  </testsuite>\n");
+    for suite in suites {
+        suite.write(&mut xml, layout);
     }
-    page + END
+    xml.push_str("</testsuites>");
+    if layout == Layout::LinePerElement {
+        xml.push('\n');
+    }
+    xml
 }
 
-/// Returns the document for a run in which the harness failed: a test case for the error, after those of the
-/// checkers.
-pub fn with_error(name: &str, analysis: Option<&Analysis>, error: &HarnessError) -> String {
-    let checked = document(analysis.map(|analysis| (name.to_owned(), analysis)).as_slice());
-    let name = escaped(name);
-    let text = escaped(&error.to_string());
-    format!(
-        "{}  <testsuite name=\"{name}\" tests=\"1\" failures=\"0\" errors=\"1\">\n    \
-         <testcase classname=\"{name}\" name=\"harness\">\n      <error message=\"{}\">{text}</error>\n    \
-         </testcase>\n  </testsuite>\n{END}",
-        checked.trim_end_matches(END),
-        text.lines().next().unwrap_or_default(),
-    )
-}
+impl Suite {
+    fn write(&self, xml: &mut String, layout: Layout) {
+        let name = escaped(&self.name);
+        let tests = self.cases.len();
+        let failures =
+            self.cases.iter().filter(|case| matches!(case.outcome, Outcome::Failure { .. })).count();
+        let errors = self.cases.iter().filter(|case| matches!(case.outcome, Outcome::Error { .. })).count();
 
-/// Adds a checker. A checker that could not decide is an error, so that it never counts as passed.
-fn push_case(page: &mut String, suite: &str, report: &Report) {
-    let checker = escaped(&report.checker);
-    let summary = escaped(&report.summary);
-    let _ = write!(page, "    <testcase classname=\"{}\" name=\"{checker}\"", escaped(suite));
-    let text: Vec<String> = report
-        .anomalies
-        .iter()
-        .map(|anomaly| {
-            let key = anomaly.key.map(|key| format!(" on {key}")).unwrap_or_default();
-            format!("{}{key}\n{}", anomaly.name, anomaly.story)
-        })
-        .collect();
-    let text = escaped(&text.join("\n\n"));
-    let _ = match report.verdict {
-        Verdict::Valid => writeln!(page, "/>"),
-        Verdict::Invalid => {
-            writeln!(page, ">\n      <failure message=\"{summary}\">{text}</failure>\n    </testcase>")
+        let _ = write!(
+            xml,
+            r#"  <testsuite name="{name}" tests="{tests}" failures="{failures}" errors="{errors}""#
+        );
+        if let Some(seconds) = self.seconds {
+            let _ = write!(xml, r#" time="{seconds:.3}""#);
         }
-        Verdict::Unknown => writeln!(page, ">\n      <error message=\"{summary}\"/>\n    </testcase>"),
-    };
+        xml.push_str(">\n");
+        for case in &self.cases {
+            case.write(xml, layout);
+        }
+        xml.push_str("  </testsuite>\n");
+    }
+}
+
+impl Case {
+    /// Creates a case without output.
+    pub fn new(classname: &str, name: &str, outcome: Outcome) -> Case {
+        Case { classname: classname.to_owned(), name: name.to_owned(), outcome, output: None }
+    }
+
+    fn write(&self, xml: &mut String, layout: Layout) {
+        let mut children = Vec::new();
+        match &self.outcome {
+            Outcome::Passed => {}
+            Outcome::Failure { message, details } => {
+                children.push(element("failure", message, details.as_deref()))
+            }
+            Outcome::Error { message, details } => {
+                children.push(element("error", message, details.as_deref()))
+            }
+            Outcome::Skipped { message } => children.push(element("skipped", message, None)),
+        }
+        if let Some(output) = &self.output {
+            children.push(format!("<system-out>{}</system-out>", escaped(output)));
+        }
+
+        let _ = write!(
+            xml,
+            r#"    <testcase classname="{}" name="{}""#,
+            escaped(&self.classname),
+            escaped(&self.name)
+        );
+        let _ = match layout {
+            Layout::LinePerCase => writeln!(xml, ">{}</testcase>", children.concat()),
+            Layout::LinePerElement if children.is_empty() => writeln!(xml, "/>"),
+            Layout::LinePerElement => {
+                writeln!(xml, ">\n      {}\n    </testcase>", children.join("\n      "))
+            }
+        };
+    }
+}
+
+/// Returns the element for the outcome of a case that has not passed.
+fn element(tag: &str, message: &str, details: Option<&str>) -> String {
+    let message = escaped(message);
+    match details {
+        Some(details) => format!(r#"<{tag} message="{message}">{}</{tag}>"#, escaped(details)),
+        None => format!(r#"<{tag} message="{message}"/>"#),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::analyze::{self, CheckSpec};
-    use history::text;
-    use std::time::Duration;
+
+    fn suite(seconds: Option<f64>) -> Suite {
+        let failure = Outcome::Failure { message: "a < b".to_owned(), details: Some("why".to_owned()) };
+        let error = Outcome::Error { message: "late".to_owned(), details: None };
+        let cases = vec![
+            Case::new("c", "one", Outcome::Passed),
+            Case::new("c", "two", failure),
+            Case::new("c", "three", error),
+        ];
+        Suite { name: "s".to_owned(), seconds, cases }
+    }
 
     #[test]
-    fn each_checker_is_a_test_case_and_unknown_is_an_error() {
-        let history = text::parse("A:wx1[0,1]; B:wx2[2,3]; C:rx1[4,5]").unwrap();
-        let spec = CheckSpec { check_coverage: true, ..CheckSpec::for_plain_history() };
-        let analysis =
-            analyze::analyze_history(&history, &spec, Duration::from_secs(9), analyze::DEFAULT_MEMORY_LIMIT)
-                .unwrap();
-        let document = document(&[("a \"b\" <c>\u{1}".to_owned(), &analysis)]);
-        for part in [
-            "name=\"a &quot;b&quot; &lt;c&gt;\u{fffd}\"",
-            "failures=\"1\" errors=\"2\"",
-            "<failure message=\"stale read",
-            "stale read on k0\n",
-            "<error message=\"",
-            "name=\"deaths\"/>",
-        ] {
-            assert!(document.contains(part), "{part}: {document}");
-        }
+    fn each_element_can_begin_a_line() {
+        let expected = r#"<?xml version="1.0" encoding="UTF-8"?>
+<testsuites name="tribunal">
+  <testsuite name="s" tests="3" failures="1" errors="1" time="1.500">
+    <testcase classname="c" name="one"/>
+    <testcase classname="c" name="two">
+      <failure message="a &lt; b">why</failure>
+    </testcase>
+    <testcase classname="c" name="three">
+      <error message="late"/>
+    </testcase>
+  </testsuite>
+</testsuites>
+"#;
+        assert_eq!(document(&[suite(Some(1.5))], Layout::LinePerElement), expected);
+    }
+
+    #[test]
+    fn a_case_can_share_its_line_with_its_contents() {
+        let mut suite = suite(None);
+        suite.cases[2].output = Some("3 runs".to_owned());
+        let expected = r#"<?xml version="1.0" encoding="UTF-8"?>
+<testsuites name="tribunal">
+  <testsuite name="s" tests="3" failures="1" errors="1">
+    <testcase classname="c" name="one"></testcase>
+    <testcase classname="c" name="two"><failure message="a &lt; b">why</failure></testcase>
+    <testcase classname="c" name="three"><error message="late"/><system-out>3 runs</system-out></testcase>
+  </testsuite>
+</testsuites>"#;
+        assert_eq!(document(&[suite], Layout::LinePerCase), expected);
     }
 }

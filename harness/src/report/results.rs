@@ -1,12 +1,14 @@
 //! Writes the results of a run into its directory: `verdict.json`, `junit.xml` and `report.html`.
 
 use crate::check::analyze::Analysis;
+use crate::report::junit::{self, Case, Layout, Outcome, Suite};
 use crate::report::page::ReportPage;
-use crate::report::{junit, text};
+use crate::report::text;
 use crate::spec::command;
 use crate::store::observations::Observations;
 use crate::store::run_directory::{RunDirectory, TestFile};
 use crate::store::{clocks, files};
+use checkers::{Report, Verdict};
 use cluster::HarnessError;
 use history::History;
 use std::fs;
@@ -26,7 +28,7 @@ pub fn write(
     history: &History,
 ) -> Result<(), HarnessError> {
     let verdict = run.write_json("verdict.json", analysis);
-    let suites = junit::document(&[(suite_name(test), analysis)]);
+    let suites = junit::document(&[suite_of_checkers(&suite_name(test), analysis)], Layout::LinePerElement);
     let junit = run.write("junit.xml", suites.as_bytes());
     verdict.and(junit).and(write_page(run, test, analysis, history))
 }
@@ -34,30 +36,81 @@ pub fn write(
 /// Writes `junit.xml` with an error of the harness, and the results of the checkers if there are any. Without
 /// it, a CI system would show no test at all, or only passed ones. Does nothing if the run never began.
 pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &HarnessError) {
-    if let Ok(Some(test)) = run.read_test_file() {
-        // The caller reports the first error.
-        let _second =
-            run.write("junit.xml", junit::with_error(&suite_name(&test), analysis, error).as_bytes());
+    let Ok(Some(test)) = run.read_test_file() else { return };
+    let name = suite_name(&test);
+    let mut suites = Vec::new();
+    if let Some(analysis) = analysis {
+        suites.push(suite_of_checkers(&name, analysis));
     }
+    suites.push(suite_of_error(&name, error));
+
+    // The caller reports the first error.
+    let _second = run.write("junit.xml", junit::document(&suites, Layout::LinePerElement).as_bytes());
+}
+
+/// Returns the suite with a test case for each checker.
+fn suite_of_checkers(name: &str, analysis: &Analysis) -> Suite {
+    let cases = analysis.reports.iter().map(|report| Case::new(name, &report.checker, outcome_of(report)));
+    Suite { name: name.to_owned(), seconds: Some(analysis.numbers.seconds), cases: cases.collect() }
+}
+
+/// Returns the outcome of a checker. One that could not decide is an error, so that it never counts as
+/// passed.
+fn outcome_of(report: &Report) -> Outcome {
+    let message = report.summary.clone();
+    match report.verdict {
+        Verdict::Valid => Outcome::Passed,
+        Verdict::Unknown => Outcome::Error { message, details: None },
+        Verdict::Invalid => {
+            let mut explanations = Vec::new();
+            for anomaly in &report.anomalies {
+                let key = anomaly.key.map(|key| format!(" on {key}")).unwrap_or_default();
+                explanations.push(format!("{}{key}\n{}", anomaly.name, anomaly.story));
+            }
+            Outcome::Failure { message, details: Some(explanations.join("\n\n")) }
+        }
+    }
+}
+
+/// Returns the suite whose only test case is an error of the harness.
+fn suite_of_error(name: &str, error: &HarnessError) -> Suite {
+    let details = error.to_string();
+    let message = details.split('\n').next().unwrap_or_default().to_owned();
+    let case = Case::new(name, "harness", Outcome::Error { message, details: Some(details) });
+    Suite { name: name.to_owned(), seconds: None, cases: vec![case] }
 }
 
 /// Returns the name of a run in `junit.xml`: its title, with the faults and the seed if they were given.
 /// GitLab ignores all but the first test case of a name. A random seed would change the names with each
 /// pipeline.
 fn suite_name(test: &TestFile) -> String {
-    // Older versions recorded only their arguments.
-    let given = |option: &str| {
-        let mut words = test.argv.iter().skip_while(|word| word.split('=').next() != Some(option));
-        let joined = words.next()?.split_once('=').map(|(_, value)| value);
-        joined.or_else(|| words.next().map(String::as_str)).map(str::to_owned)
+    let variant = match &test.given {
+        Some(given) => given.clone(),
+        // Older versions recorded only their arguments.
+        None => variant(value_of(&test.argv, "--nemesis"), value_of(&test.argv, "--seed")),
     };
-    test.title() + &test.given.clone().unwrap_or_else(|| variant(given("--nemesis"), given("--seed")))
+    test.title() + &variant
+}
+
+/// Returns the value of an option, which is written as `--option value` or `--option=value`.
+fn value_of(arguments: &[String], option: &str) -> Option<String> {
+    let mut words = arguments.iter().skip_while(|word| word.split('=').next() != Some(option));
+    match words.next()?.split_once('=') {
+        Some((_, value)) => Some(value.to_owned()),
+        None => words.next().cloned(),
+    }
 }
 
 /// Returns what follows the title in the name of a run with these faults and this seed.
 pub fn variant(faults: Option<String>, seed: Option<String>) -> String {
-    let parts = [("faults", faults), ("seed", seed)].into_iter();
-    parts.filter_map(|(what, value)| Some(format!(", {what} {}", value?))).collect()
+    let mut text = String::new();
+    if let Some(faults) = faults {
+        text += &format!(", faults {faults}");
+    }
+    if let Some(seed) = seed {
+        text += &format!(", seed {seed}");
+    }
+    text
 }
 
 fn write_page(
@@ -75,7 +128,11 @@ fn write_page(
 /// Collects what the report page shows of a run besides its history and verdict, from its directory `run` and
 /// its configuration.
 pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
-    let reproduce = !test.reproduce.is_empty();
+    let reproduce = if test.reproduce.is_empty() {
+        None
+    } else {
+        Some(format!("tribunal {}", command::quote_for_shell(&test.reproduce)))
+    };
     // Workloads with a single level have no name for it.
     let level = test.expect.clone().filter(|level| level != workloads::SINGLE_LEVEL);
     ReportPage {
@@ -88,7 +145,7 @@ pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
             ("started", readable(&test.started)),
             ("Tribunal", test.version.clone()),
         ],
-        reproduce: reproduce.then(|| format!("tribunal {}", command::quote_for_shell(&test.reproduce))),
+        reproduce,
         names: test.application.nodes.clone(),
         clients: Some(test.concurrency),
         retry: test.retry,
@@ -133,21 +190,20 @@ pub fn delete_node_data(run: &RunDirectory) -> Result<(), HarnessError> {
         }
     }
 
-    let nodes = files::list(&run.path, "nodes").into_iter().flatten();
-    let of_node = |node: PathBuf| {
-        ["data"].into_iter().chain(agent::DataDirectory::SNAPSHOTS).map(move |name| node.join(name))
-    };
-    let is_inside = |name: &PathBuf| files::metadata(&run.path, name).is_ok_and(|found| found.is_dir());
+    let mut names = Vec::new();
+    for node in files::list(&run.path, "nodes").into_iter().flatten() {
+        names.push(node.join("data"));
+        names.extend(agent::DataDirectory::SNAPSHOTS.into_iter().map(|snapshot| node.join(snapshot)));
+    }
+    names.push(PathBuf::from("nodes/volumes"));
 
-    for data in nodes
-        .flat_map(of_node)
-        .chain(["nodes/volumes".into()])
-        .filter(is_inside)
-        .map(|name| run.path.join(name))
-        .filter(|data| !data.is_symlink())
-    {
-        fs::remove_dir_all(&data)
-            .map_err(|error| HarnessError::new(format!("delete {}", data.display()), error))?;
+    for name in names {
+        let is_directory_of_run = files::metadata(&run.path, &name).is_ok_and(|found| found.is_dir());
+        let data = run.path.join(name);
+        if is_directory_of_run && !data.is_symlink() {
+            fs::remove_dir_all(&data)
+                .map_err(|error| HarnessError::new(format!("delete {}", data.display()), error))?;
+        }
     }
     Ok(())
 }
