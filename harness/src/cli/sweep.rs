@@ -32,8 +32,25 @@ struct Options {
     job: JobOptions,
     limits: Limits,
     shrinks: bool,
-    /// That of a search.
+    /// The corpus, if the sweep is a search.
     corpus: Option<Corpus>,
+}
+
+impl Options {
+    /// Reads the records of the corpus, if the sweep is a search.
+    fn records(&self) -> Result<Option<Vec<Record>>, HarnessError> {
+        self.corpus.as_ref().map(Corpus::read).transpose()
+    }
+}
+
+/// What is read and checked before a sweep gets its directory.
+struct Prepared {
+    plan: SweepPlan,
+    /// The records of the corpus, if the sweep is a search.
+    records: Option<Vec<Record>>,
+    /// The Job, if the sweep runs on Kubernetes.
+    submission: Option<Submission>,
+    known: Known,
 }
 
 fn options(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>) -> Options {
@@ -73,16 +90,18 @@ fn options(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>) 
         job,
         limits,
         shrinks: !args.no_shrink,
-        corpus: search.map(|it| Corpus::at(it.corpus.as_deref(), &args.store)),
+        corpus: search.map(|search| Corpus::at(search.corpus.as_deref(), &args.store)),
     }
 }
 
 /// Returns the plan of a new sweep or of one that is continued, and for a search the records of its corpus.
 fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Record>>), HarnessError> {
-    let read = || options.corpus.as_ref().map(Corpus::read).transpose();
     let Some(sweep) = &options.job.resume else {
-        let records = read()?;
-        let search = options.limits.time_budget.zip(records.as_ref().map(|it| Ledger::of(it).last_seed));
+        let records = options.records()?;
+        let search = match (options.limits.time_budget, &records) {
+            (Some(time), Some(records)) => Some((time, Ledger::of(records).last_seed)),
+            _ => None,
+        };
         return Ok((SweepPlan::of(&PlanOptions { search, ..options.plan.clone() }, &CommandLine)?, records));
     };
 
@@ -94,11 +113,18 @@ fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Re
             format!("it is a {command}; use `tribunal {command} --resume`"),
         ));
     }
-    // It may have been killed before it wrote its records.
-    for corpus in options.corpus.iter() {
+    // The search may have been killed before it wrote its records.
+    if let Some(corpus) = &options.corpus {
         corpus.add(sweep)?;
     }
-    Ok((plan, read()?))
+    Ok((plan, options.records()?))
+}
+
+fn prepare(options: &Options, known: &KnownArgs, trusted: bool) -> Result<Prepared, HarnessError> {
+    let (plan, records) = plan_of(options, trusted)?;
+    let submission = Submission::of(&options.job, &plan, &CommandLine)?;
+    let known = Known::read(known.file.as_deref())?;
+    Ok(Prepared { plan, records, submission, known })
 }
 
 /// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last
@@ -108,21 +134,15 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>
     let options = options(args, more, search);
     let JobOptions { resume, store, dry_run, .. } = &options.job;
 
-    let prepared = plan_of(&options, trusted).and_then(|(plan, records)| {
-        Ok((
-            Submission::of(&options.job, &plan, &CommandLine)?,
-            plan,
-            records,
-            Known::read(more.known.file.as_deref())?,
-        ))
-    });
-    let (submission, plan, records, known) = match prepared {
+    let Prepared { plan, records, submission, known } = match prepare(&options, &more.known, trusted) {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
 
     if let Some(submission) = &submission {
-        submission.remarks().for_each(terminal::warn);
+        for remark in submission.remarks() {
+            terminal::warn(remark);
+        }
         if *dry_run {
             return terminal::print_result(&submission.describe());
         }
@@ -131,18 +151,18 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>
         }
     }
 
-    let directory = resume.clone().map_or_else(|| directory::create(store, &plan), Ok);
-    match directory.and_then(|directory| Sweep::open(directory, &plan, &CommandLine)) {
-        Ok(sweep) => run(
-            &sweep
-                .guided(records, search.and_then(|it| it.tuning.clone()).unwrap_or_default())
-                .knowing(known),
-            submission.as_ref(),
-            &options,
-        )
-        .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
-        Err(error) => terminal::fail(&error, Exit::Usage),
-    }
+    let directory = match resume {
+        Some(directory) => Ok(directory.clone()),
+        None => directory::create(store, &plan),
+    };
+    let sweep = match directory.and_then(|directory| Sweep::open(directory, &plan, &CommandLine)) {
+        Ok(sweep) => sweep,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+
+    let tuning = search.and_then(|search| search.tuning.clone()).unwrap_or_default();
+    let sweep = sweep.guided(records, tuning).knowing(known);
+    run(&sweep, submission.as_ref(), &options).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness))
 }
 
 /// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all
@@ -151,9 +171,9 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     let stop = signals::stop_flag()?;
     let directory = sweep.directory().display();
     let places: String = sweep.places().iter().map(|place| format!(" in {place}")).collect();
-    let size = match options.limits.time_budget.filter(|_| options.corpus.is_some()) {
-        Some(time) => format!("a search of {} s", time.as_secs()),
-        None => counted(sweep.tests_left(), "test", "tests"),
+    let size = match options.limits.time_budget {
+        Some(time) if options.corpus.is_some() => format!("a search of {} s", time.as_secs()),
+        _ => counted(sweep.tests_left(), "test", "tests"),
     };
     terminal::print(&format!("{size}{places}, results in {directory}\n"));
 
@@ -163,8 +183,6 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
         None => sweep.run(options.limits, &stop, &progress)?,
     };
 
-    // `--trust` covers the plan, but not the runs that came with it.
-    let open = |run: &Path| RecordedRun::open(run, &CommandLine, &User { trusted: false });
     let mut triage = Triage { known: sweep.known.clone(), ..Triage::default() };
     let mut unfinished = 0;
     triage.has_stopped = sweep.stops_at_anomalies(options.limits);
@@ -172,18 +190,14 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     sweep.retry(&results, &mut triage, &CommandLine, &stop, &progress);
     triage.compare_frequencies(&results);
     if options.shrinks && failure.is_none() {
-        unfinished = sweep.shrink(&results, &mut triage, open, &stop, &progress);
+        unfinished = sweep.shrink(&results, &mut triage, open_untrusted, &stop, &progress);
     }
     triage.recognise(&results);
     let conclusion = results::conclusion(&results, &triage.known).max(best);
 
-    let unsaved = publish(
-        (&results, conclusion),
-        &mut triage,
-        options.corpus.as_ref(),
-        &[sweep.directory().to_owned()],
-    )
-    .err();
+    let unsaved =
+        publish(&results, conclusion, &mut triage, options.corpus.as_ref(), &[sweep.directory().to_owned()])
+            .err();
     if let Err(why) = triage.write(sweep.directory()) {
         terminal::warn(&format!("cannot store the findings in {directory}: {why}"));
     }
@@ -202,7 +216,15 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
 
     // An anomaly counts even if a later test could not be run.
     let exit = Exit::of(conclusion);
-    Ok(failure.map_or(exit, |failure| exit.combine(terminal::fail(&failure, Exit::Harness))))
+    match failure {
+        Some(failure) => Ok(exit.combine(terminal::fail(&failure, Exit::Harness))),
+        None => Ok(exit),
+    }
+}
+
+/// Opens a run of a sweep. `--trust` covers the plan, but not the runs that came with it.
+fn open_untrusted(run: &Path) -> Result<RecordedRun, HarnessError> {
+    RecordedRun::open(run, &CommandLine, &User { trusted: false })
 }
 
 /// Prints the results of all shards of a sweep together: the parts of its tests that ran on different
@@ -210,11 +232,14 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
 /// `Exit::Unknown`.
 pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
     terminal::start_logging();
-    let (merged, known) =
-        match Known::read(known.file.as_deref()).and_then(|it| Ok((Merged::of(&args.sweeps, &it)?, it))) {
-            Ok(merged) => merged,
-            Err(error) => return terminal::fail(&error, Exit::Usage),
-        };
+    let known = match Known::read(known.file.as_deref()) {
+        Ok(known) => known,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+    let merged = match Merged::of(&args.sweeps, &known) {
+        Ok(merged) => merged,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
 
     if merged.has_conflicts {
         terminal::warn(
@@ -232,7 +257,7 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
     } else {
         None
     };
-    if let Err(error) = publish((&merged.results, conclusion), &mut triage, corpus.as_ref(), &args.sweeps) {
+    if let Err(error) = publish(&merged.results, conclusion, &mut triage, corpus.as_ref(), &args.sweeps) {
         return Exit::of(conclusion).combine(terminal::fail(&error, Exit::Harness));
     }
     if !merged.is_search && search.corpus.is_some() {
@@ -257,18 +282,23 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
 /// # Errors
 /// If the corpus cannot be written.
 fn publish(
-    (results, conclusion): (&[TestLine], Conclusion),
+    results: &[TestLine],
+    conclusion: Conclusion,
     triage: &mut Triage,
     corpus: Option<&Corpus>,
     parts: &[PathBuf],
 ) -> Result<(), HarnessError> {
-    let places = corpus.map(|it| it.conclude(parts, results)).transpose();
+    // An error of the corpus must not keep the results from being printed, so it is returned at the end.
+    let coverage = corpus.map(|corpus| corpus.conclude(parts, results)).transpose();
     let runs = results.iter().map(|line| {
-        let shrunk = triage.shrunk.iter().filter(|it| it.test == line.test);
-        (&line.learned[..], shrunk.filter_map(|it| it.strike.as_deref()).collect())
+        let shrunk = triage.shrunk.iter().filter(|shrunk| shrunk.test == line.test);
+        (&line.learned[..], shrunk.filter_map(|shrunk| shrunk.strike.as_deref()).collect())
     });
     triage.places = crate::explore::search::contributions::table(runs);
-    triage.places.extend(places.iter().flatten().cloned());
+    if let Ok(Some(coverage)) = &coverage {
+        triage.places.push_str(coverage);
+    }
+
     let report = Report::new(results, triage);
     let page = report.text() + &results::reached(results) + &detection::table(results);
     terminal::print(&format!("{page}{}", triage.places));
@@ -277,23 +307,38 @@ fn publish(
         Err(why) => terminal::warn(&format!("cannot write the report into {}: {why}", parts[0].display())),
     }
 
-    for line in results.iter() {
+    for line in results {
         terminal::data(|| {
             serde_json::to_value(TestLine { learned: Vec::new(), ..line.clone() })
                 .unwrap_or_else(|error| json!({"error": error.to_string()}))
         });
     }
 
-    let new = report.findings.iter().map(|it| {
-        let title = format!("{}  {}", it.runs[0].verdict, it.name());
-        (title, Exit::of(it.conclusion()), format!("Reproduce: {}", results::reproduce_command(&it.runs)))
+    let new = report.findings.iter().map(|finding| {
+        let title = format!("{}  {}", finding.runs[0].verdict, finding.name());
+        (
+            title,
+            Exit::of(finding.conclusion()),
+            format!("Reproduce: {}", results::reproduce_command(&finding.runs)),
+        )
     });
-    let known = report
-        .known
-        .iter()
-        .map(|(entry, state)| (format!("known, {}", state.words().0), Exit::Valid, entry.reason.clone()));
+    let known = report.known.iter().map(|(entry, state)| {
+        let (name, _) = state.words();
+        (format!("known, {name}"), Exit::Valid, entry.reason.clone())
+    });
     github::publish_groups(new.chain(known), &page);
-    places.map(drop)
+
+    coverage?;
+    Ok(())
+}
+
+/// Returns the address of the page of a run, relative to the directory of a sweep.
+fn relative_link(sweep: &Path, run: &Path) -> Option<String> {
+    let (levels_up, below) = sweep
+        .ancestors()
+        .enumerate()
+        .find_map(|(levels_up, ancestor)| Some((levels_up, run.strip_prefix(ancestor).ok()?)))?;
+    Some(format!("./{}{}/{PAGE}", "../".repeat(levels_up), markup::address(below.to_str()?)))
 }
 
 /// Writes the page and the files beside it, and returns the lines that name them.
@@ -304,14 +349,7 @@ fn write_files(
     sweep: &Path,
 ) -> std::io::Result<String> {
     const NEW: &str = "new-findings.toml";
-    let link = |run: &Path| {
-        let (up, below) = sweep
-            .ancestors()
-            .enumerate()
-            .find_map(|(up, above)| Some((up, run.strip_prefix(above).ok()?)))?;
-        Some(format!("./{}{}/{PAGE}", "../".repeat(up), markup::address(below.to_str()?)))
-    };
-    let page = markup::framed("Findings", &report.html(&link, places));
+    let page = markup::framed("Findings", &report.html(&|run| relative_link(sweep, run), places));
     let entries = report.entries();
     for (name, text) in [(PAGE, &page), ("findings.xml", &report.junit(conclusion)), (NEW, &entries)] {
         files::replace(sweep, name, text)?;

@@ -92,23 +92,25 @@ impl Promise {
     }
 
     pub fn nodes_of_stock(&self) -> Vec<NodeId> {
-        let stock = self.roles.iter().filter(|(role, _)| self.stock_roles.iter().any(|it| it == role));
+        let stock = self.roles.iter().filter(|(role, _)| self.stock_roles.iter().any(|stock| stock == role));
         stock.flat_map(|(_, nodes)| nodes.to_vec()).collect()
     }
 
     /// Returns the fault that sends SIGTERM, if that is promised.
     pub fn graceful_stop(&self) -> Option<Intent> {
-        let includes_it = |it: &&Intent| {
-            it.variant_name() == "terminate"
-                || it.description.name == "kill" && it.variant.is_none() && it.parameters.is_empty()
-        };
-        self.faults.iter().find(includes_it).map(|it| it.clone().variant("terminate"))
+        let stop = self.faults.iter().find(|fault| {
+            // A kill without a variant stands for all variants.
+            let is_any_kill =
+                fault.description.name == "kill" && fault.variant.is_none() && fault.parameters.is_empty();
+            fault.variant_name() == "terminate" || is_any_kill
+        })?;
+        Some(stop.clone().variant("terminate"))
     }
 
     pub fn tolerates_any_pause(&self) -> bool {
         self.faults
             .iter()
-            .any(|it| it.description.name == "pause" && matches!(it.of, None | Some(Selector::All)))
+            .any(|fault| fault.description.name == "pause" && matches!(fault.of, None | Some(Selector::All)))
     }
 
     /// Keeps only a share of the faults of the definition. One of them may have a bug of its own, which would
@@ -132,7 +134,7 @@ impl Promise {
         self.faults
             .iter()
             .filter(|fault| kinds.contains(&fault.description.name))
-            .filter(|it| it.variant_name() != "terminate")
+            .filter(|fault| fault.variant_name() != "terminate")
             .collect()
     }
 
@@ -152,17 +154,15 @@ impl Promise {
 
     /// Returns the lengths of the holds that these nodes tolerate.
     fn holds(&self, of: Option<&Selector>) -> &'static [u64] {
-        let covers =
-            |pause: &&Intent| matches!(pause.of, None | Some(Selector::All)) || pause.of.as_ref() == of;
-        if self.nodes == 1 || self.faults_of(Action::Pause).iter().any(covers) {
-            &HOLDS
-        } else {
-            &SHORT_HOLDS
-        }
+        let tolerates_pause = self
+            .faults_of(Action::Pause)
+            .iter()
+            .any(|pause| matches!(pause.of, None | Some(Selector::All)) || pause.of.as_ref() == of);
+        if self.nodes == 1 || tolerates_pause { &HOLDS } else { &SHORT_HOLDS }
     }
 
     /// Draws the strike for an action from a millisecond on.
-    pub fn strike(&self, (place, action): (&str, Action), from: u64, rng: &mut Rng) -> Option<Strike> {
+    pub fn strike(&self, place: &str, action: Action, from: u64, rng: &mut Rng) -> Option<Strike> {
         let mut intent = match action {
             Action::Hold => Intent::new(describe(&Kind::built_in(HOLD))),
             // What a call has not stored yet shows only in a power cut.

@@ -67,16 +67,22 @@ impl Aim {
         let mut holds = Queue::default();
         let mut faults = Queue::default();
         if let Some(scope) = ledger.scopes.get(scope) {
-            let changed = ledger.systems.get(&scope.system).map(|it| &it.changed).filter(|it| !it.is_empty());
+            let changed = ledger
+                .systems
+                .get(&scope.system)
+                .map(|system| &system.changed)
+                .filter(|functions| !functions.is_empty());
             let is_allowed = Action::ALL.map(|action| promise.allows(action));
             for (name, place) in scope.places.iter().filter(|(_, place)| place.is_reached) {
                 let chance = scope.chance_of(place);
                 let role = roles.of(NodeId(place.node));
-                if !has_stock && role.is_some_and(|it| promise.stock_roles.iter().any(|stock| stock == it)) {
+                if !has_stock
+                    && role.is_some_and(|role| promise.stock_roles.iter().any(|stock| stock == role))
+                {
                     continue;
                 }
-                let is_changed =
-                    changed.is_some_and(|changed| functions_in(name).any(|it| changed.contains(it)));
+                let is_changed = changed
+                    .is_some_and(|changed| functions_in(name).any(|function| changed.contains(function)));
                 for &action in Action::at(name).iter().filter(|action| is_allowed[**action as usize]) {
                     let queue = if action == Action::Hold { &mut holds } else { &mut faults };
                     queue.add(Pair { name, place, action, chance, is_changed, role });
@@ -103,7 +109,7 @@ impl Aim {
             let mut rng = streams.split(strategy.name);
             let share = (strategy.share)(tuning);
             let has_room = !draft.is_complete && (draft.may_stop || !strategy.stops_often);
-            if has_room && (rng.coin(share) || is_first && share > 0.0) {
+            if has_room && (rng.coin(share) || (is_first && share > 0.0)) {
                 draft.strategy = strategy.name;
                 (strategy.add_strikes)(&mut draft, &mut rng);
             }
@@ -129,7 +135,7 @@ impl<'d> Draft<'d> {
     }
 
     fn push(&mut self, strike: Option<Strike>, pair: Option<(String, Action)>) {
-        let Some(strike) = strike.map(|it| it.to_string()) else { return };
+        let Some(strike) = strike.map(|strike| strike.to_string()) else { return };
         let used: usize = self.aim.strikes.iter().map(String::len).sum();
         if used + strike.len() <= MAX_BYTES && !self.aim.strikes.contains(&strike) {
             self.aim.strikes.push(strike.clone());
@@ -137,8 +143,8 @@ impl<'d> Draft<'d> {
         }
     }
 
-    /// Parts the run into `count` periods, in milliseconds. Its last tenth shows what the last strike has
-    /// done.
+    /// Divides the run into `count` periods, and returns the beginning and the length of each in
+    /// milliseconds. The last tenth of the run shows what the last strike has done.
     pub fn slots(&self, count: u64) -> Vec<(u64, u64)> {
         let length = (self.promise.milliseconds * 9 / 10 / count.max(1)).max(1);
         (0..count).map(|slot| (slot * length, length)).collect()
@@ -153,19 +159,21 @@ impl<'d> Draft<'d> {
             if queue.own_pairs() == 0 {
                 queue = all.clone();
             }
-            let (Some(class), mut hits) = (queue.draw_class(|_| true, rng), 0.0) else { return };
+            let Some(class) = queue.draw_class(|_| true, rng) else { return };
 
+            let mut hits = 0.0;
             for _ in 0..PER_SLOT {
                 let Some(pair) = queue.take(class, rng) else { break };
                 // Another place may come only once.
                 let is_steady = class.frequency == Frequency::Steady;
                 let from = rng.between(if is_steady { slot + length / 2 } else { 0 }, slot + length);
-                let Some(mut strike) = self.promise.strike((pair.name, pair.action), from, rng) else {
+                let Some(mut strike) = self.promise.strike(pair.name, pair.action, from, rng) else {
                     break;
                 };
 
                 // The first visit is mostly that of the leader, or the first of several in a request.
-                strike.at.nth = Some(rng.between(1, 4) as u16).filter(|nth| *nth > 1 && is_steady);
+                let nth = rng.between(1, 4) as u16;
+                strike.at.nth = if is_steady && nth > 1 { Some(nth) } else { None };
                 if strike.is_hold() {
                     strike.at.held = strike.at.held.min(Some(std::time::Duration::from_millis(length)));
                 }

@@ -5,7 +5,7 @@ use super::Record;
 use crate::store::files;
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 /// Its name in the store, unless the user chooses a place.
@@ -81,14 +81,16 @@ pub(super) fn parse(text: &str) -> Result<Vec<Record>, String> {
 /// # Errors
 /// If they cannot be written.
 pub fn write(corpus: &Path, search: &str, records: &[&Record]) -> Result<(), HarnessError> {
-    let written = || {
-        let mut text =
-            serde_json::to_string(&Header { tribunal_corpus: VERSION, records: records.len() })? + "\n";
-        for record in records {
-            text += &(serde_json::to_string(record)? + "\n");
-        }
-        files::create_directory(corpus, "")?;
-        files::replace(corpus, [search, ENDING].concat(), text)
-    };
-    written().map_err(|error| HarnessError::new(format!("write the corpus {}", corpus.display()), error))
+    write_file(corpus, search, records)
+        .map_err(|error| HarnessError::new(format!("write the corpus {}", corpus.display()), error))
+}
+
+fn write_file(corpus: &Path, search: &str, records: &[&Record]) -> io::Result<()> {
+    let mut text =
+        serde_json::to_string(&Header { tribunal_corpus: VERSION, records: records.len() })? + "\n";
+    for record in records {
+        text += &(serde_json::to_string(record)? + "\n");
+    }
+    files::create_directory(corpus, "")?;
+    files::replace(corpus, [search, ENDING].concat(), text)
 }

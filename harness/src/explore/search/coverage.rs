@@ -17,12 +17,19 @@ const SHOWN_FUNCTIONS: usize = 3;
 #[derive(Debug, Default, Serialize)]
 pub struct Coverage {
     system: String,
-    /// For each kind of places, how many were reached, and at how many a fault has struck.
-    kinds: Vec<(String, usize, usize)>,
-    /// Those first that are much used, but only in part.
+    kinds: Vec<KindOfPlaces>,
+    /// The modules that are much used, but only in part, come first.
     modules: Vec<Module>,
     pairs: usize,
     tries: u32,
+}
+
+/// How many places of a kind were reached, and at how many a fault has struck.
+#[derive(Debug, Serialize)]
+struct KindOfPlaces {
+    name: String,
+    reached: usize,
+    struck: usize,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -36,36 +43,40 @@ struct Module {
 impl Coverage {
     pub fn of(ledger: &Ledger, system: &str) -> Coverage {
         let mut coverage = Coverage { system: system.to_owned(), ..Coverage::default() };
-        let mut places: BTreeMap<&str, bool> = BTreeMap::new();
-        for (name, place) in ledger.scopes.values().filter(|it| it.system == system).flat_map(|it| &it.places)
-        {
+        let mut is_struck: BTreeMap<&str, bool> = BTreeMap::new();
+        let scopes = ledger.scopes.values().filter(|scope| scope.system == system);
+        for (name, place) in scopes.flat_map(|scope| &scope.places) {
             let pairs = place.tries.iter().filter(|tries| **tries > 0).count();
-            (coverage.pairs, coverage.tries) =
-                (coverage.pairs + pairs, coverage.tries + place.tries.iter().sum::<u32>());
-            *places.entry(name).or_default() |= pairs > 0;
+            coverage.pairs += pairs;
+            coverage.tries += place.tries.iter().sum::<u32>();
+            *is_struck.entry(name).or_default() |= pairs > 0;
         }
 
-        let kinds: Vec<_> = places
+        // The name of a place begins with its kind, so the places of a kind follow each other.
+        let places: Vec<_> = is_struck
             .iter()
             .map(|(name, is_struck)| (name.split(':').next().unwrap_or_default(), *is_struck))
             .collect();
-        let counted =
-            |all: &[(&str, bool)]| (all[0].0.to_owned(), all.len(), all.iter().filter(|it| it.1).count());
-        coverage.kinds = kinds.chunk_by(|one, other| one.0 == other.0).map(counted).collect();
+        for of_kind in places.chunk_by(|(one, _), (other, _)| one == other) {
+            let (name, _) = of_kind[0];
+            let struck = of_kind.iter().filter(|(_, is_struck)| *is_struck).count();
+            coverage.kinds.push(KindOfPlaces { name: name.to_owned(), reached: of_kind.len(), struck });
+        }
 
         let mut modules: BTreeMap<&str, Module> = BTreeMap::new();
-        for (name, function) in
-            ledger.systems.get(system).into_iter().flat_map(|it| it.files.values().flatten())
-        {
-            let module = modules.entry(&function.module).or_default();
-            let is_reached = places.contains_key(&*format!("function:{name}"));
-            (module.all, module.reached) = (module.all + 1, module.reached + usize::from(is_reached));
-            if !is_reached {
-                module.never.push(name.clone());
+        if let Some(known) = ledger.systems.get(system) {
+            for (name, function) in known.files.values().flatten() {
+                let module = modules.entry(&function.module).or_default();
+                module.all += 1;
+                if is_struck.contains_key(&*format!("function:{name}")) {
+                    module.reached += 1;
+                } else {
+                    module.never.push(name.clone());
+                }
             }
         }
         coverage.modules =
-            modules.into_iter().map(|(name, it)| Module { name: name.to_owned(), ..it }).collect();
+            modules.into_iter().map(|(name, module)| Module { name: name.to_owned(), ..module }).collect();
         coverage
             .modules
             .sort_by_key(|module| Reverse((module.never.len().min(module.reached), module.never.len())));
@@ -79,7 +90,7 @@ impl Coverage {
         }
         let kinds: Vec<_> = kinds
             .iter()
-            .map(|(kind, reached, struck)| format!("{struck} of {reached} {kind} places"))
+            .map(|KindOfPlaces { name, reached, struck }| format!("{struck} of {reached} {name} places"))
             .collect();
         let mut text = format!("\nplaces in {system} that this search and earlier ones have reached:\n");
         let _ = writeln!(text, "  struck:     {}", kinds.join(", "));
@@ -87,7 +98,8 @@ impl Coverage {
         let tries = counted(*tries, "aimed strike", "aimed strikes");
         let _ = writeln!(text, "  tried:      {pairs} of a place and an action, in {tries}");
 
-        let (reached, all) = modules.iter().fold((0, 0), |sum, it| (sum.0 + it.reached, sum.1 + it.all));
+        let reached: usize = modules.iter().map(|module| module.reached).sum();
+        let all: usize = modules.iter().map(|module| module.all).sum();
         if all > 0 {
             let _ = writeln!(
                 text,
@@ -95,11 +107,13 @@ impl Coverage {
             );
         }
         for Module { name, all, never, .. } in
-            modules.iter().filter(|it| !it.never.is_empty()).take(SHOWN_MODULES)
+            modules.iter().filter(|module| !module.never.is_empty()).take(SHOWN_MODULES)
         {
-            let some = never.iter().step_by(never.len().div_ceil(SHOWN_FUNCTIONS));
-            let some =
-                Vec::from_iter(some.map(|it| it.strip_prefix(&format!("{name}.")).unwrap_or(it))).join(", ");
+            let prefix = format!("{name}.");
+            let examples = never.iter().step_by(never.len().div_ceil(SHOWN_FUNCTIONS));
+            let examples: Vec<_> =
+                examples.map(|function| function.strip_prefix(&prefix).unwrap_or(function)).collect();
+            let some = examples.join(", ");
             let _ =
                 writeln!(text, "  never run:  {} of {all} functions in {name}, such as {some}", never.len());
         }

@@ -2,7 +2,7 @@
 
 use super::actions::Action;
 use super::aim::Aim;
-use super::record::{Record, Run};
+use super::record::{Record, Run, Tally};
 use crate::run::places::Explored;
 use linux::virtual_time::internal::{Catalogued, Depth, Survey, Visit};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,8 +31,10 @@ pub(super) struct System {
 pub(super) struct Scope {
     pub system: String,
     pub places: BTreeMap<String, Place>,
-    /// The numbers of this search's runs that have looked at libraries, and at own code.
-    surveys: [u32; 2],
+    /// The number of this search's runs that have looked at the program's own code, which all runs do.
+    surveys: u32,
+    /// The number of those runs that have also looked at libraries.
+    surveys_of_libraries: u32,
 }
 
 #[derive(Debug, Default)]
@@ -50,24 +52,33 @@ pub(super) struct Place {
 impl Scope {
     /// Estimates the share of the runs that reach a place.
     pub fn chance_of(&self, place: &Place) -> f64 {
-        ((f64::from(place.visits) + 0.5) / f64::from(self.surveys[usize::from(place.is_own)] + 1)).min(1.0)
+        let surveys = if place.is_own { self.surveys } else { self.surveys_of_libraries };
+        ((f64::from(place.visits) + 0.5) / f64::from(surveys + 1)).min(1.0)
+    }
+
+    /// Returns whether earlier runs of this search have had the chance to reach a place, and none has.
+    fn is_new(&self, name: &str) -> bool {
+        self.surveys > 1 && self.places.get(name).is_none_or(|place| !place.is_reached)
     }
 }
 
 impl Place {
     /// Returns whether a visit is worth a record.
     fn gains_by(&self, visit: &Visit, run: &Run) -> bool {
-        !self.is_steady && is_steady(visit, run) || !self.is_reached && visit.first.is_some()
+        (!self.is_steady && is_steady(visit, run)) || (!self.is_reached && visit.first.is_some())
     }
 }
 
 fn is_steady(visit: &Visit, run: &Run) -> bool {
-    visit.first.is_some_and(|(time, _)| time < STEADY_WITHIN && run.first_fault.is_none_or(|it| time < it))
+    visit
+        .first
+        .is_some_and(|(time, _)| time < STEADY_WITHIN && run.first_fault.is_none_or(|fault| time < fault))
 }
 
 /// Returns the names of the functions that are part of the name of a place.
 pub(super) fn functions_in(place: &str) -> impl Iterator<Item = &str> {
-    place.split_once(':').unwrap_or_default().1.split(['/', '+'])
+    let (_kind, functions) = place.split_once(':').unwrap_or_default();
+    functions.split(['/', '+'])
 }
 
 impl Ledger {
@@ -91,18 +102,21 @@ impl Ledger {
                     if !place.is_steady
                         && let Some((_, node)) = visit.first
                     {
-                        (place.is_reached, place.node, place.is_steady) = (true, node, is_steady(visit, run));
+                        place.is_reached = true;
+                        place.node = node;
+                        place.is_steady = is_steady(visit, run);
                     }
                 }
             }
             Record::Tried { scope, seed, pairs, missed, .. } => {
                 self.last_seed = self.last_seed.max(*seed % (u64::MAX / 2));
                 let places = &mut self.scope(scope).places;
-                for (name, action) in pairs.iter() {
+                for (name, action) in pairs {
                     places.entry(name.clone()).or_default().tries[*action as usize] += 1;
                 }
                 if let Some(place) = missed.as_ref().and_then(|name| places.get_mut(name)) {
-                    (place.is_reached, place.is_steady) = (false, false);
+                    place.is_reached = false;
+                    place.is_steady = false;
                 }
             }
         }
@@ -129,12 +143,15 @@ impl Ledger {
             }
         }
         for scope in self.scopes.values_mut().filter(|scope| scope.system == name && !changed.is_empty()) {
-            let is_gone = |function: &str| changed.contains(function) && !functions.contains_key(function);
-            scope.places.retain(|place, _| !functions_in(place).any(is_gone));
+            // A place is gone with any of its functions.
+            scope.places.retain(|place, _| {
+                !functions_in(place)
+                    .any(|function| changed.contains(function) && !functions.contains_key(function))
+            });
             let affected = scope
                 .places
                 .iter_mut()
-                .filter(|(place, _)| functions_in(place).any(|it| changed.contains(it)));
+                .filter(|(place, _)| functions_in(place).any(|function| changed.contains(function)));
             for (_, place) in affected {
                 place.tries = Default::default();
             }
@@ -146,7 +163,10 @@ impl Ledger {
     /// them back.
     pub(super) fn count(&mut self, scope: &str, depth: Depth, survey: &Survey) {
         let scope = self.scope(scope);
-        scope.surveys = [scope.surveys[0] + u32::from(depth == Depth::All), scope.surveys[1] + 1];
+        scope.surveys += 1;
+        if depth == Depth::All {
+            scope.surveys_of_libraries += 1;
+        }
         for (name, _) in survey.places.iter().filter(|(_, visit)| visit.first.is_some()) {
             scope.places.entry(name.clone()).or_default().visits += 1;
         }
@@ -159,8 +179,12 @@ impl Ledger {
         let mut records = Vec::new();
 
         for (file, functions) in survey.functions {
-            let before =
-                self.systems.get(system).and_then(|it| it.files.get(&file)).cloned().unwrap_or_default();
+            let before = self
+                .systems
+                .get(system)
+                .and_then(|known| known.files.get(&file))
+                .cloned()
+                .unwrap_or_default();
             let gone =
                 before.keys().filter(|name| !functions.contains_key(*name)).map(|name| (name.clone(), None));
             let new = functions.iter().filter(|(name, now)| before.get(*name) != Some(now));
@@ -175,29 +199,35 @@ impl Ledger {
         let run = Run { seed: aim.seed, strikes, first_fault };
         let mut places = survey.places;
         places.retain(|name, visit| {
-            known.and_then(|it| it.places.get(name)).is_none_or(|it| it.gains_by(visit, &run))
+            let known_place = known.and_then(|scope| scope.places.get(name));
+            known_place.is_none_or(|place| place.gains_by(visit, &run))
         });
-        let is_new = |name: &String| {
-            known.is_some_and(|it| it.surveys[1] > 1 && it.places.get(name).is_none_or(|it| !it.is_reached))
-        };
         let new_places = places
             .iter()
-            .filter(|(name, visit)| visit.is_own && visit.first.is_some() && is_new(name))
+            .filter(|(name, visit)| {
+                visit.is_own && visit.first.is_some() && known.is_some_and(|scope| scope.is_new(name))
+            })
             .count();
-        let mut strategies = BTreeMap::<String, super::record::Tally>::new();
+
+        let mut strategies = BTreeMap::<String, Tally>::new();
+        let mut pairs = Vec::new();
         for chosen in &aim.chosen {
             let tally = strategies.entry(chosen.strategy.to_owned()).or_default();
             tally.strikes += 1;
-            if hits.contains(&chosen.strike) {
-                let place = chosen.strike.split_once('@').map(|it| it.1).filter(|it| it.contains(':'));
-                tally.hits.push(place.unwrap_or("*").to_owned());
+            if !hits.contains(&chosen.strike) {
+                continue;
+            }
+            let place = match chosen.strike.split_once('@') {
+                Some((_, place)) if place.contains(':') => place,
+                _ => "*",
+            };
+            tally.hits.push(place.to_owned());
+            if let Some(pair) = &chosen.pair {
+                pairs.push(pair.clone());
             }
         }
 
-        let pairs = aim.chosen.iter().filter(|it| hits.contains(&it.strike)).filter_map(|it| it.pair.clone());
         let scope = scope.to_owned();
-        let pairs = Vec::from_iter(pairs);
-
         records.push(Record::Tried {
             scope: scope.clone(),
             seed: aim.seed,

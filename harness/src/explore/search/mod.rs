@@ -58,9 +58,10 @@ impl Guide {
         Guide { ledger, tuning: Tuning::default(), scopes: BTreeMap::new() }
     }
 
-    /// Returns the time that a scope has had, with that which its runs in progress will probably take.
+    /// Returns the time that a scope has had, including what its runs in progress will probably take.
     pub fn seconds_of(&self, scope: &str) -> f64 {
-        self.scopes.get(scope).map_or(0.0, |it| (it.seconds + 1.0) * it.begun as f64 / it.ended.max(1) as f64)
+        let Some(progress) = self.scopes.get(scope) else { return 0.0 };
+        (progress.seconds + 1.0) * progress.begun as f64 / progress.ended.max(1) as f64
     }
 
     /// Chooses the strikes of the next run of a scope. Without a promise, it gets none.
@@ -96,21 +97,24 @@ impl Guide {
     /// Learns from a run that has taken this time, and returns what was new.
     pub fn learn(
         &mut self,
-        (system, scope): (&str, &str),
+        system: &str,
+        scope: &str,
         aim: &Aim,
         explored: Option<Explored>,
         seconds: f64,
     ) -> Vec<Record> {
         let progress = self.scopes.entry(scope.to_owned()).or_default();
-        (progress.ended, progress.seconds) = (progress.ended + 1, progress.seconds + seconds);
-        progress.baseline = progress.baseline.take().or_else(|| explored.as_ref()?.baseline.clone());
-        progress.is_surveyed |= explored.as_ref().is_some_and(|it| !it.survey.places.is_empty());
-
-        for explored in explored.iter() {
-            self.ledger.count(scope, aim.depth, &explored.survey);
+        progress.ended += 1;
+        progress.seconds += seconds;
+        let Some(explored) = explored else { return Vec::new() };
+        if progress.baseline.is_none() {
+            progress.baseline.clone_from(&explored.baseline);
         }
-        let records = explored.map_or(Vec::new(), |explored| self.ledger.news(system, scope, aim, explored));
-        for record in records.iter() {
+        progress.is_surveyed |= !explored.survey.places.is_empty();
+
+        self.ledger.count(scope, aim.depth, &explored.survey);
+        let records = self.ledger.news(system, scope, aim, explored);
+        for record in &records {
             self.ledger.add(record);
         }
         records

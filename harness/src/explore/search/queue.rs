@@ -22,7 +22,7 @@ pub struct Pair<'l> {
     pub chance: f64,
     /// Whether its code is new or changed.
     pub is_changed: bool,
-    /// That of a node that has reached it.
+    /// The role of a node that has reached the place.
     pub role: Option<&'l str>,
 }
 
@@ -50,8 +50,22 @@ pub enum Frequency {
     Rare,
 }
 
-/// The pairs of a class, by how often each was tried, and then by how often any fault was tried at its place.
-type Ranks<'l> = BTreeMap<(u32, u32), Vec<Pair<'l>>>;
+/// The order of the pairs within a class.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// How often the pair was tried.
+    tries: u32,
+    /// How often any fault was tried at its place, and one more if its action can wait.
+    others: u32,
+}
+
+/// The pairs of a class.
+type Ranks<'l> = BTreeMap<Rank, Vec<Pair<'l>>>;
+
+/// Returns how often all pairs of a class were tried.
+fn rounds(ranks: &Ranks<'_>) -> u32 {
+    ranks.keys().next().map_or(0, |rank| rank.tries)
+}
 
 #[derive(Clone, Default)]
 pub struct Queue<'l>(BTreeMap<Class<'l>, Ranks<'l>>);
@@ -78,10 +92,12 @@ impl<'l> Queue<'l> {
             PlaceKind::Write | PlaceKind::Sync | PlaceKind::Rename => Sort::Disk,
             PlaceKind::Message | PlaceKind::Output => Sort::Other,
         };
-        let frequency = match place.is_steady {
-            true => Frequency::Steady,
-            false if chance > RARE => Frequency::Common,
-            false => Frequency::Rare,
+        let frequency = if place.is_steady {
+            Frequency::Steady
+        } else if chance > RARE {
+            Frequency::Common
+        } else {
+            Frequency::Rare
         };
 
         // A power cut shows most of what a kill does, and a plain hold is often followed by some stop anyway.
@@ -96,12 +112,17 @@ impl<'l> Queue<'l> {
 
         let class =
             Class { is_urgent: is_changed && tries == 0, is_own: place.is_own, sort, frequency, role };
-        self.0.entry(class).or_default().entry((tries, others)).or_default().push(pair);
+        self.0.entry(class).or_default().entry(Rank { tries, others }).or_default().push(pair);
     }
 
     /// Returns the number of pairs in the program's own code.
     pub fn own_pairs(&self) -> usize {
-        self.0.iter().filter(|(class, _)| class.is_own).flat_map(|(_, it)| it.values()).map(Vec::len).sum()
+        self.0
+            .iter()
+            .filter(|(class, _)| class.is_own)
+            .flat_map(|(_, ranks)| ranks.values())
+            .map(Vec::len)
+            .sum()
     }
 
     /// Takes a pair of one of the classes that `is_wanted` accepts.
@@ -112,27 +133,32 @@ impl<'l> Queue<'l> {
     /// Draws the class of the next strike. A class that has completed more rounds than others gets a lower
     /// share.
     pub fn draw_class(&self, is_wanted: impl Fn(&Class<'l>) -> bool, rng: &mut Rng) -> Option<Class<'l>> {
-        let rounds = |ranks: &Ranks<'_>| ranks.keys().next().map_or(0, |rank| rank.0);
         let has_urgent = self.0.keys().any(|class| class.is_urgent);
         let has_untried = self
             .0
             .iter()
-            .any(|(it, ranks)| it.is_own && it.frequency == Frequency::Steady && rounds(ranks) == 0);
+            .any(|(class, ranks)| class.is_own && class.frequency == Frequency::Steady && rounds(ranks) == 0);
 
         // Hardly any run reaches some rare places, so these must not set the pace.
         let usual = self.0.iter().filter(|(class, _)| class.is_own && class.frequency != Frequency::Rare);
         let least = usual.map(|(_, ranks)| rounds(ranks)).min().unwrap_or(0);
 
-        let is_open = |it: &Class<'_>| if has_urgent { it.is_urgent } else { it.is_own || !has_untried };
         let mut sum = 0.0;
         let mut drawn = None;
-        for (class, ranks) in self.0.iter().filter(|(it, _)| is_open(it) && is_wanted(it)) {
+        for (class, ranks) in &self.0 {
+            let is_open = if has_urgent { class.is_urgent } else { class.is_own || !has_untried };
+            if !is_open || !is_wanted(class) {
+                continue;
+            }
             let size = f64::from((ranks.values().map(Vec::len).sum::<usize>() + 1).ilog2());
             let lead = (f64::from(rounds(ranks)) + 1.0) / (f64::from(least) + 1.0);
 
+            // Weighted reservoir sampling.
             let share = class.weight() * size / lead.max(1.0).powi(2);
             sum += share;
-            drawn = if rng.coin(share / sum) { Some(*class) } else { drawn };
+            if rng.coin(share / sum) {
+                drawn = Some(*class);
+            }
         }
         drawn
     }

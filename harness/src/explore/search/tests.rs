@@ -55,7 +55,7 @@ impl Program {
         let seeds = (guide.ledger.last_seed + 1..).take(runs as usize);
         let run = |seed| {
             let aim = guide.aim("db", seed, Some(promise("kill", 1)));
-            guide.learn(("db", "db"), &aim, Some(self.run(&aim)), 1.0)
+            guide.learn("db", "db", &aim, Some(self.run(&aim)), 1.0)
         };
         seeds.flat_map(run).collect()
     }
@@ -106,7 +106,7 @@ fn a_strategy_can_be_left_out_and_the_others_are_recorded_with_their_hits() {
         let runs: Vec<_> = (2..30)
             .map(|seed| {
                 let aim = guide.aim("db", seed, Some(promise("kill,pause", 1)));
-                guide.learn(("db", "db"), &aim, Some(program.run(&aim)), 1.0)
+                guide.learn("db", "db", &aim, Some(program.run(&aim)), 1.0)
             })
             .collect();
         let table = contributions::table(runs.iter().map(|records| (&records[..], Vec::new())));
@@ -126,7 +126,7 @@ fn a_run_of_custom_faults_has_few_kills_and_no_other_strategy() {
     let program = Program { functions: 30, build: 1 };
     guide.tuning.custom_faults = 1.0;
     let first = guide.aim("db", RARE_SEED, None);
-    guide.learn(("db", "db"), &first, Some(program.run(&first)), 1.0);
+    guide.learn("db", "db", &first, Some(program.run(&first)), 1.0);
 
     let mut runs = |faults| {
         let all = (2..40).map(|seed| guide.aim("db", seed, Some(promise(faults, 1))));
@@ -152,7 +152,7 @@ fn stock_services_get_few_strikes() {
     let mut guide = Guide::new(Ledger::of(&[]));
     let first = guide.aim("db", 2, None);
     let explored = Explored { hits: Default::default(), survey, ..Explored::default() };
-    guide.learn(("db", "db"), &first, Some(explored), 1.0);
+    guide.learn("db", "db", &first, Some(explored), 1.0);
     let mut with_stock = promise("kill", 10);
     with_stock.roles = Roles::new(('a'..='j').map(|name| (name.to_string(), 1)));
     with_stock.stock_roles = ('b'..='j').map(String::from).collect();
@@ -171,7 +171,7 @@ fn what_runs_only_after_an_early_fault_is_not_steady() {
         let mut guide = Guide::new(Ledger::default());
         let aim = guide.aim("db", 1, None);
         let explored = Explored { first_fault, ..Program { functions: 1, build: 1 }.run(&aim) };
-        guide.learn(("db", "db"), &aim, Some(explored), 1.0);
+        guide.learn("db", "db", &aim, Some(explored), 1.0);
         guide.ledger.scopes["db"].places["function:own0"].is_steady
     };
     assert_eq!([None, Some(6), Some(4)].map(is_steady), [true, true, false]);
@@ -182,7 +182,7 @@ fn no_stop_ends_a_long_hold_a_shutdown_or_an_outage_with_restarts() {
     let mut guide = Guide::new(Ledger::default());
     let program = Program { functions: 30, build: 1 };
     let first = guide.aim("db", 2, None);
-    guide.learn(("db", "db"), &first, Some(program.run(&first)), 1.0);
+    guide.learn("db", "db", &first, Some(program.run(&first)), 1.0);
     let runs: Vec<_> =
         (3..100).map(|seed| guide.aim("db", seed, Some(promise("kill,pause,partition", 3)))).collect();
     let has = |aim: &Aim, strategy, fault| {
@@ -201,7 +201,7 @@ fn strikes_stay_within_the_promise() {
     let promise = promise("crash:lost:n3,partition:isolate:one", 3);
     let mut rng = Rng::new(1);
     let all =
-        Action::ALL.repeat(30).into_iter().filter_map(|it| promise.strike(("sync:save", it), 0, &mut rng));
+        Action::ALL.repeat(30).into_iter().filter_map(|it| promise.strike("sync:save", it, 0, &mut rng));
     let mut faults = BTreeSet::new();
     for strike in all {
         assert!(strike.at.held.is_none_or(|it| it.as_millis() <= 50), "{strike}");

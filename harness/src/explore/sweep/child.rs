@@ -25,7 +25,7 @@ pub const REFUSED: u8 = 254;
 /// or SIGTERM from this program could be the second one. The signal that reports the end of a parent may
 /// arrive twice, too.
 const STOP_SIGNAL: i32 = vm::STOP_SIGNAL;
-/// How often is checked whether a process must be stopped.
+/// The time between two checks whether a process must be stopped.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a test ended: the part of the output of `tribunal test --json` that a sweep records.
@@ -56,7 +56,7 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
     command.arg(program::EXECUTE).arg(store).arg(spec.to_json_with_passwords()?);
     // Groups of anomalies become annotations, not runs.
     command.env_remove("GITHUB_ACTIONS");
-    // Only the first run of a finding is worth that search.
+    // Only the first run of a finding is worth the search for the faults that its anomaly needs.
     command.env(crate::explore::shrink::NEARBY_FAULTS, "1");
 
     let output = run_until_stopped(&mut command, stop);

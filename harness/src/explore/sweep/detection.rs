@@ -8,6 +8,15 @@ use protocols::Bug;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+/// A row of the table: a bug in one test. Rows are sorted by these fields.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Subject {
+    index_in_catalogue: usize,
+    bug: String,
+    /// The other options of the test.
+    options: String,
+}
+
 /// The search for one bug: the runs of a system with the bug, in the order of their seeds.
 #[derive(Debug, Default, PartialEq)]
 struct Search {
@@ -36,7 +45,7 @@ pub fn table(results: &[TestLine]) -> String {
         counted(searches.len(), "bug was", "bugs were")
     );
     let mut rows = vec![["bug", "test", "found", "median", "worst", "first anomaly"].map(str::to_owned)];
-    for ((_, bug, options), search) in &searches {
+    for (Subject { bug, options, .. }, search) in &searches {
         let median = search.median().map_or_else(|| format!("> {}", search.since), |seeds| seeds.to_string());
         rows.push([
             bug.clone(),
@@ -48,26 +57,31 @@ pub fn table(results: &[TestLine]) -> String {
         ]);
     }
 
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let mut widths = [0; 6];
     for row in &rows {
-        let line: String =
-            row.iter().enumerate().map(|(column, cell)| format!("  {cell:0$}", width(column))).collect();
+        for (width, cell) in widths.iter_mut().zip(row) {
+            *width = cell.chars().count().max(*width);
+        }
+    }
+    for row in &rows {
+        let line: String = row.iter().zip(widths).map(|(cell, width)| format!("  {cell:width$}")).collect();
         let _ = writeln!(page, "{}", line.trim_end());
     }
     page
 }
 
-/// Returns the searches by the place of the bug in the catalogue, its name, and the other options of the
-/// test.
-fn searches(results: &[TestLine]) -> BTreeMap<(usize, String, String), Search> {
+fn searches(results: &[TestLine]) -> BTreeMap<Subject, Search> {
     let mut lines: Vec<(u64, &TestLine)> =
         results.iter().filter_map(|line| Some((line.subject.seed?, line))).collect();
     lines.sort_by_key(|(seed, _)| *seed);
     let mut searches: BTreeMap<_, Search> = BTreeMap::new();
     for (_, line) in lines {
         let Some(bug) = line.subject.bug.clone() else { continue };
-        let place = Bug::ALL.iter().position(|known| known.name() == bug).unwrap_or(usize::MAX);
-        searches.entry((place, bug, label(&line.test))).or_default().add(line);
+        let index_in_catalogue = Bug::ALL.iter().position(|known| known.name() == bug).unwrap_or(usize::MAX);
+        searches
+            .entry(Subject { index_in_catalogue, bug, options: label(&line.test) })
+            .or_default()
+            .add(line);
     }
     searches
 }

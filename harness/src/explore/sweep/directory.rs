@@ -10,6 +10,7 @@ use crate::store::run_directory::create_numbered;
 use crate::store::seal::seal;
 use cluster::HarnessError;
 use std::collections::BTreeSet;
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// The name of the file with the plan of a sweep.
@@ -33,15 +34,17 @@ fn create_at(store: &Path, started: &str, plan: &SweepPlan) -> Result<PathBuf, H
         (part, parts) => format!("sweep-{started}-{}of{parts}", part + 1),
     };
 
-    let failed =
-        |error: std::io::Error| HarnessError::new(format!("create a sweep in {}", store.display()), error);
-    files::create_directory(store, "").map_err(failed)?;
-    let directory = create_numbered(store, &name).map_err(failed)?;
+    create_with_plan(store, &name, plan)
+        .map_err(|error| HarnessError::new(format!("create a sweep in {}", store.display()), error))
+}
 
-    let text =
-        serde_json::to_string_pretty(&plan.without_passwords()).map_err(|error| failed(error.into()))?;
-    files::replace(&directory, SEAL, seal(&directory, &text)).map_err(failed)?;
-    files::replace(&directory, PLAN, text).map_err(failed)?;
+fn create_with_plan(store: &Path, name: &str, plan: &SweepPlan) -> io::Result<PathBuf> {
+    files::create_directory(store, "")?;
+    let directory = create_numbered(store, name)?;
+
+    let text = serde_json::to_string_pretty(&plan.without_passwords())?;
+    files::replace(&directory, SEAL, seal(&directory, &text))?;
+    files::replace(&directory, PLAN, text)?;
     Ok(directory)
 }
 
@@ -52,7 +55,7 @@ fn create_at(store: &Path, started: &str, plan: &SweepPlan) -> Result<PathBuf, H
 /// If it cannot be read, or is not trusted.
 pub fn resume(sweep: &Path, syntax: &dyn Syntax, consent: &dyn Consent) -> Result<SweepPlan, HarnessError> {
     let plan = read_plan(sweep)?;
-    if is_own(sweep) {
+    if was_created_here(sweep) {
         return Ok(plan);
     }
     refuse_foreign_links(sweep)?;
@@ -65,9 +68,10 @@ pub fn resume(sweep: &Path, syntax: &dyn Syntax, consent: &dyn Consent) -> Resul
 }
 
 /// Returns whether the sweep was created in this directory.
-fn is_own(sweep: &Path) -> bool {
-    let read = |name| files::read_text(sweep, name).unwrap_or_default();
-    read(SEAL) == seal(sweep, &read(PLAN))
+fn was_created_here(sweep: &Path) -> bool {
+    let stored_seal = files::read_text(sweep, SEAL).unwrap_or_default();
+    let plan = files::read_text(sweep, PLAN).unwrap_or_default();
+    stored_seal == seal(sweep, &plan)
 }
 
 /// Checks that what is written and deleted in a sweep from elsewhere stays in its directory.
@@ -75,18 +79,20 @@ fn is_own(sweep: &Path) -> bool {
 /// # Errors
 /// If it has a link that leads out of it, or a pipe.
 pub fn refuse_foreign_links(sweep: &Path) -> Result<(), HarnessError> {
-    // The user may have moved the runs of an own sweep to another disk.
-    if is_own(sweep) {
+    // The user may have moved the runs of a local sweep to another disk.
+    if was_created_here(sweep) {
         return Ok(());
     }
 
     let names = ["", SMALLEST].into_iter().flat_map(|folder| files::list(sweep, folder)).flatten();
     // A store has a link `latest`, which is replaced but never followed.
-    let vetted = names.filter(|name| !name.ends_with("latest")).try_for_each(|name| files::vet(sweep, name));
-    vetted.map_err(|error| {
-        let why = format!("it was created elsewhere, and {error}");
-        HarnessError::new(format!("use the sweep in {}", sweep.display()), why)
-    })
+    for name in names.filter(|name| !name.ends_with("latest")) {
+        if let Err(error) = files::vet(sweep, name) {
+            let why = format!("it was created elsewhere, and {error}");
+            return Err(HarnessError::new(format!("use the sweep in {}", sweep.display()), why));
+        }
+    }
+    Ok(())
 }
 
 /// Reads the plan of the sweep in this directory.
@@ -94,13 +100,14 @@ pub fn refuse_foreign_links(sweep: &Path) -> Result<(), HarnessError> {
 /// # Errors
 /// If it is not the directory of a sweep.
 pub fn read_plan(sweep: &Path) -> Result<SweepPlan, HarnessError> {
-    let path = sweep.join(PLAN);
-    let failed = |why: String| {
-        HarnessError::new(format!("read {}", path.display()), why)
-            .advise("Name a directory that `tribunal sweep` created.")
+    let plan = match files::read(sweep, PLAN) {
+        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| error.to_string()),
+        Err(error) => Err(error.to_string()),
     };
-    let bytes = files::read(sweep, PLAN).map_err(|error| failed(error.to_string()))?;
-    serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))
+    plan.map_err(|why| {
+        HarnessError::new(format!("read {}", sweep.join(PLAN).display()), why)
+            .advise("Name a directory that `tribunal sweep` created.")
+    })
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The tests of a search, which is a sweep with a guide. That adds strikes to each test.
+//! The tests of a search. A search is a sweep with a guide, which adds strikes to each test.
 
 use super::results::{self, TestLine};
 use super::{Shared, Sweep, one_test, result_line};
@@ -31,18 +31,20 @@ impl Guidance {
         self.guide.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Leaves out the next tests up to one of the combination that has had the least time, among this number
-    /// of them.
+    /// Skips tests, so that the next one is of the combination that has had the least time. It considers as
+    /// many tests as there are `combinations`.
     pub(super) fn balance(&self, state: &mut Shared, combinations: usize, max_anomalies: u32) {
         let guide = self.guide();
         let next = state.left.iter().take(combinations).enumerate();
-        let wanted = next.filter(|(_, (_, test))| state.is_wanted(&passwords::hide(test), max_anomalies));
-        let times =
-            wanted.map(|(at, (_, test))| (at, guide.seconds_of(&search::scope(results::combination(test)))));
-        let skipped = times.min_by(|one, other| one.1.total_cmp(&other.1)).map_or(0, |(at, _)| at);
+        let wanted = next.filter(|(_, test)| state.is_wanted(&passwords::hide(&test.words), max_anomalies));
+        let times = wanted.map(|(index, test)| {
+            (index, guide.seconds_of(&search::scope(results::combination(&test.words))))
+        });
+        let skipped = times.min_by(|(_, one), (_, other)| one.total_cmp(other)).map_or(0, |(index, _)| index);
         state.left.drain(..skipped);
     }
 
+    /// Runs one test with the strikes that the guide chooses, and lets the guide learn from the run.
     pub(super) fn test(
         &self,
         test: &[String],
@@ -62,39 +64,45 @@ impl Guidance {
 
         let spec =
             TestSpec { seed: Some(aim.seed), strikes: aim.strikes.clone(), survey: Some(aim.depth), ..spec };
-        let is_known = |anomaly: &str| spec.bug.is_some() && !self.guide().is_first(&scope, anomaly);
-        let mut ended = one_test::complete(&spec, one_test::preview(&spec, stop), is_known, stop, listener)?;
+        let mut ended = one_test::complete(
+            &spec,
+            one_test::preview(&spec, stop),
+            |anomaly| spec.bug.is_some() && !self.guide().is_first(&scope, anomaly),
+            stop,
+            listener,
+        )?;
 
         // A strike that has not hit has changed nothing, so the command does without it.
         let explored = ended.explored.take();
         let mut strikes = aim.strikes.clone();
-        strikes.retain(|strike| explored.as_ref().is_none_or(|it| it.hits.contains(strike)));
+        if let Some(explored) = &explored {
+            strikes.retain(|strike| explored.hits.contains(strike));
+        }
         if strikes.is_empty() {
             strikes.push(NONE.to_owned());
         }
-        let has_killed_first_start = explored.as_ref().is_some_and(|it| it.survey.first_start.is_some());
+        let has_killed_first_start =
+            explored.as_ref().is_some_and(|explored| explored.survey.first_start.is_some());
 
         let weight = system.and_then(|system| scenario::of(&system)?.weight);
-        let seconds = begun.elapsed().as_secs_f64() / weight.map_or(1.0, |it| it.get().into());
-        let has_failed = ended.verdict == Some(Verdict::Invalid);
-        let news = ended
-            .signs
-            .symptoms
-            .keys()
-            .filter(|it| self.guide().is_first(&scope, &format!("symptom {it}")))
-            .count();
-        let seconds =
-            if has_failed && news == 0 { seconds * self.guide().tuning.cost_of_repeats } else { seconds };
-        let learned = self.guide().learn((&spec.system, &scope), &aim, explored, seconds);
+        let mut seconds = begun.elapsed().as_secs_f64() / weight.map_or(1.0, |weight| weight.get().into());
+        let mut has_new_symptom = false;
+        for symptom in ended.signs.symptoms.keys() {
+            has_new_symptom |= self.guide().is_first(&scope, &format!("symptom {symptom}"));
+        }
+        if ended.verdict == Some(Verdict::Invalid) && !has_new_symptom {
+            seconds *= self.guide().tuning.cost_of_repeats;
+        }
+        let learned = self.guide().learn(&spec.system, &scope, &aim, explored, seconds);
+
         let baseline = spec.suite.baseline.as_ref().map(ToString::to_string);
-        let line = result_line(test, spec, ended, begun.elapsed());
-        Ok(TestLine {
-            strikes: if line.verdict == Conclusion::Valid { Vec::new() } else { strikes },
-            baseline: baseline.filter(|_| line.verdict != Conclusion::Valid),
-            has_killed_first_start,
-            learned,
-            ..line
-        })
+        let mut line =
+            TestLine { has_killed_first_start, learned, ..result_line(test, spec, ended, begun.elapsed()) };
+        if line.verdict != Conclusion::Valid {
+            line.strikes = strikes;
+            line.baseline = baseline;
+        }
+        Ok(line)
     }
 }
 
@@ -113,7 +121,8 @@ fn promise_of(
 
     let mut promise = Promise::new(faults, roles, drawn.nodes?, milliseconds, has_servers);
     promise.stock_roles = stock_roles;
-    if let (Some(baseline), Some(_)) = (drawn.suite.baseline, drawn.suite.interval.filter(|it| !it.is_zero()))
+    if let Some(baseline) = drawn.suite.baseline
+        && drawn.suite.interval.is_some_and(|interval| !interval.is_zero())
     {
         promise.requests = baseline.requests;
     }
@@ -124,13 +133,13 @@ impl Sweep {
     /// Makes it a search that begins with these records, if there are any.
     #[must_use]
     pub fn guided(self, records: Option<Vec<Record>>, tuning: search::Tuning) -> Sweep {
-        Sweep { guidance: records.map(|it| Guidance::new(it, tuning)), ..self }
+        Sweep { guidance: records.map(|records| Guidance::new(records, tuning)), ..self }
     }
 }
 
-/// Returns whether a search has outlasted its budget by a minute and five usual runs, if so many have ended
-/// in so many threads.
-pub(super) fn is_overdue(elapsed: Duration, budget: Duration, (done, threads): (usize, usize)) -> bool {
+/// Returns whether a search has outlasted its budget by a minute and five usual runs. `done` is the number of
+/// runs that have ended.
+pub(super) fn is_overdue(elapsed: Duration, budget: Duration, done: usize, threads: usize) -> bool {
     let usual = elapsed.as_secs_f64() * threads as f64 / done as f64;
     elapsed.saturating_sub(budget).as_secs_f64() > 60.0 + 5.0 * usual
 }
@@ -142,7 +151,7 @@ mod tests {
     #[test]
     fn only_a_run_that_is_much_slower_than_the_others_is_ended() {
         let is_ended =
-            |(seconds, done)| is_overdue(Duration::from_secs(seconds), Duration::from_secs(600), (done, 2));
+            |(seconds, done)| is_overdue(Duration::from_secs(seconds), Duration::from_secs(600), done, 2);
         assert_eq!(
             [(700, 100), (800, 100), (800, 20), (9_000, 0)].map(is_ended),
             [false, true, false, false]

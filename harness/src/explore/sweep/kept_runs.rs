@@ -6,9 +6,9 @@ use crate::store::runs::{self, ListedRun};
 use cluster::HarnessError;
 use std::path::{Path, PathBuf};
 
-/// The directory in that of a sweep that has a store for each test.
+/// The folder of a sweep that has a store for each test.
 pub const TESTS: &str = "runs";
-/// The directory in that of a sweep that is the store of the smallest runs.
+/// The folder of a sweep that is the store of the smallest runs.
 pub const SMALLEST: &str = "smallest";
 
 /// Returns the store of the test with this number, counted from 0.

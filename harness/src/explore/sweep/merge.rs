@@ -68,12 +68,7 @@ impl Merged {
 /// Returns the plan of which these sweeps are parts.
 fn whole_plan(sweeps: &[PathBuf]) -> Result<SweepPlan, HarnessError> {
     let plans = sweeps.iter().map(|sweep| directory::read_plan(sweep)).collect::<Result<Vec<_>, _>>()?;
-    // The parts of a search may have begun with different corpora, and so with different seeds.
-    let identity = |plan: &SweepPlan| {
-        (plan.suite.tests.clone(), plan.search.is_none().then(|| plan.suite.seeds.clone()))
-    };
-    if let Some((_, other)) = plans.iter().zip(sweeps).find(|(plan, _)| identity(plan) != identity(&plans[0]))
-    {
+    if let Some((_, other)) = plans.iter().zip(sweeps).find(|(plan, _)| !is_same_sweep(plan, &plans[0])) {
         let first = sweeps[0].display();
         let other = other.display();
         let why = format!("{first} and {other} are parts of different sweeps");
@@ -81,6 +76,15 @@ fn whole_plan(sweeps: &[PathBuf]) -> Result<SweepPlan, HarnessError> {
     }
 
     Ok(SweepPlan { shard: (0, 1), ..plans[0].clone() })
+}
+
+fn is_same_sweep(one: &SweepPlan, other: &SweepPlan) -> bool {
+    match (&one.search, &other.search) {
+        (None, None) => one.suite == other.suite,
+        // The parts of a search may have begun with different corpora, and so with different seeds.
+        (Some(_), Some(_)) => one.suite.tests == other.suite.tests,
+        _ => false,
+    }
 }
 
 fn count_missing_parts(searches: &[PathBuf]) -> Result<usize, HarnessError> {
@@ -109,11 +113,10 @@ fn count_missing(
         *anomalies.entry(results::combination(&line.test)).or_default() += 1;
     }
 
-    let is_missing = |test: &&Vec<String>| {
-        !results.contains_key(*test)
-            && anomalies.get(results::combination(test)).is_none_or(|count| *count < max_anomalies)
-    };
-    wanted.iter().filter(is_missing).count()
+    let without_result = wanted.iter().filter(|test| !results.contains_key(*test));
+    without_result
+        .filter(|test| anomalies.get(results::combination(test)).is_none_or(|count| *count < max_anomalies))
+        .count()
 }
 
 #[cfg(test)]

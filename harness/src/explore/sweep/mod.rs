@@ -19,6 +19,7 @@ pub mod report;
 pub mod results;
 mod shard;
 
+use super::parallel::{self, Workers, lock};
 use super::{Conclusion, Listener};
 use crate::report::count::counted;
 use crate::spec::syntax::Syntax;
@@ -34,27 +35,45 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{iter, thread};
 
-/// A combination, and the name of an anomaly.
-type AnomalyOf = (Vec<String>, String);
+/// A search gives up if it has had only errors, and this many for each combination.
+const ERRORS_PER_COMBINATION: usize = 3;
+/// How often a search checks whether its runs have outlasted its time budget.
+const WATCH_INTERVAL: Duration = Duration::from_millis(5);
+
+/// An anomaly in the tests of one combination.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct AnomalyOf {
+    combination: Vec<String>,
+    anomaly: String,
+}
+
+/// A test of a sweep.
+#[derive(Clone)]
+struct NumberedTest {
+    /// Its index in the plan, which names its store.
+    number: usize,
+    /// Its arguments.
+    words: Vec<String>,
+}
 
 /// A sweep whose tests may have run in part.
 pub struct Sweep {
     directory: PathBuf,
     file: ResultsFile,
-    /// The tests without a verdict, with their numbers.
-    left: VecDeque<(usize, Vec<String>)>,
+    /// The tests without a verdict.
+    left: VecDeque<NumberedTest>,
     /// The test of each combination.
     specs: plan::Specs,
     /// The number of anomalies after which a combination is tested with no further seed.
     max_anomalies: u32,
     /// The lowest seed that has shown each anomaly of each combination with a known bug.
     first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
-    /// What makes it a search.
+    /// The guide, if the sweep is a search.
     guidance: Option<Guidance>,
-    /// The findings that neither end it nor make it fail.
+    /// The findings that neither end the sweep nor make it fail.
     pub known: Known,
 }
 
@@ -81,7 +100,7 @@ pub struct Outcome {
 
 /// What the threads of a sweep share.
 struct Shared {
-    left: VecDeque<(usize, Vec<String>)>,
+    left: VecDeque<NumberedTest>,
     done: usize,
     invalid: usize,
     /// The number of tests that have ended with an error of the harness.
@@ -105,12 +124,17 @@ impl Shared {
         self.anomalies.get(results::combination(test)).copied().unwrap_or(0) < max_anomalies
     }
 
+    /// Ends the sweep with an error, unless an earlier one has ended it.
+    fn fail(&mut self, error: HarnessError) {
+        self.failure.get_or_insert(error);
+    }
+
     /// Takes the next test that is wanted.
-    fn next(&mut self, max_anomalies: u32) -> Option<(usize, Vec<String>)> {
+    fn next(&mut self, max_anomalies: u32) -> Option<NumberedTest> {
         loop {
-            let (number, test) = self.left.pop_front()?;
-            if self.is_wanted(&passwords::hide(&test), max_anomalies) {
-                return Some((number, test));
+            let test = self.left.pop_front()?;
+            if self.is_wanted(&passwords::hide(&test.words), max_anomalies) {
+                return Some(test);
             }
         }
     }
@@ -118,10 +142,11 @@ impl Shared {
     /// Returns the line that shows the progress of a sweep.
     fn progress(&self, sweep: &Sweep, begun: Instant, budget: Option<Duration>) -> String {
         let rate = self.done as f64 / begun.elapsed().as_secs_f64();
-        let of_tests = sweep.left.len().saturating_sub(self.done) as f64 / rate;
-        let left = match budget
-            .map_or(of_tests, |it| it.saturating_sub(begun.elapsed()).as_secs_f64().min(of_tests))
-        {
+        let mut seconds_left = sweep.left.len().saturating_sub(self.done) as f64 / rate;
+        if let Some(budget) = budget {
+            seconds_left = budget.saturating_sub(begun.elapsed()).as_secs_f64().min(seconds_left);
+        }
+        let left = match seconds_left {
             seconds @ ..100.0 => format!(", {seconds:.0} s left"),
             seconds if seconds.is_finite() => format!(", {:.0} min left", seconds / 60.0),
             _ => String::new(),
@@ -158,8 +183,12 @@ impl Sweep {
 
         let verdicts = results::read(&directory)?.into_iter().filter(|line| !line.is_error());
         let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
-        let is_left = |(_, test): &(usize, Vec<String>)| !done.contains(&passwords::hide(test));
-        let left = tests.into_iter().enumerate().filter(is_left).collect();
+        let left = tests
+            .into_iter()
+            .enumerate()
+            .map(|(number, words)| NumberedTest { number, words })
+            .filter(|test| !done.contains(&passwords::hide(&test.words)))
+            .collect();
 
         let max_anomalies = plan.max_anomalies.unwrap_or(u32::MAX);
         Ok(Sweep {
@@ -174,6 +203,7 @@ impl Sweep {
         })
     }
 
+    /// Sets the known findings.
     #[must_use]
     pub fn knowing(self, known: Known) -> Sweep {
         Sweep { known, ..self }
@@ -236,33 +266,35 @@ impl Sweep {
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) -> Result<Shared, HarnessError> {
-        let processors = thread::available_parallelism().map_or(1, usize::from);
-        let is_isolated = self.specs.values().flatten().all(|spec| spec.on.properties().runs_in_parallel);
-        let threads = limits.jobs.map_or(if is_isolated { processors } else { 1 }, usize::from);
+        let are_isolated = self.specs.values().flatten().all(|spec| spec.on.properties().runs_in_parallel);
+        let threads = parallel::job_count(limits.jobs, are_isolated);
 
         let begun = Instant::now();
         let shared = Mutex::new(self.shared()?);
-        let halt = AtomicBool::new(false);
-        let budget = limits.time_budget.filter(|_| self.guidance.is_some());
-        let work =
-            || self.work(limits, &shared, begun, if budget.is_some() { &halt } else { stop }, listener);
-        thread::scope(|scope| {
-            let workers: Vec<_> = (0..threads.min(self.left.len())).map(|_| scope.spawn(work)).collect();
 
-            // A search owes no particular test, so one that crawls must not keep it far beyond its budget.
-            while budget.is_some() && !workers.iter().all(|worker| worker.is_finished()) {
-                let done = shared.lock().unwrap_or_else(PoisonError::into_inner).done;
-                let is_late =
-                    budget.is_some_and(|it| guided::is_overdue(begun.elapsed(), it, (done, threads)));
+        // A search needs no particular test, so a slow test must not keep it far beyond its budget. Its tests
+        // end with `halt`, which this thread sets when they are overdue, or after a signal.
+        let search_budget = if self.guidance.is_some() { limits.time_budget } else { None };
+        let halt = AtomicBool::new(false);
+        let stop_of_tests = if search_budget.is_some() { &halt } else { stop };
+
+        thread::scope(|scope| {
+            let tests =
+                scope.spawn(|| self.run_tests(threads, limits, &shared, begun, stop_of_tests, listener));
+            let Some(budget) = search_budget else { return };
+            while !tests.is_finished() {
+                let done = lock(&shared).done;
+                let is_late = guided::is_overdue(begun.elapsed(), budget, done, threads);
                 if is_late {
                     listener.warning(
                         "runs that have far outlasted the time budget are ended, and get no verdict",
                     );
                 }
                 if is_late || stop.load(Ordering::Relaxed) {
-                    return halt.store(true, Ordering::Relaxed);
+                    halt.store(true, Ordering::Relaxed);
+                    return;
                 }
-                thread::sleep(Duration::from_millis(5));
+                thread::sleep(WATCH_INTERVAL);
             }
         });
 
@@ -288,39 +320,50 @@ impl Sweep {
         Ok(Outcome { best, results, left: left.len(), failure })
     }
 
-    /// Runs tests until none is left.
-    fn work(
+    /// Runs tests in this number of threads until none is left, or the sweep is over.
+    fn run_tests(
         &self,
+        threads: usize,
         limits: Limits,
         shared: &Mutex<Shared>,
         begun: Instant,
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) {
-        let lock = || shared.lock().unwrap_or_else(PoisonError::into_inner);
-        loop {
-            let mut state = lock();
-            // A search would spend its whole budget on a system that never starts.
-            let is_hopeless =
-                self.guidance.is_some() && state.errors == state.done && state.errors >= 3 * self.specs.len();
-            let is_over = stop.load(Ordering::Relaxed)
-                || is_hopeless
-                || state.failure.is_some()
-                || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
-                || limits.fail_fast && state.invalid > 0;
-            for it in self.guidance.iter() {
-                it.balance(&mut state, self.specs.len(), self.max_anomalies);
-            }
-            let next = if is_over { None } else { state.next(self.max_anomalies) };
-            let Some((number, test)) = next else { return };
-            drop(state);
+        let workers = Workers::Threads(threads.min(self.left.len()));
+        let tests = iter::from_fn(|| self.next_test(&mut lock(shared), limits, begun, stop));
 
-            let result = self.test(number, &test, stop, listener);
+        parallel::run_each(workers, tests, |test| {
+            let result = self.test(test.number, &test.words, stop, listener);
 
-            let mut state = lock();
-            self.finish(&mut state, (number, test), result, stop.load(Ordering::Relaxed));
+            let mut state = lock(shared);
+            self.finish(&mut state, test, result, stop.load(Ordering::Relaxed));
             listener.status(&state.progress(self, begun, limits.time_budget));
+        });
+    }
+
+    /// Takes the next test; `None` if none is left, or the sweep is over.
+    fn next_test(
+        &self,
+        state: &mut Shared,
+        limits: Limits,
+        begun: Instant,
+        stop: &AtomicBool,
+    ) -> Option<NumberedTest> {
+        // A search would spend its whole budget on a system that never starts.
+        let is_hopeless = self.guidance.is_some()
+            && state.errors == state.done
+            && state.errors >= ERRORS_PER_COMBINATION * self.specs.len();
+        let is_over = stop.load(Ordering::Relaxed)
+            || is_hopeless
+            || state.failure.is_some()
+            || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
+            || (limits.fail_fast && state.invalid > 0);
+
+        if let Some(guidance) = &self.guidance {
+            guidance.balance(state, self.specs.len(), self.max_anomalies);
         }
+        if is_over { None } else { state.next(self.max_anomalies) }
     }
 
     /// Records the result of a test, or leaves the test for later if there is none. `is_stopped` says whether
@@ -328,7 +371,7 @@ impl Sweep {
     fn finish(
         &self,
         state: &mut Shared,
-        test: (usize, Vec<String>),
+        test: NumberedTest,
         result: Result<TestLine, HarnessError>,
         is_stopped: bool,
     ) {
@@ -338,17 +381,20 @@ impl Sweep {
             Ok(line) if is_stopped && line.verdict != Conclusion::Invalid => state.left.push_back(test),
             Ok(line) => {
                 state.done += 1;
-                state.errors += usize::from(line.verdict == Conclusion::Error);
+                if line.verdict == Conclusion::Error {
+                    state.errors += 1;
+                }
                 if line.verdict == Conclusion::Invalid && !self.known.excuses(&line) {
                     state.invalid += 1;
                     state.count(&line);
                 }
-                let written = self.file.add(&line);
-                state.failure = state.failure.take().or(written.err());
+                if let Err(error) = self.file.add(&line) {
+                    state.fail(error);
+                }
             }
             Err(error) => {
                 state.left.push_back(test);
-                state.failure = state.failure.take().or(Some(error));
+                state.fail(error);
             }
         }
     }
@@ -357,21 +403,21 @@ impl Sweep {
     /// of its own.
     fn spec(&self, number: usize, test: &[String]) -> Result<TestSpec, HarnessError> {
         let combination = results::combination(test);
-        let hidden = || {
+        let spec = self.specs.get(combination).or_else(|| {
             self.specs.iter().find(|(words, _)| passwords::hide(words) == combination).map(|(_, spec)| spec)
+        });
+        let Some(spec) = spec else {
+            return Err(HarnessError::new("run a test", "it is not in the plan of the sweep"));
         };
-        let spec = self.specs.get(combination).or_else(hidden);
-        let spec = spec
-            .ok_or_else(|| HarnessError::new("run a test", "it is not in the plan of the sweep"))?
-            .clone()?;
 
-        Ok(TestSpec {
-            store: kept_runs::store_of(&self.directory, number),
-            seed: results::seed(test),
-            // A known anomaly must not end a run before others show.
-            fail_fast: spec.fail_fast.or((!self.known.0.is_empty()).then_some(false)),
-            ..spec
-        })
+        let mut spec = spec.clone()?;
+        spec.store = kept_runs::store_of(&self.directory, number);
+        spec.seed = results::seed(test);
+        // A known anomaly must not end a run before others show.
+        if spec.fail_fast.is_none() && !self.known.0.is_empty() {
+            spec.fail_fast = Some(false);
+        }
+        Ok(spec)
     }
 
     /// Runs one test.
@@ -388,18 +434,26 @@ impl Sweep {
             return guidance.test(test, spec, stop, listener);
         }
 
-        // A swarm finds a known bug again and again, and its files take longer than the run.
-        let is_known = |anomaly: &str| {
-            let mut seeds = self.first_seeds.lock().unwrap_or_else(PoisonError::into_inner);
-            let first =
-                seeds.entry((results::combination(test).to_vec(), anomaly.to_owned())).or_insert(spec.seed);
-            *first = spec.seed.min(*first);
-            spec.swarm && spec.bug.is_some() && *first < spec.seed
-        };
-
         let preview = one_test::preview(&spec, stop);
-        let ended = one_test::complete(&spec, preview, is_known, stop, listener)?;
+        let ended = one_test::complete(
+            &spec,
+            preview,
+            |anomaly| self.note_anomaly(test, &spec, anomaly),
+            stop,
+            listener,
+        )?;
         Ok(result_line(test, spec, ended, begun.elapsed()))
+    }
+
+    /// Notes that a test has an anomaly. Returns whether its run needs no files, because a lower seed has
+    /// shown the same anomaly. A swarm finds a planted bug again and again, and the files take longer than
+    /// the run.
+    fn note_anomaly(&self, test: &[String], spec: &TestSpec, anomaly: &str) -> bool {
+        let key = AnomalyOf { combination: results::combination(test).to_vec(), anomaly: anomaly.to_owned() };
+        let mut first_seeds = lock(&self.first_seeds);
+        let first_seed = first_seeds.entry(key).or_insert(spec.seed);
+        *first_seed = spec.seed.min(*first_seed);
+        spec.swarm && spec.bug.is_some() && *first_seed < spec.seed
     }
 }
 
@@ -454,7 +508,7 @@ mod tests {
         };
         let left = || {
             let sweep = Sweep::open(directory.clone(), &plan(0, 1), &CommandLine).unwrap();
-            sweep.left.into_iter().map(|(number, _)| number).collect::<Vec<_>>()
+            sweep.left.into_iter().map(|test| test.number).collect::<Vec<_>>()
         };
         add(0, "valid");
         add(1, "error");
@@ -485,7 +539,7 @@ mod tests {
             Sweep::open(directory::create(store.path(), &plan).unwrap(), &plan, &CommandLine).unwrap();
 
         // The signal arrives when the simulation has ended.
-        let (number, test) = sweep.left[0].clone();
+        let NumberedTest { number, words: test } = sweep.left[0].clone();
         let spec = sweep.spec(number, &test).unwrap();
         let preview = one_test::preview(&spec, &AtomicBool::new(false));
         let ended = one_test::complete(&spec, preview, |_| false, &AtomicBool::new(true), &Silent).unwrap();
@@ -498,7 +552,7 @@ mod tests {
         let mut state = Shared { left, done: 0, invalid: 0, errors: 0, anomalies, failure: None };
         for verdict in [Conclusion::Valid, Conclusion::Unknown, Conclusion::Error, Conclusion::Invalid] {
             let line = TestLine { verdict, ..line.clone() };
-            sweep.finish(&mut state, (number, test.clone()), Ok(line), true);
+            sweep.finish(&mut state, NumberedTest { number, words: test.clone() }, Ok(line), true);
         }
         let kept = results::read(&sweep.directory).unwrap();
         assert!(

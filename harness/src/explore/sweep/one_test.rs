@@ -16,8 +16,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Runs a test in this process, if its target can. Its files are not read yet.
 pub fn preview(spec: &TestSpec, stop: &AtomicBool) -> Option<(Test, Simulated)> {
-    let test =
-        Test::from(spec.on.properties().runs_without_files.then(|| spec.clone().with_files_read())?.ok()?);
+    if !spec.on.properties().runs_without_files {
+        return None;
+    }
+    let test = Test::from(spec.clone().with_files_read().ok()?);
     Executor::new(stop).preview(&test).map(|run| (test, run))
 }
 
@@ -54,7 +56,7 @@ pub fn complete(
         }
         _ if is_stopped => return Ok(Ended::default()),
         Some((test, run))
-            if run.verdict == Verdict::Invalid && run.reason().is_some_and(|it| is_known(&it)) =>
+            if run.verdict == Verdict::Invalid && run.reason().is_some_and(|anomaly| is_known(&anomaly)) =>
         {
             return Ok(Ended {
                 verdict: Some(run.verdict),

@@ -10,7 +10,7 @@ use history::internal::{Access, CallTrigger};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -121,23 +121,30 @@ impl SweepPlan {
             Some(path) => Suite::read(path, syntax)?,
             None => Suite { seeds: args.seeds.clone(), tests: combinations(args, &options(args)?)? },
         };
-        let shard =
-            args.shard.as_deref().map(|text| shard::parse(text, |name| env::var(name).ok())).transpose();
-        let shard = shard.map_err(|why| HarnessError::new("use --shard", why))?.unwrap_or((0, 1));
+        let shard = match &args.shard {
+            Some(text) => shard::parse(text, |name| env::var(name).ok())
+                .map_err(|why| HarnessError::new("use --shard", why))?,
+            None => (0, 1),
+        };
         let mut plan = SweepPlan { suite, shard, max_anomalies: args.max_anomalies, search: None };
-        args.search.map_or(Ok(()), |(time, last_seed)| plan.make_search(time, last_seed, syntax))?;
+        if let Some((time, last_seed)) = args.search {
+            plan.make_search(time, last_seed, syntax)?;
+        }
 
         // A mistake is reported before the sweep has a directory.
         plan.seeds()?;
-        let mut announced = std::collections::BTreeSet::new();
-        for system in plan.suite.tests.iter().flat_map(|it| &it.systems) {
+        for system in plan.suite.tests.iter().flat_map(|combination| &combination.systems) {
             compose::find(system, &Target::Auto)?;
         }
-        for combination in plan.suite.tests.iter() {
+        for combination in &plan.suite.tests {
             combination.check_options(syntax)?;
         }
-        for spec in plan.specs(syntax).values().flatten().filter(|it| announced.insert(it.system.clone())) {
-            compose::announce(spec)?;
+
+        let mut announced = BTreeSet::new();
+        for spec in plan.specs(syntax).values().flatten() {
+            if announced.insert(spec.system.clone()) {
+                compose::announce(spec)?;
+            }
         }
         Ok(plan)
     }
@@ -149,9 +156,9 @@ impl SweepPlan {
         last_seed: u64,
         syntax: &dyn Syntax,
     ) -> Result<(), HarnessError> {
-        /// No machine runs more tests in a second, of protocols and of servers. A longer list would only fill
-        /// its memory.
-        const RATES: [u64; 2] = [500, 20];
+        // No machine runs more tests in a second. A longer list would only fill its memory.
+        const PROTOCOL_TESTS_PER_SECOND: u64 = 500;
+        const SERVER_TESTS_PER_SECOND: u64 = 20;
         const MOST_TESTS: u64 = 1_000_000;
 
         let specs: Vec<_> = self.specs(syntax).into_values().flatten().collect();
@@ -167,7 +174,8 @@ impl SweepPlan {
         }
 
         if self.suite.seeds == AUTO_SEEDS {
-            let rate = RATES[usize::from(specs.iter().all(|spec| !programs::is_simulated(&spec.system)))];
+            let has_protocol = specs.iter().any(|spec| programs::is_simulated(&spec.system));
+            let rate = if has_protocol { PROTOCOL_TESTS_PER_SECOND } else { SERVER_TESTS_PER_SECOND };
             let count = time
                 .as_secs()
                 .max(1)
@@ -206,16 +214,18 @@ impl SweepPlan {
             Some((first, last)) => first.trim().parse().ok().zip(last.trim().parse().ok()),
             None => text.trim().parse().ok().map(|count: u64| (1, count)),
         };
-        let refused = |why: String| Err(HarnessError::new(format!("use the seeds {text:?}"), why));
         let per_seed: usize = self.suite.tests.iter().map(|combination| combination.tests().len()).sum();
-        match range {
-            Some((first, last)) if first > last => refused("there is no seed in this range".to_owned()),
-            Some((first, last)) if (last - first) < MAX_TESTS / (per_seed as u64).max(1) => Ok(first..=last),
-            Some(_) => refused(format!(
-                "the sweep would have more than {MAX_TESTS} tests; use fewer seeds or combinations"
-            )),
-            None => refused("use a number such as 100, or a range such as 1-200".to_owned()),
-        }
+        let why = match range {
+            Some((first, last)) if first > last => "there is no seed in this range".to_owned(),
+            Some((first, last)) if (last - first) < MAX_TESTS / (per_seed as u64).max(1) => {
+                return Ok(first..=last);
+            }
+            Some(_) => {
+                format!("the sweep would have more than {MAX_TESTS} tests; use fewer seeds or combinations")
+            }
+            None => "use a number such as 100, or a range such as 1-200".to_owned(),
+        };
+        Err(HarnessError::new(format!("use the seeds {text:?}"), why))
     }
 
     /// Returns the arguments of each test that this sweep runs, without `--store`.
@@ -238,12 +248,12 @@ impl SweepPlan {
 
 impl Suite {
     fn read(path: &Path, syntax: &dyn Syntax) -> Result<Suite, HarnessError> {
-        let failed = |why: String| HarnessError::new(format!("read the suite {}", path.display()), why);
-        let text = read_text(path).map_err(failed)?;
-
-        let mut suite: Suite =
-            toml::from_str(&text.replace("\r\n", "\n")).map_err(|error| failed(error.to_string()))?;
-        for combination in suite.tests.iter_mut() {
+        let suite = read_text(path).and_then(|text| {
+            toml::from_str::<Suite>(&text.replace("\r\n", "\n")).map_err(|error| error.to_string())
+        });
+        let mut suite =
+            suite.map_err(|why| HarnessError::new(format!("read the suite {}", path.display()), why))?;
+        for combination in &mut suite.tests {
             combination.normalize(syntax);
         }
         Ok(suite)
@@ -270,8 +280,7 @@ pub fn with_crash_points(given: &[String]) -> Vec<String> {
         + ",sparse";
     let usual = [("--on", "sim"), ("--nemesis-interval", "2s"), ("--time-limit", "20s"), ("--rate", "50")];
 
-    let is_given = |flag: &str| has_flag(given, flag);
-    let added = usual.into_iter().filter(|(flag, _)| !is_given(flag)).chain([("--nemesis", &*faults)]);
+    let added = usual.into_iter().filter(|(flag, _)| !has_flag(given, flag)).chain([("--nemesis", &*faults)]);
     added.flat_map(|(flag, value)| [flag.to_owned(), value.to_owned()]).chain(given.iter().cloned()).collect()
 }
 
@@ -279,87 +288,83 @@ pub fn with_crash_points(given: &[String]) -> Vec<String> {
 /// to run.
 fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
     let given = &args.test_options;
-    let no_swarm = args.no_swarm;
-    let has = |flag: &str| has_flag(given, flag);
-    if no_swarm && has(SWARM) {
+    if args.no_swarm && has_flag(given, SWARM) {
         return Err(HarnessError::new(
             "use --no-swarm",
             "the options of the tests have --swarm; remove one of them",
         ));
     }
 
-    let is_chosen = no_swarm
-        || [SWARM, "--nemesis", "--nemesis-file", "--nemesis-interval", "--plan", "--operations"]
-            .into_iter()
-            .any(has);
-    let target = ["--on", "sim"].into_iter().filter(|_| args.search.is_some() && !has("--on"));
-    Ok(target.chain((!is_chosen).then_some(SWARM)).map(str::to_owned).chain(given.iter().cloned()).collect())
+    let mut options = Vec::new();
+    if args.search.is_some() && !has_flag(given, "--on") {
+        options.extend(["--on".to_owned(), "sim".to_owned()]);
+    }
+    let choices = [SWARM, "--nemesis", "--nemesis-file", "--nemesis-interval", "--plan", "--operations"];
+    if !args.no_swarm && !choices.iter().any(|flag| has_flag(given, flag)) {
+        options.push(SWARM.to_owned());
+    }
+    options.extend(given.iter().cloned());
+    Ok(options)
 }
 
 /// Returns the combinations that the options request. Without systems, each bug is tested in the first
 /// protocol that can have it.
 fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combination>, HarnessError> {
-    let of_system = |system: &str, bugs: Vec<String>| Combination {
-        systems: vec![system.to_owned()],
+    let given = Combination {
+        systems: args.systems.clone(),
         workloads: args.workloads.clone(),
-        bugs,
+        bugs: args.bugs.clone(),
         options: options.to_vec(),
     };
-    let all = args.bugs.iter().any(|name| name == ALL_BUGS);
-    if !args.systems.is_empty() && !all {
-        return Ok(by_scenario(
-            Combination { systems: args.systems.clone(), ..of_system("", args.bugs.clone()) },
-            args.search.is_some(),
-        ));
+    let has_systems = !args.systems.is_empty();
+    let has_all_bugs = args.bugs.iter().any(|name| name == ALL_BUGS);
+    if has_systems && !has_all_bugs {
+        return Ok(by_scenario(given, args.search.is_some()));
     }
 
-    let bugs: Vec<Bug> = match all {
-        true => Bug::ALL.to_vec(),
-        false => args
-            .bugs
-            .iter()
-            .map(|name| name.parse())
-            .collect::<Result<_, _>>()
-            .map_err(|why: String| HarnessError::new("use --bug", why))?,
+    let bugs: Vec<Bug> = if has_all_bugs {
+        Bug::ALL.to_vec()
+    } else {
+        let parsed = args.bugs.iter().map(|name| name.parse()).collect::<Result<_, _>>();
+        parsed.map_err(|why: String| HarnessError::new("use --bug", why))?
     };
-    let systems: Vec<&str> = match args.systems.is_empty() {
-        true => PROTOCOLS.iter().map(|protocol| protocol.name).collect(),
-        false => args.systems.iter().map(String::as_str).collect(),
+    let systems: Vec<&str> = if has_systems {
+        args.systems.iter().map(String::as_str).collect()
+    } else {
+        PROTOCOLS.iter().map(|protocol| protocol.name).collect()
     };
 
-    let is_tested = |system: &str, bug: &Bug| match args.systems.is_empty() {
-        true => bug.protocols()[0] == system,
-        false => bug.protocols().contains(&system),
-    };
-    let of_bugs = |system: &&str| {
-        let bugs = bugs.iter().filter(|bug| is_tested(system, bug)).map(|bug| bug.name().to_owned());
-        of_system(system, bugs.collect())
-    };
-
-    let combinations: Vec<Combination> =
-        systems.iter().map(of_bugs).filter(|combination| !combination.bugs.is_empty()).collect();
-    match combinations.is_empty() {
-        true => Err(HarnessError::new("use --bug all", "these systems have no planted bugs")),
-        false => Ok(combinations),
+    let mut combinations = Vec::new();
+    for system in systems {
+        let tested = bugs.iter().filter(|bug| {
+            if has_systems { bug.protocols().contains(&system) } else { bug.protocols()[0] == system }
+        });
+        let bugs: Vec<_> = tested.map(|bug| bug.name().to_owned()).collect();
+        if !bugs.is_empty() {
+            combinations.push(Combination { systems: vec![system.to_owned()], bugs, ..given.clone() });
+        }
     }
+    if combinations.is_empty() {
+        return Err(HarnessError::new("use --bug all", "these systems have no planted bugs"));
+    }
+    Ok(combinations)
 }
 
 /// Returns whether the options of a test have a flag. The arguments of its test suite do not count.
 fn has_flag(options: &[String], flag: &str) -> bool {
-    options.iter().take_while(|it| *it != "--").any(|option| option.split('=').next() == Some(flag))
+    options.iter().take_while(|word| *word != "--").any(|option| option.split('=').next() == Some(flag))
 }
 
 /// Returns the value of `--on` among the options of a test.
 fn target(options: &[String]) -> Option<&str> {
     let words: Vec<_> =
-        options.iter().take_while(|it| *it != "--").flat_map(|it| it.splitn(2, '=')).collect();
+        options.iter().take_while(|word| *word != "--").flat_map(|word| word.splitn(2, '=')).collect();
     words.windows(2).rfind(|pair| pair[0] == "--on").map(|pair| pair[1])
 }
 
 /// Gives each scenario of the systems a combination of its own, unless the options say what to test. A
 /// scenario's faults may be too harsh for other nodes or settings than its own.
 fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
-    let has = |flag: &&str| all.options.iter().any(|option| option.split('=').next() == Some(flag));
     let choices = [
         "--nodes",
         "--set",
@@ -375,7 +380,9 @@ fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
         "--namespace",
         "--",
     ];
-    if !has(&SWARM) || choices.iter().any(has) || !all.workloads.is_empty() || !all.bugs.is_empty() {
+    let flags: Vec<_> = all.options.iter().filter_map(|option| option.split('=').next()).collect();
+    let has_choice = choices.iter().any(|choice| flags.contains(choice));
+    if !flags.contains(&SWARM) || has_choice || !all.workloads.is_empty() || !all.bugs.is_empty() {
         return vec![all];
     }
 
@@ -386,26 +393,38 @@ fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
             Ok(SystemSpec::Defined(definition)) => scenario::for_sweep(&definition, on, is_search),
             _ => Vec::new(),
         };
-        let of_scenario = |further: &Vec<String>| Combination {
-            systems: vec![system.clone()],
-            options: [&further[..], &all.options].concat(),
-            ..all.clone()
-        };
-        combinations.extend(scenarios.iter().map(of_scenario));
+        for scenario in &scenarios {
+            combinations.push(Combination {
+                systems: vec![system.clone()],
+                options: [&scenario[..], &all.options].concat(),
+                ..all.clone()
+            });
+        }
         if scenarios.is_empty() {
             all.systems.push(system);
         }
     }
 
-    combinations.extend(Some(all).filter(|others| !others.systems.is_empty()));
+    // The systems without scenarios stay together.
+    if !all.systems.is_empty() {
+        combinations.push(all);
+    }
     combinations
+}
+
+/// Returns the arguments for each of these values of an option. Without values, there is one empty choice.
+fn choices(flag: &str, values: &[String]) -> Vec<Vec<String>> {
+    if values.is_empty() {
+        return vec![Vec::new()];
+    }
+    values.iter().map(|value| vec![flag.to_owned(), value.clone()]).collect()
 }
 
 impl Combination {
     /// Brings names and numbers into the form that they have after the command line was read.
     fn normalize(&mut self, syntax: &dyn Syntax) {
         self.systems = syntax.normalize(&self.systems);
-        for bug in self.bugs.iter_mut() {
+        for bug in &mut self.bugs {
             *bug = history::typed::name(bug);
         }
         self.options = syntax.normalize(&self.options);
@@ -413,10 +432,6 @@ impl Combination {
 
     /// Returns the arguments of its tests without the seed.
     fn tests(&self) -> Vec<Vec<String>> {
-        let choices = |flag: &str, values: &[String]| -> Vec<Vec<String>> {
-            let named = values.iter().map(|value| vec![flag.to_owned(), value.clone()]);
-            if values.is_empty() { vec![Vec::new()] } else { named.collect() }
-        };
         let mut tests = Vec::new();
         for system in &self.systems {
             // Options of the user come later and so take precedence.
@@ -445,7 +460,10 @@ impl Combination {
             }
         }
 
-        self.tests().first().map_or(Ok(()), |test| syntax.parse(test).map(drop).map_err(refused))
+        if let Some(test) = self.tests().first() {
+            syntax.parse(test).map_err(refused)?;
+        }
+        Ok(())
     }
 }
 

@@ -1,16 +1,18 @@
 //! The results of a sweep for people: as text, as a page, and for CI systems.
 
 use super::findings::known;
-use super::findings::{Finding, State, Triage};
-use super::results::{self, TestLine};
+use super::findings::{Finding, Smallest, State, Triage};
+use super::results::{self, Subject, TestLine};
 use crate::check::claims::Support;
 use crate::check::rules::SUITE_FOLDER;
 use crate::check::signs::{HOLD_AT, group_of};
 use crate::explore::Conclusion;
 use crate::report::count::counted;
+use crate::report::junit::{self, Case, Layout, Outcome, Suite};
 use crate::report::markup;
 use crate::store::portable;
 use minijinja::{Value, context};
+use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
@@ -21,6 +23,19 @@ const MAX_SYMPTOMS: usize = 8;
 /// How many excused failures of a suite are named.
 const MAX_EXCUSED: usize = 5;
 
+/// Returns the address of the page of a run, if it has one.
+type Link<'l> = &'l dyn Fn(&Path) -> Option<String>;
+
+/// The numbers of runs with each result of a rule or an assertion.
+#[derive(Default, Serialize)]
+struct Tally {
+    held: usize,
+    violated: usize,
+    /// The runs in which a rule had no verdict, or an assertion was not met.
+    open: usize,
+}
+
+/// The results of a sweep, sorted into new and known findings.
 pub struct Report<'r> {
     results: &'r [TestLine],
     triage: &'r Triage,
@@ -36,7 +51,7 @@ impl<'r> Report<'r> {
     fn counts(&self) -> String {
         let [valid, invalid, unknown, errors] =
             [Conclusion::Valid, Conclusion::Invalid, Conclusion::Unknown, Conclusion::Error]
-                .map(|it| self.results.iter().filter(|line| line.verdict == it).count());
+                .map(|verdict| self.results.iter().filter(|line| line.verdict == verdict).count());
         format!(
             "{}: {valid} valid, {invalid} invalid, {unknown} unknown, {}",
             counted(self.results.len(), "run", "runs"),
@@ -45,27 +60,30 @@ impl<'r> Report<'r> {
     }
 
     fn new_findings(&self) -> impl Iterator<Item = &Finding<'r>> {
-        self.findings.iter().filter(|it| it.conclusion() == Conclusion::Invalid)
+        self.findings.iter().filter(|finding| finding.conclusion() == Conclusion::Invalid)
     }
 
-    /// Returns the state of a known finding in words. They name what it has excused beyond its own symptoms,
-    /// which may be another bug.
+    /// Returns the name of the state of a known finding, and its evidence. The evidence names what the entry
+    /// has excused beyond its own symptoms, which may be another bug.
     fn words(&self, entry: &known::Entry, state: &State) -> (&'static str, String) {
-        let invalid = self.results.iter().filter(|line| line.verdict == Conclusion::Invalid);
-        let excused = invalid.flat_map(|line| line.symptoms().filter(move |it| entry.explains(line, it)));
-        let related = Vec::from_iter(BTreeSet::from_iter(excused.filter(|it| !entry.lists(it))));
+        let mut related = BTreeSet::new();
+        for line in self.results.iter().filter(|line| line.verdict == Conclusion::Invalid) {
+            related.extend(
+                line.symptoms().filter(|symptom| entry.explains(line, symptom) && !entry.lists(symptom)),
+            );
+        }
 
-        let (name, evidence) = state.words();
-        (
-            name,
-            if related.is_empty() { evidence } else { format!("{evidence}; also as {}", related.join(", ")) },
-        )
+        let (name, mut evidence) = state.words();
+        if !related.is_empty() {
+            let _ = write!(evidence, "; also as {}", related.into_iter().collect::<Vec<_>>().join(", "));
+        }
+        (name, evidence)
     }
 
     /// Returns the runs that an entry explains.
     fn runs_of(&self, entry: &known::Entry) -> impl Iterator<Item = &'r TestLine> {
         let invalid = self.results.iter().filter(|line| line.verdict == Conclusion::Invalid);
-        invalid.filter(move |line| line.symptoms().any(|it| entry.explains(line, it)))
+        invalid.filter(move |line| entry.explains_any_symptom(line))
     }
 
     /// Names the failures that `--expect recovery` has excused. The rarest come first, because any outage
@@ -77,7 +95,7 @@ impl<'r> Report<'r> {
                 runs.entry(failure).or_default().push(line);
             }
         }
-        let mut failures = Vec::from_iter(runs);
+        let mut failures: Vec<_> = runs.into_iter().collect();
         failures.sort_by_key(|(_, runs)| runs.len());
 
         let mut warnings = Vec::new();
@@ -122,7 +140,8 @@ impl<'r> Report<'r> {
     fn entry(&self, finding: &Finding<'_>) -> String {
         let name = finding.runs[0].subject.name();
         let runs = self.results.iter().filter(|line| line.subject.name() == name).count();
-        finding.entry(Some(runs).filter(|_| !self.triage.is_biased)).text() + &remark(finding)
+        let fair_sample = if self.triage.is_biased { None } else { Some(runs) };
+        finding.entry(fair_sample).text() + &remark(finding)
     }
 
     pub fn text(&self) -> String {
@@ -156,27 +175,29 @@ impl<'r> Report<'r> {
 
         for finding @ Finding { runs, smallest, .. } in &self.findings {
             let _ = writeln!(text, "\n{} × {}  {}", runs.len(), runs[0].verdict, finding.name());
-            let rows = [
-                ("also:", Some(also(finding)).filter(|it| !it.is_empty())),
-                ("reproduce:", Some(results::reproduce_command(runs))),
-                ("stored in:", runs[0].run.as_ref().map(|run| run.display().to_string())),
-                (
-                    "smallest:",
-                    smallest
-                        .as_ref()
-                        .map(|(it, _)| format!("{}; {}", it.size, it.run.join(portable::FILE).display())),
-                ),
-            ];
-            text.extend(
-                rows.into_iter().filter_map(|(label, value)| Some(format!("  {label:12}{}\n", value?))),
-            );
+            let also = also(finding);
+            if !also.is_empty() {
+                let _ = writeln!(text, "  also:       {also}");
+            }
+            let _ = writeln!(text, "  reproduce:  {}", results::reproduce_command(runs));
+            if let Some(run) = &runs[0].run {
+                let _ = writeln!(text, "  stored in:  {}", run.display());
+            }
+            if let Some(Smallest { shrunk, .. }) = smallest {
+                let _ = writeln!(
+                    text,
+                    "  smallest:   {}; {}",
+                    shrunk.size,
+                    shrunk.run.join(portable::FILE).display()
+                );
+            }
         }
         text
     }
 
     /// Returns the entries that would make the new findings known.
     pub fn entries(&self) -> String {
-        self.new_findings().map(|it| self.entry(it) + "\n").collect()
+        self.new_findings().map(|finding| self.entry(finding) + "\n").collect()
     }
 
     /// Returns the body of the page. `link` returns the address of a run's page, and `places` says what a
@@ -187,86 +208,167 @@ impl<'r> Report<'r> {
 
     /// Returns a document for JUnit in which new findings fail, and known ones are skipped.
     pub fn junit(&self, conclusion: Conclusion) -> String {
-        markup::filled(
-            include_str!("junit.xml"),
-            context! { is_incomplete => conclusion != Conclusion::Valid && self.findings.is_empty(), ..self.values(&|_| None) },
-        )
+        let is_incomplete = conclusion != Conclusion::Valid && self.findings.is_empty();
+        let outcome = if is_incomplete {
+            Outcome::Error { message: "the sweep is incomplete".to_owned(), details: None }
+        } else {
+            Outcome::Passed
+        };
+        let mut cases = vec![Case { output: Some(self.counts()), ..Case::new("sweep", "runs", outcome) }];
+
+        let (new, undecided) = self.new_and_undecided();
+        for finding in new.iter().take(MAX_FINDINGS) {
+            let details = Some(results::reproduce_command(&finding.runs));
+            let outcome = Outcome::Failure { message: self.frequency(finding), details };
+            cases.push(Case::new("new", &finding.name(), outcome));
+        }
+        for finding in undecided.iter().take(MAX_FINDINGS) {
+            let details = Some(results::reproduce_command(&finding.runs));
+            let outcome = Outcome::Error { message: self.frequency(finding), details };
+            cases.push(Case::new("undecided", &finding.name(), outcome));
+        }
+        for (entry, state) in &self.known {
+            let outcome = if matches!(state, State::Gone(_)) {
+                Outcome::Passed
+            } else {
+                let (name, evidence) = self.words(entry, state);
+                Outcome::Skipped { message: format!("{name}, {evidence}") }
+            };
+            cases.push(Case::new("known", &entry.reason, outcome));
+        }
+
+        junit::document(&[Suite { name: "findings".to_owned(), seconds: None, cases }], Layout::LinePerCase)
     }
 
-    fn values(&self, link: &dyn Fn(&Path) -> Option<String>) -> Value {
-        let mut rules = BTreeMap::<_, [usize; 3]>::new();
-        let mut assertions = BTreeMap::<_, [usize; 3]>::new();
-        let mut totals = BTreeMap::<_, usize>::new();
-        for TestLine { subject, signs, assertions: held, .. } in self.results {
-            *totals.entry((&subject.system, &subject.bug)).or_default() += 1;
-            for (rule, verdict) in &signs.rules {
-                let column = match verdict {
-                    checkers::Verdict::Valid => 0,
-                    checkers::Verdict::Invalid => 1,
-                    checkers::Verdict::Unknown => 2,
-                };
-                rules.entry((&subject.system, rule)).or_default()[column] += 1;
-            }
-            for (message, has_held) in held {
-                let has_failed = signs
-                    .symptoms
-                    .keys()
-                    .any(|it| it.strip_suffix(&**message).is_some_and(|it| it.ends_with(": ")));
-                assertions.entry((&subject.system, message)).or_default()
-                    [if has_failed { 1 } else { 2 * usize::from(!has_held) }] += 1;
-            }
+    /// Returns the new findings, and the groups of runs without a verdict.
+    fn new_and_undecided(&self) -> (&[Finding<'r>], &[Finding<'r>]) {
+        self.findings.split_at(self.new_findings().count())
+    }
+
+    /// Returns how many runs of its system and bug have a finding, such as `in 3 of 20 runs`.
+    fn frequency(&self, finding: &Finding<'_>) -> String {
+        let Subject { system, bug, .. } = &finding.runs[0].subject;
+        let all =
+            self.results.iter().filter(|line| line.subject.system == *system && line.subject.bug == *bug);
+        format!("in {} of {} runs", finding.runs.len(), all.count())
+    }
+
+    /// Returns the values for the template of the page.
+    fn values(&self, link: Link<'_>) -> Value {
+        let mut known = Vec::new();
+        for (entry, state) in &self.known {
+            let (state, evidence) = self.words(entry, state);
+            let first_run = self.runs_of(entry).find_map(|line| link(line.run.as_deref()?));
+            known.push(context! { entry, state, evidence, link => first_run });
         }
 
-        let shown = |finding @ Finding { runs, symptoms, smallest }: &Finding<'_>| {
-            context! {
-            name => finding.name(), also => also(finding), entry => self.entry(finding), command => results::reproduce_command(runs),
-            count => runs.len(), of => totals[&(&runs[0].subject.system, &runs[0].subject.bug)],
-            sentence => runs.iter().find_map(|it| it.signs.symptoms.get(symptoms[0])),
-            link => runs[0].run.as_deref().and_then(link),
-            smallest => smallest.as_ref().map(|(it, _)| context! { size => it.size, story => it.story, link => link(&it.run), file => it.run.join(portable::FILE).display().to_string() }),
-            }
-        };
-        let first_run = |entry| self.runs_of(entry).find_map(|line| link(line.run.as_deref()?));
-        let (new, undecided) = self.findings.split_at(self.new_findings().count());
-        let first = |all: &[Finding<'_>]| all.iter().take(MAX_FINDINGS).map(shown).collect::<Vec<_>>();
+        let (new, undecided) = self.new_and_undecided();
         context! {
-        counts => self.counts(), new => first(new), undecided => first(undecided), file => known::FILE,
-        more => new.len().saturating_sub(MAX_FINDINGS) + undecided.len().saturating_sub(MAX_FINDINGS),
-        known => Vec::from_iter(self.known.iter().map(|(entry, state)| (entry, self.words(entry, state), first_run(entry)))),
+            counts => self.counts(),
+            new => self.values_of_findings(new, link),
+            undecided => self.values_of_findings(undecided, link),
+            more => new.len().saturating_sub(MAX_FINDINGS) + undecided.len().saturating_sub(MAX_FINDINGS),
+            file => known::FILE,
+            known,
             warnings => self.warnings(),
-        rules => Vec::from_iter(rules), assertions => Vec::from_iter(assertions), reached => results::reached(self.results),
+            rules => self.rules().into_iter().collect::<Vec<_>>(),
+            assertions => self.assertions().into_iter().collect::<Vec<_>>(),
+            reached => results::reached(self.results),
         }
+    }
+
+    /// Returns the values for as many of these findings as a page has.
+    fn values_of_findings(&self, findings: &[Finding<'_>], link: Link<'_>) -> Vec<Value> {
+        let mut values = Vec::new();
+        for finding @ Finding { runs, symptoms, smallest } in findings.iter().take(MAX_FINDINGS) {
+            let smallest = smallest.as_ref().map(|Smallest { shrunk, .. }| {
+                context! {
+                    size => shrunk.size,
+                    story => shrunk.story,
+                    link => link(&shrunk.run),
+                    file => shrunk.run.join(portable::FILE).display().to_string(),
+                }
+            });
+            values.push(context! {
+                name => finding.name(),
+                also => also(finding),
+                entry => self.entry(finding),
+                command => results::reproduce_command(runs),
+                count => runs.len(),
+                frequency => self.frequency(finding),
+                sentence => runs.iter().find_map(|line| line.signs.symptoms.get(symptoms[0])),
+                link => runs[0].run.as_deref().and_then(link),
+                smallest,
+            });
+        }
+        values
+    }
+
+    /// Counts the verdicts of the rules, by system and rule.
+    fn rules(&self) -> BTreeMap<(&str, &str), Tally> {
+        let mut tallies = BTreeMap::<(&str, &str), Tally>::new();
+        for line in self.results {
+            for (rule, verdict) in &line.signs.rules {
+                let tally = tallies.entry((&line.subject.system, rule)).or_default();
+                match verdict {
+                    checkers::Verdict::Valid => tally.held += 1,
+                    checkers::Verdict::Invalid => tally.violated += 1,
+                    checkers::Verdict::Unknown => tally.open += 1,
+                }
+            }
+        }
+        tallies
+    }
+
+    /// Counts the results of the assertions, by system and message.
+    fn assertions(&self) -> BTreeMap<(&str, &str), Tally> {
+        let mut tallies = BTreeMap::<(&str, &str), Tally>::new();
+        for line in self.results {
+            for (message, has_held) in &line.assertions {
+                let as_symptom = format!(": {message}");
+                let tally = tallies.entry((&line.subject.system, message)).or_default();
+                if line.signs.symptoms.keys().any(|symptom| symptom.ends_with(&as_symptom)) {
+                    tally.violated += 1;
+                } else if *has_held {
+                    tally.held += 1;
+                } else {
+                    tally.open += 1;
+                }
+            }
+        }
+        tallies
     }
 }
 
+/// Returns the further symptoms of a new finding.
 fn also(finding: &Finding<'_>) -> String {
-    let others = finding
-        .symptoms
-        .iter()
-        .skip(1)
-        .take(MAX_SYMPTOMS)
-        .filter(|_| finding.conclusion() == Conclusion::Invalid);
-    Vec::from_iter(others.copied()).join("; ")
+    if finding.conclusion() != Conclusion::Invalid {
+        return String::new();
+    }
+    let others: Vec<_> = finding.symptoms.iter().skip(1).take(MAX_SYMPTOMS).copied().collect();
+    others.join("; ")
 }
 
 /// Returns the comment below the entry of a finding.
 fn remark(finding: &Finding<'_>) -> String {
     match &finding.smallest {
-        Some((it, needs)) => {
+        Some(Smallest { shrunk, needs }) => {
             let wide = if needs.is_empty() {
                 "# No fault is known to be needed, so this excuses its symptoms under any faults.\n"
             } else {
                 ""
             };
-            format!("{wide}# run = \"NAME.tribunal\"  # a copy of {:?}\n", it.run.join(portable::FILE))
+            format!("{wide}# run = \"NAME.tribunal\"  # a copy of {:?}\n", shrunk.run.join(portable::FILE))
         }
         None => {
             let mut common: BTreeSet<_> =
-                finding.runs[0].signs.faults.iter().map(|it| group_of(it)).collect();
-            common.retain(|it| !it.starts_with(HOLD_AT) && finding.runs.iter().all(|run| run.signs.had(it)));
+                finding.runs[0].signs.faults.iter().map(|fault| group_of(fault)).collect();
+            common.retain(|group| {
+                !group.starts_with(HOLD_AT) && finding.runs.iter().all(|run| run.signs.had(group))
+            });
             format!(
                 "# It was not shrunk, so this excuses its symptoms under any faults. It may need some of {:?}.\n",
-                Vec::from_iter(common)
+                common.into_iter().collect::<Vec<_>>()
             )
         }
     }

@@ -45,7 +45,7 @@ pub struct TestLine {
     /// The strikes that a search has added to the test, unless it is valid. Its seed is that of `subject`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strikes: Vec<String>,
-    /// The same for `--suite-baseline`.
+    /// The `--suite-baseline` that a search has added to the test, unless it is valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline: Option<String>,
     /// Whether a search has killed a node during its first start, which the words of the test do not say.
@@ -114,17 +114,20 @@ impl TestLine {
             "invalid",
             "",
         );
-        line.signs.symptoms = symptoms.split(';').map(|it| (it.to_owned(), String::new())).collect();
+        line.signs.symptoms =
+            symptoms.split(';').map(|symptom| (symptom.to_owned(), String::new())).collect();
         line.signs.faults = faults.split(' ').map(str::to_owned).collect();
         line
     }
 
-    /// Returns at least one reason why it is not valid, that of its first anomaly first. Older versions
-    /// recorded only that.
+    /// Returns at least one reason why the test is not valid. The symptom of its first anomaly comes first;
+    /// older versions recorded no other.
     pub fn symptoms(&self) -> impl Iterator<Item = &str> {
-        let mut all: Vec<_> =
-            self.signs.symptoms.keys().filter(|_| self.verdict == Conclusion::Invalid).collect();
-        all.sort_by_key(|it| !it.starts_with(&self.what));
+        let mut all = Vec::new();
+        if self.verdict == Conclusion::Invalid {
+            all.extend(self.signs.symptoms.keys());
+        }
+        all.sort_by_key(|symptom| !symptom.starts_with(&self.what));
         if all.is_empty() {
             all.push(&self.what);
         }
@@ -147,6 +150,8 @@ pub struct ResultsFile {
 
 /// The name of the file.
 pub const FILE: &str = "results.jsonl";
+/// The number of components by which the path of a kept run lies below its sweep.
+const DEPTH_OF_RUN: usize = 4;
 
 impl ResultsFile {
     /// Opens or creates the file in the directory `sweep`.
@@ -155,8 +160,7 @@ impl ResultsFile {
     /// If it cannot be written, or another process has opened it.
     pub fn open(sweep: &Path) -> Result<ResultsFile, HarnessError> {
         let path = sweep.join(FILE);
-        let failed = |error: std::io::Error| HarnessError::new(format!("write {}", path.display()), error);
-        let mut file = files::append(sweep, FILE).map_err(failed)?;
+        let mut file = files::append(sweep, FILE).map_err(|error| unwritable(path.display(), error))?;
         // Other errors mean that the file system has no locks.
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             let doing = format!("continue the sweep in {}", sweep.display());
@@ -166,7 +170,7 @@ impl ResultsFile {
         // The last line is incomplete if the sweep was killed while writing it.
         let written = files::read(sweep, FILE).map_err(|error| unreadable(&path, &error))?;
         if written.last().is_some_and(|last| *last != b'\n') {
-            file.write_all(b"\n").map_err(failed)?;
+            file.write_all(b"\n").map_err(|error| unwritable(path.display(), error))?;
         }
         Ok(ResultsFile { file, unwritten: Mutex::default() })
     }
@@ -176,17 +180,21 @@ impl ResultsFile {
     /// # Errors
     /// If it cannot be written.
     pub fn add(&self, line: &TestLine) -> Result<(), HarnessError> {
-        let failed = |error: std::io::Error| HarnessError::new(format!("write {FILE} of the sweep"), error);
-        let mut text = serde_json::to_vec(line).map_err(|error| failed(error.into()))?;
+        let name = format!("{FILE} of the sweep");
+        let mut text = serde_json::to_vec(line).map_err(|error| unwritable(&name, error.into()))?;
         text.push(b'\n');
 
         // After an error the file may end inside a line, which a further one would damage.
         let mut unwritten = self.unwritten.lock().unwrap_or_else(PoisonError::into_inner);
-        let written = match unwritten.is_empty() {
-            true => (&self.file).write_all(&text),
-            false => Err(std::io::Error::other("an earlier result could not be written")),
+        let written = if unwritten.is_empty() {
+            (&self.file).write_all(&text)
+        } else {
+            Err(std::io::Error::other("an earlier result could not be written"))
         };
-        written.map_err(failed).inspect_err(|_| unwritten.push(line.clone()))
+        if written.is_err() {
+            unwritten.push(line.clone());
+        }
+        written.map_err(|error| unwritable(&name, error))
     }
 
     /// Returns the results that were added, but are not in the file.
@@ -232,7 +240,7 @@ pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
     }
     let mut results = without_repeated_errors(lines);
     for line in &mut results {
-        line.run = line.run.take().map(|run| found_in(sweep, run, 4));
+        line.run = line.run.take().map(|run| found_in(sweep, run, DEPTH_OF_RUN));
         if line.subject.system.is_empty() {
             line.subject = Subject::of_arguments(&line.test);
         }
@@ -247,6 +255,10 @@ pub(super) fn found_in(sweep: &Path, run: PathBuf, depth: usize) -> PathBuf {
     let below = run.iter().skip(run.iter().count().saturating_sub(depth));
     let below: PathBuf = below.collect();
     if files::metadata(sweep, &below).is_ok_and(|found| found.is_dir()) { sweep.join(below) } else { run }
+}
+
+fn unwritable(file: impl std::fmt::Display, error: std::io::Error) -> HarnessError {
+    HarnessError::new(format!("write {file}"), error)
 }
 
 fn unreadable(path: &Path, error: &std::io::Error) -> HarnessError {
@@ -286,8 +298,11 @@ pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
     let mut others = Vec::new();
     let mut words = test.iter();
     while let Some(word) = words.next() {
-        let (option, name) = word.split_once('=').map_or((word.as_str(), None), |(a, b)| (a, Some(b)));
-        // The second is the earlier name of the option.
+        let (option, name) = match word.split_once('=') {
+            Some((option, name)) => (option, Some(name)),
+            None => (word.as_str(), None),
+        };
+        // `--flaw` is the earlier name of the option.
         if ["--bug", "--flaw"].contains(&option) {
             bug = name.map(str::to_owned).or_else(|| words.next().cloned());
         } else {
@@ -329,8 +344,8 @@ pub fn claims(results: &[TestLine], known: &Known) -> Claims {
 fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
     let mut held = BTreeMap::<(&str, &str), bool>::new();
     for line in results {
-        for (message, has) in line.assertions.iter() {
-            *held.entry((&line.subject.system, message)).or_default() |= has;
+        for (message, has_held) in &line.assertions {
+            *held.entry((&line.subject.system, message)).or_default() |= has_held;
         }
     }
     held.into_iter().filter(|(_, has_held)| !has_held).map(|(assertion, _)| assertion).collect()
@@ -339,14 +354,11 @@ fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
 /// Returns the command that repeats the first run of a group.
 pub fn reproduce_command(runs: &[&TestLine]) -> String {
     const SHORT_LIST: usize = 3;
-    let TestLine { test, strikes, subject, run, .. } = runs[0];
-    let mut words = match (run, subject.seed.filter(|_| !strikes.is_empty())) {
-        (Some(run), _)
-            if strikes.len() > SHORT_LIST || runs[0].baseline.is_some() || runs[0].has_killed_first_start =>
-        {
-            vec!["replay".to_owned(), run.display().to_string()]
-        }
-        (_, Some(seed)) => [
+    let TestLine { test, strikes, subject, run, baseline, has_killed_first_start, .. } = runs[0];
+    let needs_replay = strikes.len() > SHORT_LIST || baseline.is_some() || *has_killed_first_start;
+    let mut words = match (run, subject.seed) {
+        (Some(run), _) if needs_replay => vec!["replay".to_owned(), run.display().to_string()],
+        (_, Some(seed)) if !strikes.is_empty() => [
             combination(test),
             &["--seed".to_owned(), seed.to_string(), "--strike".to_owned(), strikes.join(",")],
         ]

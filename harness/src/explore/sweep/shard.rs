@@ -1,35 +1,58 @@
 //! Finds the part of a sweep that this machine runs.
 
+/// The environment variables in which a CI system or a scheduler names the part of a machine.
+struct Variables {
+    index: &'static str,
+    total: &'static str,
+    /// The index of the first part.
+    first: u64,
+}
+
+const KNOWN_VARIABLES: [Variables; 4] = [
+    Variables { index: "CI_NODE_INDEX", total: "CI_NODE_TOTAL", first: 1 },
+    Variables { index: "CIRCLE_NODE_INDEX", total: "CIRCLE_NODE_TOTAL", first: 0 },
+    Variables { index: "BUILDKITE_PARALLEL_JOB", total: "BUILDKITE_PARALLEL_JOB_COUNT", first: 0 },
+    // An indexed Job of Kubernetes does not say how many parts it has.
+    Variables { index: "JOB_COMPLETION_INDEX", total: "", first: 0 },
+];
+
 /// Reads `2/5`, `auto` or `auto/5`. Returns the part, counted from 0, and the number of parts. `variable`
 /// reads the environment.
 pub fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<(u64, u64), String> {
-    let number = |name: &str| variable(name)?.trim().parse::<u64>().ok();
     let (part, parts) = text.split_once('/').unwrap_or((text, ""));
     let parts = parts.parse::<u64>().ok();
 
-    let found = if part == "auto" {
-        // Each system with its first number.
-        let systems = [
-            ("CI_NODE_INDEX", "CI_NODE_TOTAL", 1),
-            ("CIRCLE_NODE_INDEX", "CIRCLE_NODE_TOTAL", 0),
-            ("BUILDKITE_PARALLEL_JOB", "BUILDKITE_PARALLEL_JOB_COUNT", 0),
-            ("JOB_COMPLETION_INDEX", "", 0),
-        ];
-        let mut found = systems.into_iter().filter_map(|(index, total, first)| {
-            Some((number(index)?.checked_sub(first)?, parts.or_else(|| number(total))?))
-        });
-        let found = found.next().map(Ok).or_else(|| slurm_shard(&number, parts)).transpose()?;
-        found.ok_or("no known environment variable gives the part; write it, such as 2/5")?
+    let (index, count) = if part == "auto" {
+        shard_of_environment(|name| variable(name)?.trim().parse().ok(), parts)?
     } else {
-        let part = part.parse::<u64>().ok().and_then(|part| part.checked_sub(1));
-        part.zip(parts).ok_or_else(|| format!("{text:?} is not a part such as 2/5, nor auto"))?
+        match (part.parse::<u64>(), parts) {
+            (Ok(part @ 1..), Some(parts)) => (part - 1, parts),
+            _ => return Err(format!("{text:?} is not a part such as 2/5, nor auto")),
+        }
     };
 
-    if found.0 < found.1 {
-        Ok(found)
-    } else {
-        Err(format!("part {} of {} does not exist; parts count from 1, as in 2/5", found.0 + 1, found.1))
+    if index >= count {
+        return Err(format!("part {} of {count} does not exist; parts count from 1, as in 2/5", index + 1));
     }
+    Ok((index, count))
+}
+
+/// Returns the part that the environment names, and the number of parts unless that is given. `number` reads
+/// a variable.
+fn shard_of_environment(
+    number: impl Fn(&str) -> Option<u64>,
+    parts: Option<u64>,
+) -> Result<(u64, u64), String> {
+    for Variables { index, total, first } in KNOWN_VARIABLES {
+        if let Some(part) = number(index).and_then(|index| index.checked_sub(first))
+            && let Some(count) = parts.or_else(|| number(total))
+        {
+            return Ok((part, count));
+        }
+    }
+    slurm_shard(&number, parts).unwrap_or_else(|| {
+        Err("no known environment variable gives the part; write it, such as 2/5".to_owned())
+    })
 }
 
 /// Returns the part of a task of a Slurm array, and the number of parts unless that is given; `None` outside
@@ -38,15 +61,14 @@ fn slurm_shard(
     number: &impl Fn(&str) -> Option<u64>,
     parts: Option<u64>,
 ) -> Option<Result<(u64, u64), String>> {
-    let task = |name: &str| number(&format!("SLURM_ARRAY_TASK_{name}"));
-    let id = task("ID")?;
-    let first = task("MIN").unwrap_or(0);
-    let step = task("STEP").unwrap_or(1).max(1);
-    let count = parts.or_else(|| task("COUNT"))?;
+    let id = number("SLURM_ARRAY_TASK_ID")?;
+    let first = number("SLURM_ARRAY_TASK_MIN").unwrap_or(0);
+    let step = number("SLURM_ARRAY_TASK_STEP").unwrap_or(1).max(1);
+    let count = parts.or_else(|| number("SLURM_ARRAY_TASK_COUNT"))?;
     let offset = id.checked_sub(first)?;
-    let span = task("MAX").map(|last| last.saturating_sub(first));
+    let span = number("SLURM_ARRAY_TASK_MAX").map(|last| last.saturating_sub(first));
     // Also refused in those tasks that would find a part, since others would never be run.
-    if offset % step != 0 || parts.is_none() && span.is_some_and(|span| span / step >= count) {
+    if offset % step != 0 || (parts.is_none() && span.is_some_and(|span| span / step >= count)) {
         return Some(Err(
             "the indices of the Slurm array have gaps; use a range such as --array=0-9 or 0-90:10, or \
                          write the part, such as 2/5"

@@ -4,7 +4,7 @@
 
 use super::super::actions::{Action, only_at};
 use super::super::aim::Draft;
-use super::super::queue::{Class, Frequency, Pair, Sort};
+use super::super::queue::{Frequency, Pair, Sort};
 use history::{NodeId, Rng};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,24 +20,28 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
     }
 
     for (slot, length) in draft.slots((promise.milliseconds / MILLISECONDS_EACH).min(MOST)) {
-        let Some(mut strike) = promise.strike(("send:*", Action::Administer), slot, rng) else { continue };
+        let Some(mut strike) = promise.strike("send:*", Action::Administer, slot, rng) else { continue };
         strike.at.held = None;
         draft.add_free(Some(strike.lasting(Duration::from_millis(length / 2))));
     }
 
     // Requests do not pass the writes, syncs and renames of such operations.
-    let is_wanted = |it: &Class<'_>| it.sort == Sort::Disk && it.frequency != Frequency::Steady;
-    let pairs = std::iter::from_fn(|| draft.faults.next(is_wanted, rng));
-    for (name, pair) in BTreeMap::from_iter(pairs.map(|pair| (pair.name, pair))) {
+    let mut pair_of_place = BTreeMap::new();
+    while let Some(pair) =
+        draft.faults.next(|class| class.sort == Sort::Disk && class.frequency != Frequency::Steady, rng)
+    {
+        pair_of_place.insert(pair.name, pair);
+    }
+    for (name, pair) in pair_of_place {
         if rng.coin((1.0 - pair.chance) * 0.7) {
-            draft.add(Pair { action: Action::Kill, ..pair }, promise.strike((name, Action::Kill), 0, rng));
+            draft.add(Pair { action: Action::Kill, ..pair }, promise.strike(name, Action::Kill, 0, rng));
         }
     }
 
     // What they have done to the files may show only after a restart.
     for node in NodeId::all(promise.nodes) {
-        let restart = promise.strike(("send:*", Action::Kill), promise.milliseconds * 19 / 20, rng);
-        draft.add_free(restart.map(|it| only_at(it, &[node])));
+        let restart = promise.strike("send:*", Action::Kill, promise.milliseconds * 19 / 20, rng);
+        draft.add_free(restart.map(|strike| only_at(strike, &[node])));
     }
     draft.is_complete = true;
 }

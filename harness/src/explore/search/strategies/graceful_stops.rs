@@ -12,9 +12,10 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
     for (slot, length) in draft.slots(draft.promise.most_stops().min(12)) {
         let Some(pair) = queue.next(|_| true, rng) else { return };
         if let Some(mut strike) =
-            draft.promise.strike((pair.name, Action::StopDuringHold), slot + rng.below(length), rng)
+            draft.promise.strike(pair.name, Action::StopDuringHold, slot + rng.below(length), rng)
         {
-            (strike.fault.intent, strike.at.after) = (stop.clone(), Some(Duration::from_millis(1)));
+            strike.fault.intent = stop.clone();
+            strike.at.after = Some(Duration::from_millis(1));
             draft.add_free(Some(strike));
             draft.forbid_further_stops();
         }

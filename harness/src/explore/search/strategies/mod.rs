@@ -27,30 +27,40 @@ pub(super) struct Strategy {
 pub(super) const ALL: &[Strategy] = &[
     Strategy {
         name: "custom_faults",
-        share: |it| it.custom_faults,
+        share: |tuning| tuning.custom_faults,
         stops_often: true,
         add_strikes: custom_faults::add,
     },
-    Strategy { name: "rare_code", share: |it| it.rare_code, stops_often: false, add_strikes: rare_code::add },
-    Strategy { name: "outages", share: |it| it.outages, stops_often: true, add_strikes: outages::add },
+    Strategy {
+        name: "rare_code",
+        share: |tuning| tuning.rare_code,
+        stops_often: false,
+        add_strikes: rare_code::add,
+    },
+    Strategy {
+        name: "outages",
+        share: |tuning| tuning.outages,
+        stops_often: true,
+        add_strikes: outages::add,
+    },
     Strategy {
         name: "long_holds",
-        share: |it| it.long_holds,
+        share: |tuning| tuning.long_holds,
         stops_often: false,
         add_strikes: long_holds::add,
     },
     Strategy {
         name: "graceful_stops",
-        share: |it| it.graceful_stops,
+        share: |tuning| tuning.graceful_stops,
         stops_often: true,
         add_strikes: graceful_stops::add,
     },
-    Strategy { name: "stops", share: |it| it.stops, stops_often: true, add_strikes: stops::add },
+    Strategy { name: "stops", share: |tuning| tuning.stops, stops_often: true, add_strikes: stops::add },
     Strategy {
         name: "random_holds",
-        share: |it| it.random_holds,
+        share: |tuning| tuning.random_holds,
         stops_often: false,
         add_strikes: random_holds::add,
     },
-    Strategy { name: "holds", share: |it| it.holds, stops_often: false, add_strikes: holds::add },
+    Strategy { name: "holds", share: |tuning| tuning.holds, stops_often: false, add_strikes: holds::add },
 ];

@@ -21,8 +21,8 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
     for (slot, length) in draft.slots(draft.promise.most_stops().min(3)) {
         let stock = rng.pick(&draft.promise.nodes_of_stock()).copied();
         let action = if stock.is_some() && rng.coin(0.5) { Action::Kill } else { Action::Isolate };
-        let strike = draft.promise.strike(("send:*", action), slot + rng.below(length), rng);
-        draft.add_free(strike.map(|it| only_at(it.lasting(lasting), stock.as_slice())));
+        let strike = draft.promise.strike("send:*", action, slot + rng.below(length), rng);
+        draft.add_free(strike.map(|strike| only_at(strike.lasting(lasting), stock.as_slice())));
     }
 }
 
@@ -33,13 +33,13 @@ fn add_with_restarts(draft: &mut Draft<'_>, lasting: Duration, rng: &mut Rng) {
     for (slot, _) in draft.slots(2) {
         let absent = NodeId(rng.between(1, draft.promise.nodes.into()) as u16);
         let from = slot + milliseconds / 4;
-        let outage = draft.promise.strike(("send:*", Action::Isolate), from, rng);
-        draft.add_free(outage.map(|it| only_at(it.lasting(lasting), &[absent])));
+        let outage = draft.promise.strike("send:*", Action::Isolate, from, rng);
+        draft.add_free(outage.map(|strike| only_at(strike.lasting(lasting), &[absent])));
 
         for node in NodeId::all(draft.promise.nodes).into_iter().filter(|node| *node != absent) {
             let time = from + rng.between(milliseconds / 2, milliseconds * 3 / 4);
-            let restart = draft.promise.strike(("send:*", Action::Kill), time, rng);
-            draft.add_free(restart.map(|it| only_at(it, &[node])));
+            let restart = draft.promise.strike("send:*", Action::Kill, time, rng);
+            draft.add_free(restart.map(|strike| only_at(strike, &[node])));
         }
     }
     draft.forbid_further_stops();

@@ -6,14 +6,21 @@ use super::super::aim::Draft;
 use history::internal::ANY_PLACE;
 use history::{NodeId, Rng};
 
-pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
-    let count = rng.pick(&draft.tuning.hold_counts).copied().filter(|_| draft.promise.has_servers);
-    let stock = draft.promise.nodes_of_stock();
-    let mut own = NodeId::all(draft.promise.nodes);
-    own.retain(|node| !stock.is_empty() && !stock.contains(node));
+const MAX_HOLDS: u64 = 40;
 
-    for (slot, _) in draft.slots(count.unwrap_or(0).min(40)) {
-        draft
-            .add_free(draft.promise.strike((ANY_PLACE, Action::Hold), slot, rng).map(|it| only_at(it, &own)));
+pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
+    let Some(&count) = rng.pick(&draft.tuning.hold_counts) else { return };
+    if !draft.promise.has_servers {
+        return;
+    }
+
+    // If there are stock services, the holds wait only at the other nodes. An empty list means any node.
+    let stock = draft.promise.nodes_of_stock();
+    let mut nodes = NodeId::all(draft.promise.nodes);
+    nodes.retain(|node| !stock.is_empty() && !stock.contains(node));
+
+    for (slot, _) in draft.slots(count.min(MAX_HOLDS)) {
+        let hold = draft.promise.strike(ANY_PLACE, Action::Hold, slot, rng);
+        draft.add_free(hold.map(|strike| only_at(strike, &nodes)));
     }
 }

@@ -4,7 +4,7 @@
 use super::super::actions::Action;
 use super::super::aim::Draft;
 use super::super::place_kind::PlaceKind;
-use super::super::queue::{Class, Frequency, Pair, Sort};
+use super::super::queue::{Frequency, Pair, Sort};
 use history::Rng;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,9 +16,11 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
     for _ in 0..rng.pick(&draft.tuning.rare_counts).copied().unwrap_or(0) {
         // There are few calls and log lines, and the functions between two of them all leave the same files.
         let has_code = rng.coin(0.3);
-        let is_wanted =
-            |it: &Class<'_>| it.frequency != Frequency::Steady && (has_code || it.sort != Sort::Code);
-        let Some(pair) = queue.next(is_wanted, rng) else { continue };
+        let next = queue.next(
+            |class| class.frequency != Frequency::Steady && (has_code || class.sort != Sort::Code),
+            rng,
+        );
+        let Some(pair) = next else { continue };
 
         // Nearly every run reaches the code of a restart. Many stops there would keep the nodes down, so that
         // nothing rare happens.
@@ -35,7 +37,7 @@ fn add_stop(draft: &mut Draft<'_>, mut pair: Pair<'_>, rng: &mut Rng) {
     if is_in_syncs {
         pair.action = Action::StopAfterHold;
     }
-    let Some(mut strike) = draft.promise.strike((pair.name, pair.action), 0, rng) else { return };
+    let Some(mut strike) = draft.promise.strike(pair.name, pair.action, 0, rng) else { return };
     if is_in_syncs {
         strike.at.after = strike.at.held.map(|held| held + Duration::from_millis(rng.between(1, 2)));
     }

@@ -13,15 +13,19 @@ use crate::explore::sweep::results::TestLine;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// So many times as frequent as expected must the runs be.
+/// The runs must be this many times as frequent as expected.
 const FACTOR: f64 = 3.0;
-/// The largest chance of so many runs by luck. It is small, because hundreds of traits are tried.
-const CHANCE: f64 = 1e-4;
-/// The same for most runs with a symptom, for which few traits qualify.
-const CHANCE_OF_MOST: f64 = 1e-3;
+/// The largest p-value at which runs count as too many. It is small, because hundreds of traits are tried.
+const MAX_P_VALUE: f64 = 1e-4;
+/// The largest p-value at which most runs with a symptom count as different. Few traits qualify for that.
+const MAX_P_VALUE_OF_MOST: f64 = 1e-3;
 
 /// The largest number of traits that are combined.
 const MAX_TRAITS: usize = 6;
+/// The largest number of conditions that are tried in pairs.
+const MAX_PAIRED: usize = 25;
+/// Fewer runs with common traits show nothing.
+const MIN_RUNS: usize = 3;
 
 /// How often a finding was seen when it was accepted.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -35,8 +39,48 @@ pub struct Seen {
     pub traits: BTreeMap<String, u32>,
 }
 
-/// That a run has a trait, or lacks it.
-type Condition<'t> = (&'t str, bool);
+/// The condition that a run has a trait, or lacks it.
+#[derive(Clone, Copy, PartialEq)]
+struct Condition<'t> {
+    name: &'t str,
+    is_present: bool,
+}
+
+impl Condition<'_> {
+    /// Returns both conditions on a trait.
+    fn both(name: &str) -> [Condition<'_>; 2] {
+        [Condition { name, is_present: false }, Condition { name, is_present: true }]
+    }
+}
+
+/// A run with its traits.
+struct Run<'l> {
+    line: &'l TestLine,
+    traits: BTreeSet<&'l str>,
+}
+
+impl<'l> Run<'l> {
+    fn of(line: &'l TestLine) -> Run<'l> {
+        Run { line, traits: traits(line).collect() }
+    }
+
+    fn meets(&self, condition: Condition<'_>) -> bool {
+        self.traits.contains(condition.name) == condition.is_present
+    }
+}
+
+/// The counts of an entry that has had a family of symptoms.
+struct Accepted<'s> {
+    seen: &'s Seen,
+    /// How many of its runs can have had that family.
+    with_family: f64,
+}
+
+/// A number of runs, and how many of them meet some conditions.
+struct Sample {
+    hits: f64,
+    runs: f64,
+}
 
 fn traits(line: &TestLine) -> impl Iterator<Item = &str> {
     line.signs.steps.iter().map(String::as_str).chain(line.symptoms())
@@ -53,12 +97,22 @@ impl Seen {
 
     /// Returns the largest share of all runs that can have had this finding and met all conditions.
     fn share(&self, conditions: &[Condition<'_>]) -> f64 {
-        let count = |(name, has): &Condition<'_>| {
-            let with = self.traits.get(*name).copied().unwrap_or(0);
-            if *has { with } else { self.runs.saturating_sub(with) }
-        };
-        let counts = conditions.iter().filter(|_| !self.traits.is_empty()).map(count);
-        f64::from(counts.fold(self.runs, u32::min)) / f64::from(self.of.max(1))
+        let mut runs = self.runs;
+        // An entry without traits says nothing about them.
+        if !self.traits.is_empty() {
+            for condition in conditions {
+                let with = self.traits.get(condition.name).copied().unwrap_or(0);
+                let meeting = if condition.is_present { with } else { self.runs.saturating_sub(with) };
+                runs = runs.min(meeting);
+            }
+        }
+        f64::from(runs) / f64::from(self.of.max(1))
+    }
+
+    /// Returns how often the symptoms of a family were seen, in all.
+    fn count_of_family(&self, name: &str) -> f64 {
+        let of_family = self.traits.iter().filter(|(symptom, _)| family(symptom) == name);
+        of_family.map(|(_, count)| f64::from(*count)).sum()
     }
 }
 
@@ -69,75 +123,94 @@ pub fn excess<'l>(
     total: usize,
     entries: &[&Seen],
 ) -> Option<(Vec<&'l TestLine>, String)> {
-    let families: BTreeSet<_> = excused.iter().flat_map(|it| it.symptoms()).map(family).collect();
-    too_many(excused, total, entries)
-        .or_else(|| families.into_iter().find_map(|it| unlike(it, excused, total, entries)))
+    if let Some(excess) = too_many(excused, total, entries) {
+        return Some(excess);
+    }
+    let families: BTreeSet<_> = excused.iter().flat_map(|line| line.symptoms()).map(family).collect();
+    families.into_iter().find_map(|name| unlike(name, excused, total, entries))
 }
 
 fn described(conditions: &[Condition<'_>]) -> String {
-    conditions
-        .iter()
-        .flat_map(|(name, has)| [if *has { " with \"" } else { " without \"" }, name, "\","])
-        .collect()
+    let mut text = String::new();
+    for Condition { name, is_present } in conditions {
+        let preposition = if *is_present { "with" } else { "without" };
+        text += &format!(" {preposition} \"{name}\",");
+    }
+    text
 }
 
-/// Looks for one or two conditions that most runs with a family of symptoms meet, but hardly any accepted run
-/// with it.
+/// Returns how many of the accepted runs with a family of symptoms can have met all conditions.
+fn count_accepted(entries: &[Accepted<'_>], conditions: &[Condition<'_>]) -> f64 {
+    entries
+        .iter()
+        .map(|Accepted { seen, with_family }| {
+            with_family.min((seen.share(conditions) * f64::from(seen.of)).round())
+        })
+        .sum()
+}
+
+/// Returns the runs that meet all conditions, if they are at least three quarters of all.
+fn most_meeting<'l>(runs: &[Run<'l>], conditions: &[Condition<'_>]) -> Option<Vec<&'l TestLine>> {
+    let meeting = runs.iter().filter(|run| conditions.iter().all(|condition| run.meets(*condition)));
+    let meeting: Vec<_> = meeting.map(|run| run.line).collect();
+    if meeting.len() >= MIN_RUNS && 4 * meeting.len() >= 3 * runs.len() { Some(meeting) } else { None }
+}
+
+/// Looks for one or two conditions that most runs with the family of symptoms `name` meet, but hardly any
+/// accepted run with that family.
 fn unlike<'l>(
     name: &str,
     excused: &[&'l TestLine],
     total: usize,
     entries: &[&Seen],
 ) -> Option<(Vec<&'l TestLine>, String)> {
-    let own = excused.iter().filter(|it| it.symptoms().any(|it| family(it) == name));
-    let runs = Vec::from_iter(own.map(|line| (*line, BTreeSet::from_iter(traits(line)))));
-    // Only some runs of an entry may have had this family.
-    let with_it = |seen: &Seen| {
-        seen.traits.iter().filter(|it| family(it.0) == name).map(|it| f64::from(*it.1)).sum::<f64>()
-    };
-    let entries: Vec<_> = entries.iter().map(|it| (it, with_it(it))).filter(|it| it.1 > 0.0).collect();
-    let accepted = |conditions: &[Condition<'_>]| {
-        entries
-            .iter()
-            .map(|(it, most)| most.min((it.share(conditions) * f64::from(it.of)).round()))
-            .sum::<f64>()
-    };
-    let earlier = f64::from(entries.iter().map(|it| it.0.of).min()?);
-    let most = |conditions: &[Condition<'_>]| {
-        let meeting = runs
-            .iter()
-            .filter(|(_, traits)| conditions.iter().all(|(name, has)| traits.contains(name) == *has));
-        Some(Vec::from_iter(meeting.map(|it| it.0)))
-            .filter(|it| it.len() >= 3 && 4 * it.len() >= 3 * runs.len())
-    };
+    let of_family = excused.iter().filter(|line| line.symptoms().any(|symptom| family(symptom) == name));
+    let runs: Vec<_> = of_family.map(|line| Run::of(line)).collect();
+    let entries: Vec<_> = entries
+        .iter()
+        .map(|seen| Accepted { seen, with_family: seen.count_of_family(name) })
+        .filter(|entry| entry.with_family > 0.0)
+        .collect();
+    let earlier_total = f64::from(entries.iter().map(|entry| entry.seen.of).min()?);
 
-    let listed = entries.iter().flat_map(|it| it.0.traits.keys().map(String::as_str));
-    let names: BTreeSet<_> = listed.chain(runs.iter().flat_map(|it| it.1.iter().copied())).collect();
+    // The conditions that most runs meet, those with the fewest accepted runs first.
+    let listed = entries.iter().flat_map(|entry| entry.seen.traits.keys().map(String::as_str));
+    let names: BTreeSet<_> = listed.chain(runs.iter().flat_map(|run| run.traits.iter().copied())).collect();
     let mut common: Vec<_> = names
         .into_iter()
-        .flat_map(|it| [(it, false), (it, true)])
-        .filter(|it| most(&[*it]).is_some())
+        .flat_map(Condition::both)
+        .filter(|condition| most_meeting(&runs, &[*condition]).is_some())
         .collect();
-    common.sort_by_cached_key(|it| accepted(&[*it]) as u64);
-    common.truncate(25);
+    common.sort_by_cached_key(|condition| count_accepted(&entries, &[*condition]) as u64);
+    common.truncate(MAX_PAIRED);
 
+    let singles = common.iter().map(|condition| vec![*condition]);
     let pairs = common.iter().flat_map(|one| common.iter().map(|other| vec![*one, *other]));
-    common.iter().map(|it| vec![*it]).chain(pairs).find_map(|conditions| {
-        let meeting = most(&conditions)?;
-        let [before, all] = [accepted(&conditions), accepted(&[])];
-        let count = meeting.len() as f64;
-        let expected = before / earlier * total as f64;
-        let why = format!(
-            "{count} of {} runs with a known symptom are{} but only {before} of the {all} accepted runs were",
-            runs.len(),
-            described(&conditions)
-        );
-        if count >= FACTOR * expected && chance([count, runs.len() as f64], [before, all]) < CHANCE_OF_MOST {
-            Some((meeting, why))
-        } else {
-            None
+    for conditions in singles.chain(pairs) {
+        let Some(meeting) = most_meeting(&runs, &conditions) else { continue };
+        let now = Sample { hits: meeting.len() as f64, runs: runs.len() as f64 };
+        let before =
+            Sample { hits: count_accepted(&entries, &conditions), runs: count_accepted(&entries, &[]) };
+        let expected = before.hits / earlier_total * total as f64;
+
+        if now.hits >= FACTOR * expected && p_value(&now, &before) < MAX_P_VALUE_OF_MOST {
+            let why = format!(
+                "{} of {} runs with a known symptom are{} but only {} of the {} accepted runs were",
+                now.hits,
+                now.runs,
+                described(&conditions),
+                before.hits,
+                before.runs
+            );
+            return Some((meeting, why));
         }
-    })
+    }
+    None
+}
+
+/// Returns the largest share of all runs that can have had one of these findings and met all conditions.
+fn total_share(entries: &[&Seen], conditions: &[Condition<'_>]) -> f64 {
+    entries.iter().map(|seen| seen.share(conditions)).sum()
 }
 
 /// Looks for conditions that far more of all runs meet than before.
@@ -146,58 +219,66 @@ fn too_many<'l>(
     total: usize,
     entries: &[&Seen],
 ) -> Option<(Vec<&'l TestLine>, String)> {
-    let earlier = entries.iter().map(|it| it.of).min()?;
-    let share = |conditions: &[Condition<'_>]| entries.iter().map(|it| it.share(conditions)).sum::<f64>();
-    let mut runs: Vec<_> = excused.iter().map(|line| (*line, BTreeSet::from_iter(traits(line)))).collect();
-    let listed = entries.iter().flat_map(|it| it.traits.keys().map(String::as_str));
+    let earlier_total = f64::from(entries.iter().map(|seen| seen.of).min()?);
+    let mut runs: Vec<_> = excused.iter().map(|line| Run::of(line)).collect();
+    let listed = entries.iter().flat_map(|seen| seen.traits.keys().map(String::as_str));
     let names: BTreeSet<_> = listed.chain(excused.iter().flat_map(|line| traits(line))).collect();
 
     let mut conditions = Vec::new();
     while conditions.len() <= MAX_TRAITS {
-        let count = runs.len() as f64;
-        let expected = share(&conditions) * total as f64;
-        let before = (share(&conditions) * f64::from(earlier)).round();
-        if count >= FACTOR * expected && chance([count, total as f64], [before, earlier.into()]) < CHANCE {
+        let share = total_share(entries, &conditions);
+        let expected = share * total as f64;
+        let now = Sample { hits: runs.len() as f64, runs: total as f64 };
+        let before = Sample { hits: (share * earlier_total).round(), runs: earlier_total };
+        if now.hits >= FACTOR * expected && p_value(&now, &before) < MAX_P_VALUE {
             let why = format!(
-                "{count} of {total} runs have a known symptom,{} but the known findings account for {expected:.0}",
+                "{} of {total} runs have a known symptom,{} but the known findings account for {expected:.0}",
+                now.hits,
                 described(&conditions)
             );
-            return Some((runs.into_iter().map(|(line, _)| line).collect(), why));
+            return Some((runs.into_iter().map(|run| run.line).collect(), why));
         }
 
         // The next condition keeps many of these runs, and few of the accepted ones.
-        let surprise = |condition @ (name, has): Condition<'_>| {
-            let kept = runs.iter().filter(|(_, traits)| traits.contains(name) == has).count() as f64;
-            let expected = share(&[&conditions[..], &[condition]].concat()) * total as f64;
-            kept.powi(3) / (expected + kept / FACTOR + 1.0)
-        };
-        let all = names
+        let unused = names
             .iter()
-            .flat_map(|name| [(*name, false), (*name, true)])
-            .filter(|it| !conditions.contains(it));
-        let ((name, has), _) = all.map(|it| (it, surprise(it))).max_by(|a, b| a.1.total_cmp(&b.1))?;
-        runs.retain(|(_, traits)| traits.contains(name) == has);
-        conditions.push((name, has));
+            .copied()
+            .flat_map(Condition::both)
+            .filter(|condition| !conditions.contains(condition));
+        let scored = unused.map(|condition| {
+            let kept = runs.iter().filter(|run| run.meets(condition)).count() as f64;
+            let expected = total_share(entries, &[&conditions[..], &[condition]].concat()) * total as f64;
+            let surprise = kept.powi(3) / (expected + kept / FACTOR + 1.0);
+            (condition, surprise)
+        });
+        let (next, _) = scored.max_by(|(_, one), (_, other)| one.total_cmp(other))?;
+        runs.retain(|run| run.meets(next));
+        conditions.push(next);
     }
     None
 }
 
-/// Returns the chance that the first sample has at least its hits, if both samples have the same rate
-/// (Fisher's exact test). Each is a number of hits and a number of runs.
-fn chance([hits, runs]: [f64; 2], [other_hits, other_runs]: [f64; 2]) -> f64 {
-    let log_choose =
-        |n: f64, k: f64| (0..k as u32).map(|i| ((n - f64::from(i)) / f64::from(i + 1)).ln()).sum::<f64>();
-    let all = hits + other_hits;
-    let mut term = (log_choose(runs, hits) + log_choose(other_runs, other_hits)
-        - log_choose(runs + other_runs, all))
+/// Returns the probability that `sample` has at least its hits, if both samples have the same rate (Fisher's
+/// exact test).
+fn p_value(sample: &Sample, other: &Sample) -> f64 {
+    let all_hits = sample.hits + other.hits;
+    let mut term = (log_choose(sample.runs, sample.hits) + log_choose(other.runs, other.hits)
+        - log_choose(sample.runs + other.runs, all_hits))
     .exp();
 
+    // Each term of the hypergeometric distribution follows from the previous one.
     let mut sum = 0.0;
-    for own in (hits as u32..=all.min(runs) as u32).map(f64::from) {
+    for hits in (sample.hits as u32..=all_hits.min(sample.runs) as u32).map(f64::from) {
         sum += term;
-        term *= (runs - own) * (all - own) / ((own + 1.0) * (other_runs - (all - own) + 1.0));
+        term *= (sample.runs - hits) * (all_hits - hits)
+            / ((hits + 1.0) * (other.runs - (all_hits - hits) + 1.0));
     }
     sum
+}
+
+/// Returns the natural logarithm of the binomial coefficient.
+fn log_choose(n: f64, k: f64) -> f64 {
+    (0..k as u32).map(|i| ((n - f64::from(i)) / f64::from(i + 1)).ln()).sum()
 }
 
 #[cfg(test)]
@@ -236,6 +317,7 @@ mod tests {
 
     #[test]
     fn three_of_four_against_one_of_four_happens_in_17_of_70_cases() {
-        assert!((chance([3.0, 4.0], [1.0, 4.0]) - 17.0 / 70.0).abs() < 1e-9);
+        let probability = p_value(&Sample { hits: 3.0, runs: 4.0 }, &Sample { hits: 1.0, runs: 4.0 });
+        assert!((probability - 17.0 / 70.0).abs() < 1e-9);
     }
 }

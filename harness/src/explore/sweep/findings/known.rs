@@ -15,13 +15,16 @@ use toml::Spanned;
 /// The file in the working directory that is read unless another is named.
 pub const FILE: &str = "known-findings.toml";
 const MAX_BYTES: u64 = 16 << 20;
+/// The largest plausible number of runs of a sweep.
+const MAX_RUNS: u32 = 100_000_000;
 
+/// A known finding, as the file lists it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Entry {
     pub reason: String,
     pub system: String,
-    /// In these, `*` stands for any text, and [`NUMBER`] for any number.
+    /// Patterns in which `*` stands for any text, and [`NUMBER`] for any number.
     pub symptoms: Vec<String>,
     /// The faults that a run must have had. It is never optional, so that a lost line cannot widen an entry.
     pub needs: Vec<String>,
@@ -43,7 +46,8 @@ pub struct Entry {
     pub is_gone: bool,
 }
 
-/// What stands for a number in the symptoms of an entry. Those of a run have `*` for each number but 0 and 1.
+/// Stands for a number in the symptoms of an entry. The symptoms of a run have `*` for each number but 0
+/// and 1.
 const NUMBER: &str = "<number>";
 
 /// Returns the symptom of a run as an entry has it.
@@ -56,7 +60,7 @@ pub fn with_number_wildcards(symptom: &str) -> String {
         let is_alone = !symptom[..start]
             .ends_with(|before: char| before.is_alphanumeric() || "_:.".contains(before))
             && !symptom[end..].starts_with(|after: char| after.is_alphanumeric() || after == '_');
-        if character == '*' || character == '1' && is_alone && has_varying_number {
+        if character == '*' || (character == '1' && is_alone && has_varying_number) {
             replaced += NUMBER;
         } else {
             replaced.push(character);
@@ -75,6 +79,22 @@ fn matches_symptom(pattern: &str, symptom: &str) -> bool {
     regex::Regex::new(&expression).is_ok_and(|expression| expression.is_match(symptom))
 }
 
+/// Returns whether a pattern lacks the name of a checker or a rule at its beginning.
+fn is_vague(symptom: &str) -> bool {
+    symptom.split(':').next().is_none_or(|checker| checker.trim().is_empty() || checker.contains('*'))
+}
+
+/// Returns whether a pattern matches all that a checker finds, as `set: *` does.
+fn matches_whole_checker(symptom: &str) -> bool {
+    symptom.split_once(':').is_some_and(|(_, rest)| rest.trim() == "*")
+}
+
+/// Returns whether a need names the place of a hold, or one kind or group of faults.
+fn names_one_fault(need: &str) -> bool {
+    need.starts_with(HOLD_AT) || (!need.is_empty() && !need.contains([' ', ',', ':', '*']))
+}
+
+/// The contents of the file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Written {
@@ -91,10 +111,12 @@ impl Known {
     /// # Errors
     /// If it has any mistake.
     pub fn read(given: Option<&Path>) -> Result<Known, HarnessError> {
-        let Some(path) = given.or(Some(Path::new(FILE)).filter(|it| it.symlink_metadata().is_ok())) else {
-            return Ok(Known::default());
+        let path = match given {
+            Some(path) => path,
+            None if Path::new(FILE).symlink_metadata().is_ok() => Path::new(FILE),
+            None => return Ok(Known::default()),
         };
-        let is_huge = path.metadata().is_ok_and(|it| it.len() > MAX_BYTES);
+        let is_huge = path.metadata().is_ok_and(|file| file.len() > MAX_BYTES);
         let text = if is_huge {
             Err(format!("it has more than {} MiB; name the right file with --known", MAX_BYTES >> 20))
         } else {
@@ -106,49 +128,47 @@ impl Known {
     }
 
     fn parse(text: &str, home: &Path) -> Result<Known, String> {
-        let entry = |written: Spanned<Entry>| {
+        let file: Written = toml::from_str(text).map_err(|why| why.to_string())?;
+        let mut entries = Vec::new();
+        for written in file.finding {
             let line = text[..written.span().start].matches('\n').count() + 1;
-            let entry = Entry {
-                run: written.get_ref().run.as_ref().map(|run| home.join(run)),
-                ..written.into_inner()
-            };
-            entry.check().map(|()| entry).map_err(|why| format!("the finding in line {line}: {why}"))
-        };
-        toml::from_str::<Written>(text)
-            .map_err(|why| why.to_string())?
-            .finding
-            .into_iter()
-            .map(entry)
-            .collect::<Result<_, _>>()
-            .map(Known)
+            let mut entry = written.into_inner();
+            entry.run = entry.run.map(|run| home.join(run));
+            entry.check().map_err(|why| format!("the finding in line {line}: {why}"))?;
+            entries.push(entry);
+        }
+        Ok(Known(entries))
     }
 
     /// Returns whether a test is invalid, but only for known findings.
     pub fn excuses(&self, line: &TestLine) -> bool {
         line.verdict == Conclusion::Invalid
-            && line.symptoms().all(|symptom| self.0.iter().any(|it| it.explains(line, symptom)))
+            && line.symptoms().all(|symptom| self.0.iter().any(|entry| entry.explains(line, symptom)))
+    }
+
+    /// Returns whether each entry that explains a symptom of a test says how often it was seen. An entry
+    /// without counts excuses any number of runs.
+    pub fn has_counts_for(&self, line: &TestLine) -> bool {
+        self.0.iter().all(|entry| entry.seen.is_some() || !entry.explains_any_symptom(line))
     }
 }
 
 impl Entry {
     fn check(&self) -> Result<(), String> {
-        let is_vague = |symptom: &&String| {
-            symptom.split(':').next().is_none_or(|it| it.trim().is_empty() || it.contains('*'))
-        };
-        let is_name = |need: &String| {
-            need.starts_with(HOLD_AT) || !need.is_empty() && !need.contains([' ', ',', ':', '*'])
-        };
-
         if self.reason.trim().is_empty() {
             Err("give it a `reason`, such as the address of its issue".to_owned())
-        } else if self.symptoms.is_empty() || self.symptoms.iter().any(|it| is_vague(&it)) {
+        } else if self.symptoms.is_empty() || self.symptoms.iter().any(|symptom| is_vague(symptom)) {
             Err("each of its `symptoms` must begin with the name of a checker or a rule, as in \"set: lost element\"".to_owned())
-        } else if !self.needs.iter().all(is_name) {
+        } else if !self.needs.iter().all(|need| names_one_fault(need)) {
             Err(format!(
                 "each of its `needs` must be one kind of fault, or {}",
-                GROUPS_OF_FAULTS.map(|it| it.0).join(", or ")
+                GROUPS_OF_FAULTS.map(|(group, _)| group).join(", or ")
             ))
-        } else if self.seen.as_ref().is_some_and(|it| it.runs > it.of || it.of == 0 || it.of > 100_000_000) {
+        } else if self
+            .seen
+            .as_ref()
+            .is_some_and(|seen| seen.runs > seen.of || seen.of == 0 || seen.of > MAX_RUNS)
+        {
             Err("in `seen`, `runs` counts the runs with the finding, and `of` all runs of that sweep"
                 .to_owned())
         } else if let Some(run) = self.run.as_ref().filter(|run| !run.is_file()) {
@@ -170,15 +190,23 @@ impl Entry {
             == (&other.reason, &other.system, &other.symptoms, &other.needs)
     }
 
+    /// Returns whether it lists a symptom, or has another of the same family.
     pub fn has(&self, symptom: &str) -> bool {
         self.lists(symptom)
-            || self.symptoms.iter().chain(&self.recognised).any(|own| family(own) == family(symptom))
+            || self.symptoms.iter().chain(&self.recognised).any(|listed| family(listed) == family(symptom))
     }
 
+    /// Returns whether one of its patterns matches a symptom.
     pub fn lists(&self, symptom: &str) -> bool {
-        self.symptoms.iter().any(|own| own == symptom || matches_symptom(own, symptom))
+        self.symptoms.iter().any(|listed| listed == symptom || matches_symptom(listed, symptom))
     }
 
+    /// Returns whether it excuses at least one symptom of a test.
+    pub fn explains_any_symptom(&self, line: &TestLine) -> bool {
+        line.symptoms().any(|symptom| self.explains(line, symptom))
+    }
+
+    /// Returns whether it excuses this symptom of a test.
     pub fn explains(&self, line: &TestLine, symptom: &str) -> bool {
         !self.is_gone
             && self.is_of(&line.subject.system)
@@ -194,25 +222,26 @@ impl Entry {
     fn has_consequence(&self, line: &TestLine, symptom: &str) -> bool {
         let checker = ["linearizable: ", "list-append: ", "rw-register: "]
             .into_iter()
-            .find(|it| symptom.starts_with(it));
-        let is_rare = self.seen.as_ref().is_some_and(|it| it.runs <= it.of / 4);
+            .find(|checker| symptom.starts_with(checker));
+        let is_rare = self.seen.as_ref().is_some_and(|seen| seen.runs <= seen.of / 4);
         is_rare
-            && checker
-                .is_some_and(|checker| line.symptoms().any(|it| it.starts_with(checker) && self.lists(it)))
+            && checker.is_some_and(|checker| {
+                line.symptoms().any(|other| other.starts_with(checker) && self.lists(other))
+            })
     }
 
     /// Returns why it may excuse other bugs too, given the runs that it has explained.
     pub fn why_too_wide<'l>(&self, runs: impl Iterator<Item = &'l TestLine>) -> Option<String> {
-        let mut explained = runs.flat_map(|line| line.symptoms().map(move |it| (line, it)));
-        if let Some((_, symptom)) =
-            explained.find(|(line, it)| !self.has(it) && self.has_earlier_name(line, it))
-        {
-            return Some(format!("it excuses any failure of its test, such as {symptom:?}"));
+        for line in runs {
+            if let Some(symptom) =
+                line.symptoms().find(|symptom| !self.has(symptom) && self.has_earlier_name(line, symptom))
+            {
+                return Some(format!("it excuses any failure of its test, such as {symptom:?}"));
+            }
         }
-        let is_pattern =
-            |symptom: &&String| symptom.split_once(':').is_some_and(|(_, rest)| rest.trim() == "*");
-        let is_of_history = self.symptoms.iter().any(|it| family(it) != it);
-        match self.symptoms.iter().find(is_pattern) {
+
+        let is_of_history = self.symptoms.iter().any(|symptom| family(symptom) != symptom);
+        match self.symptoms.iter().find(|symptom| matches_whole_checker(symptom)) {
             Some(pattern) => Some(format!("{pattern:?} matches all that this checker finds")),
             None if is_of_history && self.needs.is_empty() && self.seen.is_none() => {
                 Some("it excuses its symptom under any faults, in any number of runs".to_owned())
@@ -226,12 +255,17 @@ impl Entry {
         line.signs.earlier_names.get(symptom).is_some_and(|names| names.iter().any(|name| self.lists(name)))
     }
 
-    /// Returns it as the file has it.
+    /// Returns the entry as the file has it.
     pub fn text(&self) -> String {
-        // The counts are for Tribunal, so they take only one line.
-        let seen = self.seen.as_ref().and_then(|it| toml::Value::try_from(it).ok());
         let fields = toml::to_string(&Entry { seen: None, ..self.clone() }).unwrap_or_default();
-        format!("[[finding]]\n{fields}{}", seen.map(|it| format!("seen = {it}\n")).unwrap_or_default())
+        let mut text = format!("[[finding]]\n{fields}");
+        // The counts are for Tribunal, so they take only one line.
+        if let Some(seen) = &self.seen
+            && let Ok(counts) = toml::Value::try_from(seen)
+        {
+            text += &format!("seen = {counts}\n");
+        }
+        text
     }
 }
 

@@ -19,6 +19,9 @@ use std::path::{Path, PathBuf};
 /// The file with the [`Triage`] in the directory of a sweep.
 pub const FILE: &str = "triage.json";
 
+/// The number of components by which the path of a smallest run lies below its sweep.
+const DEPTH_OF_SMALLEST: usize = 3;
+
 /// What a sweep has learned after its tests.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -44,7 +47,7 @@ pub struct Shrunk {
     pub symptom: String,
     /// The groups of its faults, and the places of its holds.
     pub needs: BTreeSet<String>,
-    /// Where its fault meets the bug, if it has only one.
+    /// Where its fault meets the bug, if it has only one fault.
     pub place: Option<String>,
     /// Its size, and what happens in it.
     pub size: String,
@@ -59,9 +62,9 @@ pub struct Shrunk {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum State {
-    /// So many tests have shown it, or with 0 only its stored run or a neighbour.
+    /// This number of tests have shown it. With 0, only its stored run or a neighbour has.
     StillThere(usize),
-    /// So many such runs have not.
+    /// Its stored run and the neighbours, this number of runs in all, have not shown it.
     Gone(u64),
     /// No test has shown it, and it could not be tried for this reason.
     NotSeen(String),
@@ -74,9 +77,19 @@ pub struct Finding<'r> {
     pub runs: Vec<&'r TestLine>,
     /// The most frequent first.
     pub symptoms: Vec<&'r str>,
-    /// The smallest run, and what all such have needed.
-    pub smallest: Option<(&'r Shrunk, BTreeSet<String>)>,
+    pub smallest: Option<Smallest<'r>>,
 }
+
+/// The smallest run of a finding.
+#[derive(Debug, Clone)]
+pub struct Smallest<'r> {
+    pub shrunk: &'r Shrunk,
+    /// The faults that all shrunk runs of the finding have needed.
+    pub needs: BTreeSet<String>,
+}
+
+/// The runs with a family of symptoms: the index of each run, and its symptoms of that family.
+type FamilyRuns<'r> = BTreeMap<usize, Vec<&'r str>>;
 
 impl State {
     /// Returns its name, and what shows it.
@@ -104,7 +117,7 @@ impl Finding<'_> {
     }
 
     fn place(&self) -> Option<&String> {
-        self.smallest.as_ref()?.0.place.as_ref()
+        self.smallest.as_ref()?.shrunk.place.as_ref()
     }
 
     /// Returns the entry that would make it known, without a reason. `of` is the number of all runs, if they
@@ -117,10 +130,13 @@ impl Finding<'_> {
             symptoms: self
                 .symptoms
                 .iter()
-                .filter(|it| families.insert(family(it)))
+                .filter(|symptom| families.insert(family(symptom)))
                 .map(|symptom| known::with_number_wildcards(symptom))
                 .collect(),
-            needs: self.smallest.iter().flat_map(|(_, needs)| needs.clone()).collect(),
+            needs: self
+                .smallest
+                .as_ref()
+                .map_or(Vec::new(), |smallest| smallest.needs.iter().cloned().collect()),
             place: self.place().cloned(),
             run: None,
             seen: of.map(|of| frequency::Seen::of(&self.runs, of)),
@@ -136,18 +152,20 @@ impl Triage {
     pub fn read(sweeps: &[PathBuf]) -> Triage {
         let mut all = Triage::default();
         for sweep in sweeps {
-            let stored =
-                files::optional(files::read(sweep, FILE)).and_then(|it| serde_json::from_slice(&it).ok());
+            let stored = files::optional(files::read(sweep, FILE))
+                .and_then(|bytes| serde_json::from_slice(&bytes).ok());
             let Triage { known, shrunk, retried, places, has_stopped, excesses, is_biased } =
                 stored.unwrap_or_default();
-            all.shrunk.extend(
-                shrunk.into_iter().map(|it| Shrunk { run: results::found_in(sweep, it.run, 3), ..it }),
-            );
+            for shrunk in shrunk {
+                all.shrunk
+                    .push(Shrunk { run: results::found_in(sweep, shrunk.run, DEPTH_OF_SMALLEST), ..shrunk });
+            }
             all.retried.extend(retried);
             all.has_stopped |= has_stopped;
             all.is_biased |= is_biased;
             all.excesses.extend(excesses);
-            (all.known, all.places) = (known, places);
+            all.known = known;
+            all.places = places;
         }
         all
     }
@@ -160,30 +178,35 @@ impl Triage {
 
     /// Keeps the known findings whose stored runs pass from excusing anything.
     pub fn withdraw_gone(&mut self) {
-        for place in 0..self.known.0.len() {
-            let state = self.retried_state(&self.known.0[place]);
-            self.known.0[place].is_gone = matches!(state, Some(State::Gone(_)));
+        for index in 0..self.known.0.len() {
+            let state = self.retried_state(&self.known.0[index]);
+            self.known.0[index].is_gone = matches!(state, Some(State::Gone(_)));
         }
     }
 
     /// Withdraws the excuse of runs that are far more frequent than the known findings were.
     pub fn compare_frequencies(&mut self, results: &[TestLine]) {
         self.excesses.clear();
+        if self.is_biased {
+            return;
+        }
         let mut subjects = BTreeMap::<_, Vec<&TestLine>>::new();
-        for line in results.iter().filter(|_| !self.is_biased) {
+        for line in results {
             subjects.entry(line.subject.name()).or_default().push(line);
         }
 
         for (name, lines) in subjects {
-            let explains =
-                |entry: &Entry, line: &TestLine| line.symptoms().any(|it| entry.explains(line, it));
-            // An entry without counts excuses any number of runs.
-            let is_counted =
-                |line: &TestLine| self.known.0.iter().all(|it| it.seen.is_some() || !explains(it, line));
-            let excused: Vec<_> =
-                lines.iter().copied().filter(|it| self.known.excuses(it) && is_counted(it)).collect();
-            let entries = self.known.0.iter().filter(|it| excused.iter().any(|line| explains(it, line)));
-            let entries: Vec<_> = entries.filter_map(|it| it.seen.as_ref()).collect();
+            let excused: Vec<_> = lines
+                .iter()
+                .copied()
+                .filter(|line| self.known.excuses(line) && self.known.has_counts_for(line))
+                .collect();
+            let explaining = self
+                .known
+                .0
+                .iter()
+                .filter(|entry| excused.iter().any(|line| entry.explains_any_symptom(line)));
+            let entries: Vec<_> = explaining.filter_map(|entry| entry.seen.as_ref()).collect();
 
             if let Some((runs, why)) = frequency::excess(&excused, lines.len(), &entries) {
                 self.excesses.push(format!("{name}: {why}; so they count as a new finding"));
@@ -196,15 +219,15 @@ impl Triage {
 
     /// Lets each known finding with a place explain the symptoms whose smallest runs have that place.
     pub fn recognise(&mut self, results: &[TestLine]) {
-        for shrunk in self.shrunk.iter().filter(|it| it.place.is_some() && !self.has_stopped) {
+        if self.has_stopped {
+            return;
+        }
+        for shrunk in self.shrunk.iter().filter(|shrunk| shrunk.place.is_some()) {
             let Some(line) = results.iter().find(|line| line.test == shrunk.test) else { continue };
-            let same = self
-                .known
-                .0
-                .iter_mut()
-                .filter(|it| it.place == shrunk.place && it.is_of(&line.subject.system));
-            for entry in same {
-                entry.recognised.push(shrunk.symptom.clone());
+            for entry in &mut self.known.0 {
+                if entry.place == shrunk.place && entry.is_of(&line.subject.system) {
+                    entry.recognised.push(shrunk.symptom.clone());
+                }
             }
         }
     }
@@ -215,22 +238,21 @@ impl Triage {
 
     /// Returns the known findings of the systems that were tested, with their states.
     pub fn states(&self, results: &[TestLine]) -> Vec<(&Entry, State)> {
-        let state = |entry: &Entry| {
-            let shows = |line: &&TestLine| {
-                line.verdict == Conclusion::Invalid && line.symptoms().any(|it| entry.explains(line, it))
-            };
-            let retried = self.retried_state(entry);
-            match results.iter().filter(shows).count() {
-                0 => retried.unwrap_or_else(|| State::NotSeen("its run was not tried again".to_owned())),
-                runs => State::StillThere(runs),
-            }
-        };
         self.known
             .0
             .iter()
             .filter(|entry| results.iter().any(|line| entry.is_of(&line.subject.system)))
-            .map(|entry| (entry, state(entry)))
+            .map(|entry| (entry, self.state(entry, results)))
             .collect()
+    }
+
+    fn state(&self, entry: &Entry, results: &[TestLine]) -> State {
+        let invalid = results.iter().filter(|line| line.verdict == Conclusion::Invalid);
+        let runs = invalid.filter(|line| entry.explains_any_symptom(line)).count();
+        if runs > 0 {
+            return State::StillThere(runs);
+        }
+        self.retried_state(entry).unwrap_or_else(|| State::NotSeen("its run was not tried again".to_owned()))
     }
 
     /// Returns the new findings, and then the runs without a verdict by their causes. A run can be in several
@@ -238,96 +260,108 @@ impl Triage {
     pub fn findings<'r>(&'r self, results: &'r [TestLine]) -> Vec<Finding<'r>> {
         // Threads finish in any order.
         let mut lines: Vec<_> = results.iter().filter(|line| line.verdict != Conclusion::Valid).collect();
-        lines.sort_by_key(|it| {
+        lines.sort_by_key(|line| {
             (
-                it.run.is_none(),
-                it.strikes.len(),
-                it.test.len(),
-                results::combination(&it.test),
-                it.subject.seed,
+                line.run.is_none(),
+                line.strikes.len(),
+                line.test.len(),
+                results::combination(&line.test),
+                line.subject.seed,
             )
         });
 
-        // By the subject and the family: the places of the runs among `lines`, each with its symptoms.
-        let mut groups = BTreeMap::<_, BTreeMap<usize, Vec<&str>>>::new();
-        for (place, line) in lines.iter().enumerate() {
+        // The key is the verdict, the subject and the family.
+        let mut groups = BTreeMap::<_, FamilyRuns<'r>>::new();
+        for (index, line) in lines.iter().enumerate() {
             let is_invalid = line.verdict == Conclusion::Invalid;
-            for symptom in line
-                .symptoms()
-                .filter(|symptom| !is_invalid || !self.known.0.iter().any(|it| it.explains(line, symptom)))
-            {
-                let key = if is_invalid { family(symptom).to_owned() } else { masked(symptom, &[]) };
-                groups
-                    .entry((line.verdict.to_string(), line.subject.name(), key))
-                    .or_default()
-                    .entry(place)
-                    .or_default()
-                    .push(symptom);
+            for symptom in line.symptoms() {
+                if is_invalid && self.known.0.iter().any(|entry| entry.explains(line, symptom)) {
+                    continue;
+                }
+                let family = if is_invalid { family(symptom).to_owned() } else { masked(symptom, &[]) };
+                let runs = groups.entry((line.verdict.to_string(), line.subject.name(), family)).or_default();
+                runs.entry(index).or_default().push(symptom);
             }
         }
 
         let groups = with_consequences(groups.into_values().collect(), &lines).into_iter();
         let mut all = by_places(groups.flat_map(|runs| {
-            self.by_needs(runs.into_iter().map(|(place, symptoms)| (lines[place], symptoms)).collect())
+            self.by_needs(runs.into_iter().map(|(index, symptoms)| (lines[index], symptoms)).collect())
         }));
-        all.sort_by_key(|it| (it.conclusion() != Conclusion::Invalid, Reverse(it.runs.len())));
+        all.sort_by_key(|finding| (finding.conclusion() != Conclusion::Invalid, Reverse(finding.runs.len())));
         all
     }
 
     /// Splits the runs of one family where their smallest runs need different faults.
     fn by_needs<'r>(&'r self, mut runs: Vec<(&'r TestLine, Vec<&'r str>)>) -> Vec<Finding<'r>> {
-        let is_own = |shrunk: &&Shrunk| {
-            runs.iter()
-                .any(|(line, symptoms)| line.test == shrunk.test && symptoms.contains(&&*shrunk.symptom))
-        };
-        let mut causes: Vec<(&Shrunk, BTreeSet<String>)> = Vec::new();
-        for shrunk in self.shrunk.iter().filter(is_own) {
+        let shrunk_of_family = self.shrunk.iter().filter(|shrunk| {
+            runs.iter().any(|(line, symptoms)| {
+                line.test == shrunk.test && symptoms.contains(&shrunk.symptom.as_str())
+            })
+        });
+        let mut causes: Vec<Smallest<'r>> = Vec::new();
+        for shrunk in shrunk_of_family {
             // Shrinking may leave more than is needed, so what overlaps has one cause.
-            let mut cause = (shrunk, shrunk.needs.clone());
-            while let Some(place) = causes.iter().position(|other| overlap(&other.1, &cause.1)) {
-                let (other, needs) = causes.remove(place);
-                cause = (
-                    if other.needs.len() <= cause.0.needs.len() { other } else { cause.0 },
-                    &needs & &cause.1,
-                );
+            let mut cause = Smallest { shrunk, needs: shrunk.needs.clone() };
+            while let Some(index) = causes.iter().position(|other| overlap(&other.needs, &cause.needs)) {
+                let other = causes.remove(index);
+                if other.shrunk.needs.len() <= cause.shrunk.needs.len() {
+                    cause.shrunk = other.shrunk;
+                }
+                cause.needs = &other.needs & &cause.needs;
             }
             causes.push(cause);
         }
 
+        // Each cause takes the runs that have had its faults. The last finding takes the rest.
         let mut findings = Vec::new();
         for smallest in causes.into_iter().map(Some).chain([None]) {
-            let fits =
-                |line: &TestLine| smallest.iter().flat_map(|it| &it.1).all(|need| line.signs.had(need));
-            let (runs, symptoms): (Vec<_>, Vec<_>) = runs.extract_if(.., |(line, _)| fits(line)).unzip();
-            let mut counts = BTreeMap::<&str, usize>::new();
-            for it in symptoms.iter().flat_map(|all| all.iter().chain(all.first())) {
-                *counts.entry(it).or_default() += 1;
-            }
-            let mut symptoms: Vec<_> = counts.keys().copied().collect();
-            symptoms.sort_by_key(|it| Reverse(counts[it]));
+            let fitting = runs.extract_if(.., |(line, _)| match &smallest {
+                Some(cause) => cause.needs.iter().all(|need| line.signs.had(need)),
+                None => true,
+            });
+            let (runs, symptoms): (Vec<_>, Vec<_>) = fitting.unzip();
             if !runs.is_empty() {
-                findings.push(Finding { runs, symptoms, smallest });
+                findings.push(Finding { runs, symptoms: by_frequency(&symptoms), smallest });
             }
         }
         findings
     }
 }
 
+/// Returns the distinct symptoms of some runs, the most frequent first. The first symptom of a run counts
+/// twice.
+fn by_frequency<'r>(symptoms_of_runs: &[Vec<&'r str>]) -> Vec<&'r str> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for symptoms in symptoms_of_runs {
+        for symptom in symptoms.iter().chain(symptoms.first()) {
+            *counts.entry(symptom).or_default() += 1;
+        }
+    }
+    let mut symptoms: Vec<_> = counts.keys().copied().collect();
+    symptoms.sort_by_key(|symptom| Reverse(counts[symptom]));
+    symptoms
+}
+
 /// Joins the findings of a system whose smallest runs have the same place. Each workload has its own names
 /// for a lost write.
 fn by_places<'r>(findings: impl Iterator<Item = Finding<'r>>) -> Vec<Finding<'r>> {
     let mut all = Vec::<Finding<'r>>::new();
-    let mut placed = BTreeMap::new();
+    let mut index_of_place = BTreeMap::new();
     for finding in findings {
-        let key = finding.place().map(|place| (finding.runs[0].subject.name(), place.clone()));
-        let at = key.map_or(all.len(), |key| *placed.entry(key).or_insert(all.len()));
-        let Some(first) = all.get_mut(at) else {
+        let index = match finding.place() {
+            Some(place) => {
+                *index_of_place.entry((finding.runs[0].subject.name(), place.clone())).or_insert(all.len())
+            }
+            None => all.len(),
+        };
+        let Some(first) = all.get_mut(index) else {
             all.push(finding);
             continue;
         };
 
-        let tests: BTreeSet<_> = first.runs.iter().map(|it| &it.test).collect();
-        first.runs.extend(finding.runs.into_iter().filter(|it| !tests.contains(&it.test)));
+        let tests: BTreeSet<_> = first.runs.iter().map(|line| &line.test).collect();
+        first.runs.extend(finding.runs.into_iter().filter(|line| !tests.contains(&line.test)));
         first.symptoms.extend(finding.symptoms);
     }
     all
@@ -336,36 +370,43 @@ fn by_places<'r>(findings: impl Iterator<Item = Finding<'r>>) -> Vec<Finding<'r>
 /// Returns whether two smallest runs need something in common, or one needs nothing. Holds at different
 /// places are different races.
 fn overlap(one: &BTreeSet<String>, other: &BTreeSet<String>) -> bool {
+    if one.is_empty() || other.is_empty() {
+        return true;
+    }
     let common = one & other;
-    let has_place = |needs: &BTreeSet<String>| needs.iter().any(|it| it.starts_with(HOLD_AT));
-    one.is_empty()
-        || other.is_empty()
-        || if has_place(one) && has_place(other) { has_place(&common) } else { !common.is_empty() }
+    if has_hold(one) && has_hold(other) { has_hold(&common) } else { !common.is_empty() }
 }
 
-/// Adds each family that never shows without another one to that, unless it is an exit.
-fn with_consequences<'r>(
-    mut families: Vec<BTreeMap<usize, Vec<&'r str>>>,
-    lines: &[&TestLine],
-) -> Vec<BTreeMap<usize, Vec<&'r str>>> {
-    let is_of_exit =
-        |runs: &BTreeMap<usize, Vec<&str>>| runs.values().next().is_some_and(|it| is_exit(it[0]));
+fn has_hold(needs: &BTreeSet<String>) -> bool {
+    needs.iter().any(|need| need.starts_with(HOLD_AT))
+}
+
+fn is_of_exit(runs: &FamilyRuns<'_>) -> bool {
+    runs.values().next().is_some_and(|symptoms| is_exit(symptoms[0]))
+}
+
+/// Returns whether the family `consequence` shows only in runs in which the family `cause` can explain it.
+fn follows_from(consequence: &FamilyRuns<'_>, cause: &FamilyRuns<'_>, lines: &[&TestLine]) -> bool {
+    consequence.keys().all(|run| {
+        let Some(symptoms) = cause.get(run) else { return false };
+        // A command that fails in each run of its scenario would absorb all rarer bugs.
+        cause.len() == consequence.len()
+            || crate::check::rules::is_lasting(symptoms[0])
+            || !lines[*run].signs.is_of_command(symptoms[0])
+    })
+}
+
+/// Merges each family that never shows without another family into the other one. Exits stay apart.
+fn with_consequences<'r>(mut families: Vec<FamilyRuns<'r>>, lines: &[&TestLine]) -> Vec<FamilyRuns<'r>> {
     families.sort_by_key(|runs| (Reverse(runs.len()), !is_of_exit(runs)));
 
-    let mut kept = Vec::<BTreeMap<usize, Vec<&str>>>::new();
+    let mut kept = Vec::<FamilyRuns<'r>>::new();
+    // For each run, the indices of its families in `kept`.
     let mut of_run = BTreeMap::<usize, Vec<usize>>::new();
     for runs in families {
-        let mut beside =
+        let mut candidates =
             runs.keys().next().and_then(|first| of_run.get(first)).into_iter().flatten().copied();
-        // A command that fails in each run of its scenario would absorb all rarer bugs.
-        let covers = |other: &BTreeMap<usize, Vec<&str>>, run: &usize| {
-            other.get(run).is_some_and(|it| {
-                other.len() == runs.len()
-                    || crate::check::rules::is_lasting(it[0])
-                    || !lines[*run].signs.is_of_command(it[0])
-            })
-        };
-        match beside.find(|other| !is_of_exit(&runs) && runs.keys().all(|run| covers(&kept[*other], run))) {
+        match candidates.find(|other| !is_of_exit(&runs) && follows_from(&runs, &kept[*other], lines)) {
             Some(other) => {
                 for (run, symptoms) in runs {
                     kept[other].entry(run).or_default().extend(symptoms);

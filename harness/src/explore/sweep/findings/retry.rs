@@ -1,4 +1,5 @@
-//! Tries the stored runs of the known findings. One whose run passes cannot be the cause of other failures.
+//! Tries the stored runs of the known findings. A finding whose run passes cannot be the cause of other
+//! failures.
 
 use super::known::Entry;
 use super::{State, Triage};
@@ -24,7 +25,12 @@ impl Consent for OnlyReading {
     }
 }
 
+fn not_tried(error: HarnessError) -> String {
+    format!("its run could not be tried: {}", error.why)
+}
+
 impl Sweep {
+    /// Runs the stored run of each known finding of the tested systems, and records its state in `triage`.
     pub fn retry(
         &self,
         results: &[TestLine],
@@ -46,40 +52,34 @@ impl Sweep {
     }
 
     fn retry_one(&self, entry: &Entry, syntax: &dyn Syntax, stop: &AtomicBool) -> Result<State, String> {
-        let failed = |why: HarnessError| format!("its run could not be tried: {}", why.why);
-        let stored = RecordedRun::open(
-            entry.run.as_deref().ok_or("it has no `run` to try again")?,
-            syntax,
-            &OnlyReading,
-        )
-        .map_err(failed)?;
-        let own = self
-            .specs
-            .values()
-            .flatten()
-            .filter(|it| stored.stays_within(it))
-            .min_by_key(|it| it.bug != stored.spec.bug);
-        let own = own.ok_or("its run has another target, command or setting than these tests")?;
+        let path = entry.run.as_deref().ok_or("it has no `run` to try again")?;
+        let stored = RecordedRun::open(path, syntax, &OnlyReading).map_err(not_tried)?;
 
-        let (on, _) = own.on.clone().resolve_for(&own.system).map_err(failed)?;
-        let system = own.system.clone();
-        let bug = own.bug.clone();
+        // The run is tried with the system of one of these tests, if possible of one with the same planted
+        // bug.
+        let fitting = self.specs.values().flatten().filter(|spec| stored.stays_within(spec));
+        let current = fitting.min_by_key(|spec| spec.bug != stored.spec.bug);
+        let current = current.ok_or("its run has another target, command or setting than these tests")?;
+
+        let (on, _) = current.on.clone().resolve_for(&current.system).map_err(not_tried)?;
+        let system = current.system.clone();
+        let bug = current.bug.clone();
         let store = self.directory.join(kept_runs::SMALLEST);
-        let spec =
-            TestSpec { system, on, bug, store, ..stored.spec.clone() }.with_files_read().map_err(failed)?;
-        match Regression::of(&stored, spec).and_then(|it| it.run(stop, &Silent)).map_err(failed)? {
+        let spec = TestSpec { system, on, bug, store, ..stored.spec.clone() }
+            .with_files_read()
+            .map_err(not_tried)?;
+
+        let regression = Regression::of(&stored, spec).map_err(not_tried)?;
+        match regression.run(stop, &Silent).map_err(not_tried)? {
             Status::Fixed { runs, .. } => Ok(State::Gone(runs.into())),
             Status::Undecided(why) => Err(why),
             Status::Failed(run) => {
                 let _kept = std::fs::remove_dir_all(&run.run_directory.path);
                 let Signs { symptoms, earlier_names, .. } = run.signs();
-                match symptoms
-                    .keys()
-                    .chain(earlier_names.values().flatten())
-                    .any(|symptom| entry.has(symptom))
-                {
-                    true => Ok(State::StillThere(0)),
-                    false => Err(format!("its run now shows {}", run.reason().unwrap_or_default())),
+                if symptoms.keys().chain(earlier_names.values().flatten()).any(|symptom| entry.has(symptom)) {
+                    Ok(State::StillThere(0))
+                } else {
+                    Err(format!("its run now shows {}", run.reason().unwrap_or_default()))
                 }
             }
         }

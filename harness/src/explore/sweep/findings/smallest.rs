@@ -1,4 +1,5 @@
-//! Shrinks a run of each new finding of a sweep, and further ones that lack the faults which that has needed.
+//! Shrinks a run of each new finding of a sweep. Runs of the finding that lack the faults of the result are
+//! shrunk too, because they may show another bug.
 
 use super::{Finding, Shrunk, Triage};
 use crate::backends::Cost;
@@ -32,8 +33,8 @@ const RUNS_OF_SERVERS: u32 = 30;
 const POWER_CUT: &str = "crash";
 
 impl Sweep {
-    /// Shrinks cheap runs until `stop` becomes true, and returns how many that has kept from their end.
-    /// `open` reads a run that the sweep has kept.
+    /// Shrinks cheap runs until `stop` becomes true, and returns how many were left unfinished because of
+    /// that. `open` reads a run that the sweep has kept.
     pub fn shrink(
         &self,
         results: &[TestLine],
@@ -43,15 +44,20 @@ impl Sweep {
         listener: &dyn Listener,
     ) -> usize {
         // With slower runs, a search would not get far in its time.
-        let is_cheap = |spec: &TestSpec| spec.on.properties().cost <= Cost::Moderate;
-        let cheap = self.specs.iter().filter(|(_, spec)| spec.as_ref().is_ok_and(is_cheap));
+        let cheap = self
+            .specs
+            .iter()
+            .filter(|(_, spec)| spec.as_ref().is_ok_and(|spec| spec.on.properties().cost <= Cost::Moderate));
         let cheap: BTreeSet<_> = cheap.map(|(words, _)| passwords::hide(words)).collect();
 
         let mut tried = BTreeSet::new();
         let mut unfinished = 0;
         for _ in 0..ROUNDS {
-            let mut due: Vec<_> =
-                triage.findings(results).iter().filter_map(|it| first_cheap(it, &cheap, &tried)).collect();
+            let mut due: Vec<_> = triage
+                .findings(results)
+                .iter()
+                .filter_map(|finding| first_cheap(finding, &cheap, &tried))
+                .collect();
             due.retain(|(line, symptom)| {
                 tried.len() < MAX_SHRUNK && tried.insert((line.test.clone(), symptom.clone()))
             });
@@ -70,7 +76,9 @@ impl Sweep {
                     }
                 }
                 // The signal also ends the search in progress.
-                unfinished += usize::from(stop.load(Ordering::Relaxed));
+                if stop.load(Ordering::Relaxed) {
+                    unfinished += 1;
+                }
             }
             if unfinished > 0 {
                 break;
@@ -89,22 +97,14 @@ impl Sweep {
         stop: &Arc<AtomicBool>,
     ) -> Option<Shrunk> {
         let store = self.directory.join(kept_runs::SMALLEST);
-        let limits = |spec: &TestSpec| {
-            let runs = if spec.on.properties().cost == Cost::Low { RUNS } else { RUNS_OF_SERVERS };
-            Limits {
-                runs: Some(runs),
-                time: None,
-                tries: None,
-                stop: Arc::clone(stop),
-                symptom: Some(symptom.clone()),
-            }
-        };
         let mut search = if let Some(path) = &line.run {
             // The results of a downloaded sweep may name any directory of this machine.
-            let run =
-                files::contains(&self.directory.join(kept_runs::TESTS), path).then(|| open(path))?.ok()?;
+            if !files::contains(&self.directory.join(kept_runs::TESTS), path) {
+                return None;
+            }
+            let run = open(path).ok()?;
             let _page_has_nearby_faults = run.find_needed_faults(Arc::clone(stop));
-            Shrinker::of_recorded(&run, path, store, limits(&run.spec)).ok()?
+            Shrinker::of_recorded(&run, path, store, limits(&run.spec, &symptom, stop)).ok()?
         } else {
             // Most runs with a planted bug leave no files.
             let spec = TestSpec {
@@ -116,16 +116,17 @@ impl Sweep {
             let run = Executor::new(stop).execute(spec.with_files_read().ok()?).ok()?;
             std::fs::remove_dir_all(&run.run_directory.path).ok()?;
             let spec = TestSpec { store: run.test.spec.store.clone(), ..run.file.spec()? };
-            Shrinker::new(spec.clone().into(), &run.file, &run.history, &run.analysis, limits(&spec)).ok()?
+            let limits = limits(&spec, &symptom, stop);
+            Shrinker::new(spec.into(), &run.file, &run.history, &run.analysis, limits).ok()?
         };
         if !search.minimize(|_| {}) {
             return None;
         }
 
         let is_unfinished = search.trials.is_over();
-        let strike = search.best.strikes.last().map(|it| it.at.place.to_owned());
+        let strike = search.best.strikes.last().map(|strike| strike.at.place.to_owned());
         let smallest = search.best.clone();
-        let has_one_fault = search.best.size().1 == 1;
+        let has_one_fault = search.best.fault_count() == 1;
         let rest = if is_unfinished { " (unfinished, `tribunal shrink` goes on)" } else { "" };
         let size = format!("{}{rest}", search.best);
         let mut result = search.finish(&mut Silent).ok()?;
@@ -146,7 +147,7 @@ impl Sweep {
             }
         }
         let course = result.course();
-        let place = place_of(&left, course.as_ref()).filter(|_| is_telling && has_one_fault);
+        let place = if is_telling && has_one_fault { place_of(&left, course.as_ref()) } else { None };
         let story = course.iter().flat_map(Course::lines).collect();
         Some(Shrunk {
             test: line.test.clone(),
@@ -158,6 +159,18 @@ impl Sweep {
             story,
             run: result.run_directory.path,
         })
+    }
+}
+
+/// Returns the limits for shrinking a run of this test, which must keep this symptom.
+fn limits(spec: &TestSpec, symptom: &str, stop: &Arc<AtomicBool>) -> Limits {
+    let runs = if spec.on.properties().cost == Cost::Low { RUNS } else { RUNS_OF_SERVERS };
+    Limits {
+        runs: Some(runs),
+        time: None,
+        tries: None,
+        stop: Arc::clone(stop),
+        symptom: Some(symptom.to_owned()),
     }
 }
 
@@ -181,11 +194,13 @@ fn shows_with_kills(smallest: Candidate, result: &RunResult, symptom: &str, stop
 /// Returns where the only fault of a run has met its bug: the place of a hold, or the files that have lost an
 /// acknowledged write.
 fn place_of(left: &Signs, course: Option<&Course>) -> Option<String> {
-    left.faults.iter().find(|it| it.starts_with(signs::HOLD_AT)).cloned().or_else(|| {
-        let (_, cut) = course?.unsynced_write()?;
-        let (_, files) = cut.evidence.as_ref()?.split_once("data lost in ")?;
-        Some(format!("unsynced@{}", signs::masked(files.split_once([',', ')'])?.0, &[])))
-    })
+    if let Some(hold) = left.faults.iter().find(|fault| fault.starts_with(signs::HOLD_AT)) {
+        return Some(hold.clone());
+    }
+    let (_, cut) = course?.unsynced_write()?;
+    let (_, files) = cut.evidence.as_ref()?.split_once("data lost in ")?;
+    let (first_file, _) = files.split_once([',', ')'])?;
+    Some(format!("unsynced@{}", signs::masked(first_file, &[])))
 }
 
 /// Returns the first untried test of a new finding among these combinations, with its symptom, unless the
@@ -195,19 +210,19 @@ fn first_cheap(
     among: &BTreeSet<Vec<String>>,
     tried: &BTreeSet<(Vec<String>, String)>,
 ) -> Option<(TestLine, String)> {
-    let is_due = finding.conclusion() == Conclusion::Invalid && finding.smallest.is_none();
-    finding.runs.iter().filter(|line| is_due && among.contains(results::combination(&line.test))).find_map(
-        |line| {
-            let symptom =
-                (*finding.symptoms.iter().find(|symptom| line.symptoms().any(|it| it == **symptom))?)
-                    .to_owned();
-            if !tried.contains(&(line.test.clone(), symptom.clone())) {
-                Some(((*line).clone(), symptom))
-            } else {
-                None
-            }
-        },
-    )
+    if finding.conclusion() != Conclusion::Invalid || finding.smallest.is_some() {
+        return None;
+    }
+    for &line in finding.runs.iter().filter(|line| among.contains(results::combination(&line.test))) {
+        let shown =
+            finding.symptoms.iter().copied().find(|symptom| line.symptoms().any(|other| other == *symptom));
+        if let Some(symptom) = shown
+            && !tried.contains(&(line.test.clone(), symptom.to_owned()))
+        {
+            return Some((line.clone(), symptom.to_owned()));
+        }
+    }
+    None
 }
 
 #[cfg(test)]

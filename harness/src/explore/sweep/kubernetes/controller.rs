@@ -6,16 +6,17 @@ use super::status::{Events, Status};
 use super::{Job, Submission, pod, received_run};
 use crate::explore::Listener;
 use crate::explore::sweep::results::TestLine;
-use crate::explore::sweep::{Limits, Shared, Sweep};
+use crate::explore::sweep::{Limits, NumberedTest, Shared, Sweep};
 use crate::report::count::counted;
 use crate::spec::passwords;
 use cluster::HarnessError;
 use live::kubernetes::kubectl::{self, Kubectl};
 use nix::sys::signal::Signal;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -24,8 +25,10 @@ use std::time::{Duration, Instant};
 
 /// How long no part may run before a known obstacle ends the sweep. Some pass by themselves.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The time between two looks at the Job while a pod is expected to start, and otherwise.
-const LOOKS: [Duration; 2] = [Duration::from_millis(700), Duration::from_secs(10)];
+/// The time between two looks at the Job while a pod is expected to start.
+const QUICK_LOOK: Duration = Duration::from_millis(700);
+/// The time between two looks once the connections have not changed for as long.
+const STEADY_LOOK: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs the tests that `sweep` has left in pods, until none is left, a limit is reached, or `stop` is true.
@@ -40,20 +43,20 @@ pub(super) fn run(
     listener: &dyn Listener,
 ) -> Result<Shared, HarnessError> {
     let Submission { job, replaced, inputs, .. } = submission;
-    let files = if !inputs.files.is_empty() {
-        Some(messages::pack(Path::new("/"), inputs.files.iter().cloned()))
-    } else {
+    let files = if inputs.files.is_empty() {
         None
+    } else {
+        let archive = messages::pack(Path::new("/"), inputs.files.iter().cloned());
+        Some(archive.map_err(|error| HarnessError::new("pack the files of the tests", error))?)
     };
-    let files = files.transpose().map_err(|error| HarnessError::new("pack the files of the tests", error))?;
 
-    for earlier in replaced.iter() {
+    if let Some(earlier) = replaced {
         remove_or_warn(earlier, listener);
     }
     job.write(&sweep.directory)?;
 
     let mut shared = sweep.shared()?;
-    let left = shared.left.drain(..).map(|(number, test)| (number, passwords::hide(&test))).collect();
+    let left = shared.left.drain(..).map(|test| (test.number, passwords::hide(&test.words))).collect();
     let state = Mutex::new(State { shared, left, served: BTreeSet::new(), ended: BTreeSet::new() });
     let controller = Controller {
         sweep,
@@ -67,17 +70,23 @@ pub(super) fn run(
         begun: Instant::now(),
     };
 
-    let ended = match controller.is_over() {
-        true => Ok(()),
-        false => submit(submission, listener).and_then(|()| thread::scope(|scope| controller.follow(scope))),
+    let ended = if controller.is_over() {
+        Ok(())
+    } else {
+        submit(submission, listener).and_then(|()| thread::scope(|scope| controller.follow(scope)))
     };
     remove_or_warn(job, listener);
 
     let State { mut shared, left, .. } =
         controller.state.into_inner().unwrap_or_else(PoisonError::into_inner);
-    shared.left = left.into_iter().filter(|(_, test)| shared.is_wanted(test, sweep.max_anomalies)).collect();
+    let left = left.into_iter().map(|(number, words)| NumberedTest { number, words });
+    shared.left = left.filter(|test| shared.is_wanted(&test.words, sweep.max_anomalies)).collect();
     // Ctrl-C also ends kubectl.
-    shared.failure = shared.failure.or(ended.err().filter(|_| !stop.load(Ordering::Relaxed)));
+    if let Err(error) = ended
+        && !stop.load(Ordering::Relaxed)
+    {
+        shared.fail(error);
+    }
     Ok(shared)
 }
 
@@ -86,29 +95,33 @@ fn look(job: &Job) -> Result<Status, HarnessError> {
     job.kubectl.json(&format!("get the Job {}", job.name), &arguments, "").map(|objects| Status::of(&objects))
 }
 
+/// Creates an object of this kind, and returns it as the cluster has stored it.
+fn create(job: &Job, kind: &str, object: &Value) -> Result<Value, HarnessError> {
+    job.kubectl.json(&format!("create the {kind}"), &["create", "--filename=-"], &object.to_string())
+}
+
 /// Creates the Job and its Secret, unless the Job of an earlier attempt still runs.
 fn submit(
     Submission { job, inputs, manifest, .. }: &Submission,
     listener: &dyn Listener,
 ) -> Result<(), HarnessError> {
     let status = look(job)?;
-    let create = |what: &str, object: String| {
-        job.kubectl.json(&format!("create the {what}"), &["create", "--filename=-"], &object)
-    };
-
-    let (uid, verb) = match status.uid.filter(|_| !status.has_ended) {
-        Some(uid) => (uid, "attached to"),
-        None => {
+    let (uid, verb) = match status.uid {
+        Some(uid) if !status.has_ended => (uid, "attached to"),
+        _ => {
             remove(job)?;
-            let created = create("Job", manifest.to_string())?;
+            let created = create(job, "Job", manifest)?;
             (created["metadata"]["uid"].as_str().unwrap_or_default().to_owned(), "submitted")
         }
     };
 
     if let Some(secret) = manifest::secret(job, &inputs.passwords, &uid) {
         // The Job of an earlier attempt may have its Secret already.
-        let error = create("Secret", secret.to_string()).err();
-        error.filter(|error| !error.why.contains("AlreadyExists")).map_or(Ok(()), Err)?;
+        if let Err(error) = create(job, "Secret", &secret)
+            && !error.why.contains("AlreadyExists")
+        {
+            return Err(error);
+        }
     }
 
     listener.warning(&format!(
@@ -125,7 +138,8 @@ fn submit(
 fn remove(job: &Job) -> Result<(), HarnessError> {
     let arguments =
         ["delete", "jobs.batch", &format!("--selector={LABEL}={}", job.name), "--cascade=foreground"];
-    job.kubectl.text(&format!("remove the Job {}", job.name), &arguments, "").map(drop)
+    job.kubectl.text(&format!("remove the Job {}", job.name), &arguments, "")?;
+    Ok(())
 }
 
 fn remove_or_warn(job: &Job, listener: &dyn Listener) {
@@ -212,12 +226,13 @@ impl<'c> Controller<'c> {
 
     fn is_over(&self) -> bool {
         let state = self.state();
+        let is_out_of_time = state.served.is_empty()
+            && self.limits.time_budget.is_some_and(|budget| self.begun.elapsed() >= budget);
         self.stop.load(Ordering::Relaxed)
             || state.shared.failure.is_some()
             || state.ended.len() == usize::from(self.job.parts)
-            || self.limits.fail_fast && state.shared.invalid > 0
-            || state.served.is_empty()
-                && self.limits.time_budget.is_some_and(|budget| self.begun.elapsed() >= budget)
+            || (self.limits.fail_fast && state.shared.invalid > 0)
+            || is_out_of_time
             || !state.left.values().any(|test| state.shared.is_wanted(test, self.sweep.max_anomalies))
     }
 
@@ -238,8 +253,8 @@ impl<'c> Controller<'c> {
             }
             self.show_progress();
 
-            let is_steady = changed.elapsed() > LOOKS[1];
-            if looked.elapsed() < LOOKS[usize::from(is_steady)] || self.is_over() {
+            let interval = if changed.elapsed() > STEADY_LOOK { STEADY_LOOK } else { QUICK_LOOK };
+            if looked.elapsed() < interval || self.is_over() {
                 continue;
             }
 
@@ -247,11 +262,14 @@ impl<'c> Controller<'c> {
             looked = Instant::now();
             if let Ok(status) = &status {
                 // The node of a pod may vanish without closing its connection.
-                connections.retain(|part, it| status.running.get(part) == Some(&it.pod));
+                connections.retain(|part, connection| status.running.get(part) == Some(&connection.pod));
                 self.state().ended.extend(&status.succeeded);
                 for (part, pod) in &status.running {
                     if !connections.contains_key(part) && !self.state().ended.contains(part) {
-                        connections.insert(*part, self.connect(scope, *part, pod)?);
+                        let connection = self
+                            .connect(scope, *part, pod)
+                            .map_err(|error| HarnessError::new("start kubectl exec", error))?;
+                        connections.insert(*part, connection);
                         changed = Instant::now();
                     }
                 }
@@ -284,7 +302,9 @@ impl<'c> Controller<'c> {
     /// If it has failed, or its pods have not run for too long for a cause that waiting does not remove.
     fn has_ended(&self, status: Result<Status, HarnessError>, wait: &mut Wait) -> Result<bool, HarnessError> {
         if !self.state().served.is_empty() {
-            (wait.since, wait.has_served, wait.broken) = (Instant::now(), true, None);
+            wait.since = Instant::now();
+            wait.has_served = true;
+            wait.broken = None;
         }
         let is_late = wait.since.elapsed() > PATIENCE;
 
@@ -297,11 +317,11 @@ impl<'c> Controller<'c> {
             Err(error) => Status { obstacle: Some(error), ..Status::default() },
         };
 
-        let broken = wait.broken.clone().filter(|_| !status.running.is_empty());
+        let broken = if status.running.is_empty() { None } else { wait.broken.clone() };
         let events = if is_late { events(&self.job.kubectl, &self.job.name) } else { Events::default() };
         // A cluster that had room for a pod will have room again, and the warnings of pods that ran are old.
-        let unscheduled = if !events.is_scaling { status.unscheduled.clone() } else { None };
-        let at_start = events.warning.or(unscheduled).filter(|_| !wait.has_served);
+        let unscheduled = if events.is_scaling { None } else { status.unscheduled.clone() };
+        let at_start = if wait.has_served { None } else { events.warning.or(unscheduled) };
         let notice = match status.obstacle.or(broken).or(at_start) {
             Some(obstacle) if is_late => return Err(obstacle),
             Some(obstacle) if wait.has_served => obstacle.why,
@@ -316,36 +336,30 @@ impl<'c> Controller<'c> {
         }
         if is_late {
             // The list of events may be long, so it is not read at each look.
-            wait.since += LOOKS[1];
+            wait.since += STEADY_LOOK;
         }
         Ok(status.has_ended)
     }
 
-    fn connect<'s>(
-        &'s self,
-        scope: &'s Scope<'s, '_>,
-        part: usize,
-        pod: &str,
-    ) -> Result<Connection<'s>, HarnessError> {
-        let start = || {
-            let arguments =
-                ["exec", "--stdin", pod, "--container", CONTAINER, "--", "tribunal", pod::CONNECT];
-            let mut command = self.job.kubectl.command(&arguments);
-            let errors = tempfile::tempfile()?;
-            // Nothing else would end it if this process is killed.
-            linux::process::signal_on_parent_exit(&mut command, Signal::SIGKILL as i32);
-            let mut process =
-                command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
-            let (output, input) =
-                process.stdin.take().zip(process.stdout.take()).ok_or(io::ErrorKind::BrokenPipe)?;
-            let thread = thread::Builder::new().spawn_scoped(scope, move || {
-                let served = self.serve(part, BufReader::new(input), output);
-                self.state().served.remove(&part);
-                served
-            })?;
-            io::Result::Ok(Connection { pod: pod.to_owned(), process, errors, thread: Some(thread) })
+    /// Starts `kubectl exec` for a pod, and a thread that serves it.
+    fn connect<'s>(&'s self, scope: &'s Scope<'s, '_>, part: usize, pod: &str) -> io::Result<Connection<'s>> {
+        let arguments = ["exec", "--stdin", pod, "--container", CONTAINER, "--", "tribunal", pod::CONNECT];
+        let mut command = self.job.kubectl.command(&arguments);
+        let errors = tempfile::tempfile()?;
+        // Nothing else would end kubectl if this process is killed.
+        linux::process::signal_on_parent_exit(&mut command, Signal::SIGKILL as i32);
+        let mut process =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
+        let (Some(to_pod), Some(from_pod)) = (process.stdin.take(), process.stdout.take()) else {
+            return Err(io::ErrorKind::BrokenPipe.into());
         };
-        start().map_err(|error| HarnessError::new("start kubectl exec", error))
+
+        let thread = thread::Builder::new().spawn_scoped(scope, move || {
+            let served = self.serve(part, BufReader::new(from_pod), to_pod);
+            self.state().served.remove(&part);
+            served
+        })?;
+        Ok(Connection { pod: pod.to_owned(), process, errors, thread: Some(thread) })
     }
 
     /// Sends a pod the tests of its part, and records their results.
@@ -358,22 +372,20 @@ impl<'c> Controller<'c> {
         loop {
             match messages::receive(&mut input)? {
                 (Report::Ready { is_assigned }, _) => {
-                    messages::send(
-                        &mut output,
-                        &self.assignment(part),
-                        self.files.as_ref().filter(|_| !is_assigned),
-                    )?;
+                    let files = if is_assigned { None } else { self.files.as_ref() };
+                    messages::send(&mut output, &self.assignment(part), files)?;
                 }
                 (Report::Result(number, line), store) => {
                     self.state().served.insert(part);
                     self.record(number, *line, store);
                 }
-                (Report::Alive, _) => drop(self.state().served.insert(part)),
+                (Report::Alive, _) => {
+                    self.state().served.insert(part);
+                }
                 (Report::End(failure), _) => {
-                    let mut state = self.state();
-                    let failure = failure.map(|(doing, why, advice)| HarnessError { doing, why, advice });
-                    state.shared.failure = state.shared.failure.take().or(failure);
-                    drop(state);
+                    if let Some((doing, why, advice)) = failure {
+                        self.state().shared.fail(HarnessError { doing, why, advice });
+                    }
                     // A pod that does not get this stays, and is connected again.
                     output.write_all(b"\n")?;
                     io::copy(&mut input, &mut io::sink())?;
@@ -386,13 +398,13 @@ impl<'c> Controller<'c> {
 
     fn assignment(&self, part: usize) -> Assignment {
         let State { shared, left, .. } = &*self.state();
-        let is_its = |(number, test): &(&usize, &Vec<String>)| {
+        let tests = left.iter().filter(|(number, test)| {
             self.job.part_of(**number) == part && shared.is_wanted(test, self.sweep.max_anomalies)
-        };
+        });
         let time_budget = self.limits.time_budget.map(|budget| budget.saturating_sub(self.begun.elapsed()));
         Assignment {
             max_anomalies: self.sweep.max_anomalies,
-            tests: left.iter().filter(is_its).map(|(number, test)| (*number, test.clone())).collect(),
+            tests: tests.map(|(number, test)| (*number, test.clone())).collect(),
             limits: Limits { jobs: Some(self.job.threads), time_budget, ..self.limits },
             working_directory: self.working_directory.to_owned(),
             corpus: self.sweep.guidance.as_ref().map(|guidance| guidance.records.clone()),
@@ -403,19 +415,34 @@ impl<'c> Controller<'c> {
     fn record(&self, number: usize, line: TestLine, store: Option<File>) {
         let mut state = self.state();
         let Some(test) = state.left.get(&number).filter(|test| **test == line.test).cloned() else { return };
-        let keep = |(store, run): (File, &Path)| {
-            let failed = |error| {
-                HarnessError::new(format!("store a run in {}", self.sweep.directory.display()), error)
-            };
-            received_run::keep(store, run, &self.sweep.spec(number, &test)?).map_err(failed)
-        };
-        match store.zip(line.run.as_deref()).map(keep).transpose() {
-            Ok(run) => {
-                state.left.remove(&number);
-                self.sweep.finish(&mut state.shared, (number, test), Ok(TestLine { run, ..line }), false);
+
+        let mut run = None;
+        if let (Some(store), Some(run_in_pod)) = (store, &line.run) {
+            match self.keep_run(number, &test, store, run_in_pod) {
+                Ok(path) => run = Some(path),
+                Err(error) => {
+                    state.shared.fail(error);
+                    return;
+                }
             }
-            Err(error) => state.shared.failure = state.shared.failure.take().or(Some(error)),
         }
+        state.left.remove(&number);
+        let test = NumberedTest { number, words: test };
+        self.sweep.finish(&mut state.shared, test, Ok(TestLine { run, ..line }), false);
+    }
+
+    /// Unpacks the store of a test into the sweep, and returns the directory of its run.
+    fn keep_run(
+        &self,
+        number: usize,
+        test: &[String],
+        store: File,
+        run_in_pod: &Path,
+    ) -> Result<PathBuf, HarnessError> {
+        let spec = self.sweep.spec(number, test)?;
+        received_run::keep(store, run_in_pod, &spec).map_err(|error| {
+            HarnessError::new(format!("store a run in {}", self.sweep.directory.display()), error)
+        })
     }
 }
 

@@ -74,8 +74,9 @@ impl Inputs {
         directories.dedup_by(|inner, outer| inner.starts_with(outer));
         // Every pod has an empty /tmp.
         directories.retain(|directory| !directory.starts_with("/tmp"));
-        if let Some(directory) =
-            directories.iter().find(|it| OF_IMAGE.iter().any(|own| Path::new(own).starts_with(it)))
+        if let Some(directory) = directories
+            .iter()
+            .find(|directory| OF_IMAGE.iter().any(|needed| Path::new(needed).starts_with(directory)))
         {
             let why = "it would hide the files that their image has there";
             let error = HarnessError::new(format!("send {} to pods", directory.display()), why);
@@ -83,11 +84,10 @@ impl Inputs {
                 "Put the definition and the other files of the tests into a directory of their own.",
             ));
         }
-        let working_directory = match inputs.files.is_empty() {
-            true => PathBuf::from("/tmp"),
-            false => {
-                env::current_dir().map_err(|error| HarnessError::new("find the working directory", error))?
-            }
+        let working_directory = if inputs.files.is_empty() {
+            PathBuf::from("/tmp")
+        } else {
+            env::current_dir().map_err(|error| HarnessError::new("find the working directory", error))?
         };
         if let Some(path) =
             directories.iter().chain([&working_directory]).find(|path| path.to_str().is_none())
@@ -119,22 +119,29 @@ impl Inputs {
         }
 
         if let SystemSpec::Defined(definition) = setup::system(&spec)? {
-            let failed =
-                |error| HarnessError { doing: format!("send the files of {} to pods", spec.system), ..error };
-            let files = vm::files_of_definition(&(*definition).clone().into(), store).map_err(failed)?;
+            let files = vm::files_of_definition(&(*definition).clone().into(), store).map_err(|error| {
+                HarnessError { doing: format!("send the files of {} to pods", spec.system), ..error }
+            })?;
             self.directories.extend(files.iter().filter_map(|file| Some(file.parent()?.to_owned())));
             self.files.extend(files);
-            self.homes.extend(definition.home.clone());
+            if let Some(home) = &definition.home {
+                self.homes.insert(home.clone());
+            }
         }
 
         // A link to a file leads to where its directory is sent.
-        let system = if systems::names_file(&spec.system) { Some(PathBuf::from(&spec.system)) } else { None };
-        for file in spec.files().into_iter().map(|(file, _)| file.clone()).chain(system) {
+        let mut files: Vec<_> = spec.files().into_iter().map(|(file, _)| file.clone()).collect();
+        if systems::names_file(&spec.system) {
+            files.push(PathBuf::from(&spec.system));
+        }
+        for file in files {
             let real = file
                 .canonicalize()
                 .map_err(|error| HarnessError::new(format!("read {}", file.display()), error))?;
             if real.is_file() {
-                self.directories.extend(real.parent().map(Path::to_owned));
+                if let Some(directory) = real.parent() {
+                    self.directories.push(directory.to_owned());
+                }
                 self.files.insert(real);
             }
         }

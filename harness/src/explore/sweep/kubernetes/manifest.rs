@@ -68,8 +68,12 @@ fn pod_spec(job: &Job, inputs: &Inputs) -> Value {
     // The runtime creates the working directory for root. In a volume, Tribunal must write into it, and so
     // creates it itself.
     let is_in_volume = directories.iter().any(|(_, path)| inputs.working_directory.starts_with(path));
-    let secret =
-        if !inputs.passwords.is_empty() { Some(json!({"secretRef": {"name": job.name}})) } else { None };
+    let volumes: Vec<_> = directories.iter().map(|(name, _)| json!({"name": name, "emptyDir": {}})).collect();
+    let mounts: Vec<_> =
+        directories.iter().map(|(name, path)| json!({"name": name, "mountPath": path})).collect();
+    let secrets =
+        if inputs.passwords.is_empty() { json!([]) } else { json!([{"secretRef": {"name": job.name}}]) };
+
     json!({
         "restartPolicy": "Never",
         "automountServiceAccountToken": false,
@@ -77,21 +81,21 @@ fn pod_spec(job: &Job, inputs: &Inputs) -> Value {
         // The first process of the pod then reaps the orphans of killed nodes.
         "shareProcessNamespace": true,
         "terminationGracePeriodSeconds": 10,
-        "volumes": Vec::from_iter(directories.iter().map(|(name, _)| json!({"name": name, "emptyDir": {}}))),
+        "volumes": volumes,
         "containers": [{
             "name": CONTAINER,
             "image": job.image,
             "command": ["tribunal", pod::COMMAND, cluster::version!()],
             "workingDir": if is_in_volume { Path::new("/") } else { &inputs.working_directory },
             "env": [{"name": "HOME", "value": "/tmp"}],
-            "envFrom": Vec::from_iter(secret),
+            "envFrom": secrets,
             "resources": {"requests": {
                 "cpu": job.threads.to_string(),
                 "memory": format!("{}Mi", u64::from(job.threads) * inputs.memory_mib),
             }},
             "securityContext": security_context(inputs.rights),
             "terminationMessagePolicy": "FallbackToLogsOnError",
-            "volumeMounts": Vec::from_iter(directories.iter().map(|(name, path)| json!({"name": name, "mountPath": path}))),
+            "volumeMounts": mounts,
         }],
     })
 }
@@ -138,7 +142,9 @@ pub fn patched(mut job: Value, patch: &str) -> Result<Value, HarnessError> {
     for (label, value) in labels.as_object().into_iter().flatten() {
         pod["metadata"]["labels"][label] = value.clone();
     }
-    pod["metadata"].as_object_mut().map(|metadata| metadata.remove("name"));
+    if let Some(metadata) = pod["metadata"].as_object_mut() {
+        metadata.remove("name");
+    }
     *template = json!({"metadata": pod["metadata"], "spec": pod["spec"]});
     Ok(job)
 }
@@ -146,12 +152,12 @@ pub fn patched(mut job: Value, patch: &str) -> Result<Value, HarnessError> {
 /// Returns the Secret with these environment variables, unless there are none. Kubernetes removes it with the
 /// Job that has this `uid`.
 pub fn secret(job: &Job, variables: &BTreeMap<String, String>, uid: &str) -> Option<Value> {
-    let mut metadata = metadata(job);
-    metadata["ownerReferences"] =
-        json!([{"apiVersion": "batch/v1", "kind": "Job", "name": job.name, "uid": uid}]);
     if variables.is_empty() {
         return None;
     }
+    let mut metadata = metadata(job);
+    metadata["ownerReferences"] =
+        json!([{"apiVersion": "batch/v1", "kind": "Job", "name": job.name, "uid": uid}]);
     Some(
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "immutable": true, "stringData": variables}),
     )

@@ -17,6 +17,9 @@ use std::io::{self, BufRead, BufWriter, ErrorKind, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+/// The largest number of bytes of an archive that are sent at a time.
+const CHUNK: u64 = 1 << 16;
+
 /// The tests that a pod is to run. Its archive has their files, unless the pod has them already.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Assignment {
@@ -49,17 +52,24 @@ pub enum Report {
 /// # Errors
 /// If it cannot be written.
 pub fn send(output: &mut impl Write, message: &impl Serialize, archive: Option<&File>) -> io::Result<()> {
-    let size = archive.map_or(Ok(0), |file| file.metadata().map(|file| file.len()))?;
+    let size = match archive {
+        Some(file) => file.metadata()?.len(),
+        None => 0,
+    };
     let mut line = serde_json::to_vec(&(message, size))?;
     line.push(b'\n');
     output.write_all(&line)?;
-    // Several threads send the same file, so none may move its position.
-    let mut buffer = vec![0; size.min(1 << 16) as usize];
-    let mut sent = 0;
-    while let Some(file) = archive.filter(|_| sent < size) {
-        let part = &mut buffer[..(size - sent).min(1 << 16) as usize];
-        file.read_exact_at(part, sent).and_then(|()| output.write_all(part))?;
-        sent += part.len() as u64;
+
+    if let Some(file) = archive {
+        // Several threads send the same file, so none may move its position.
+        let mut buffer = vec![0; size.min(CHUNK) as usize];
+        let mut sent = 0;
+        while sent < size {
+            let part = &mut buffer[..(size - sent).min(CHUNK) as usize];
+            file.read_exact_at(part, sent)?;
+            output.write_all(part)?;
+            sent += part.len() as u64;
+        }
     }
     output.flush()
 }
@@ -97,26 +107,30 @@ pub fn pack(root: &Path, paths: impl IntoIterator<Item = PathBuf>) -> io::Result
     archive.follow_symlinks(false);
     let mut left: Vec<PathBuf> = paths.into_iter().collect();
     while let Some(path) = left.pop() {
-        let mut add = || {
-            let kind = path.symlink_metadata()?.file_type();
-            let name = path.strip_prefix(root).map_err(io::Error::other)?;
-            if kind.is_dir() {
-                for entry in fs::read_dir(&path)? {
-                    entry.map(|entry| left.push(entry.path()))?;
-                }
-            }
-            // Nodes leave sockets behind.
-            let has_contents = kind.is_dir() || kind.is_file() || kind.is_symlink();
-            if has_contents && name != Path::new("") {
-                archive.append_path_with_name(&path, name)
-            } else {
-                Ok(())
-            }
-        };
-        add().map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
+        let children = append(&mut archive, root, &path)
+            .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
+        left.extend(children);
     }
     archive.into_inner()?.finish()?.flush()?;
     Ok(file)
+}
+
+/// Adds one entry to an archive. If it is a directory, this returns the paths in it, which are not added yet.
+fn append(archive: &mut tar::Builder<impl Write>, root: &Path, path: &Path) -> io::Result<Vec<PathBuf>> {
+    let kind = path.symlink_metadata()?.file_type();
+    let name = path.strip_prefix(root).map_err(io::Error::other)?;
+    let mut children = Vec::new();
+    if kind.is_dir() {
+        for entry in fs::read_dir(path)? {
+            children.push(entry?.path());
+        }
+    }
+    // Nodes leave sockets behind.
+    let has_contents = kind.is_dir() || kind.is_file() || kind.is_symlink();
+    if has_contents && name != Path::new("") {
+        archive.append_path_with_name(path, name)?;
+    }
+    Ok(children)
 }
 
 /// Unpacks an archive into a directory. No entry can lead out of it.

@@ -140,11 +140,11 @@ impl Submission {
     /// Returns what would be submitted as text, without passwords.
     pub fn describe(&self) -> String {
         let hidden = self.inputs.passwords.keys().map(|name| (name.clone(), "…".to_owned())).collect();
-        let items = [Some(self.manifest.clone()), manifest::secret(&self.job, &hidden, "(that of the Job)")];
-        format!(
-            "{:#}\n",
-            json!({"apiVersion": "v1", "kind": "List", "items": Vec::from_iter(items.iter().flatten())})
-        )
+        let mut items = vec![self.manifest.clone()];
+        if let Some(secret) = manifest::secret(&self.job, &hidden, "(that of the Job)") {
+            items.push(secret);
+        }
+        format!("{:#}\n", json!({"apiVersion": "v1", "kind": "List", "items": items}))
     }
 
     /// Checks that the cluster can be reached and permits everything that the sweep does.
@@ -191,8 +191,11 @@ impl Submission {
 
 impl Job {
     fn new(image: &str, options: &JobOptions) -> Result<Job, HarnessError> {
-        let read = |file: &Path| {
-            read_text(file).map_err(|why| HarnessError::new(format!("read {}", file.display()), why))
+        let patch = match &options.patch {
+            Some(file) => Some(
+                read_text(file).map_err(|why| HarnessError::new(format!("read {}", file.display()), why))?,
+            ),
+            None => None,
         };
 
         Ok(Job {
@@ -200,7 +203,7 @@ impl Job {
             image: image.to_owned(),
             parts: options.parts.unwrap_or(DEFAULT_PARTS),
             threads: options.threads.unwrap_or(1),
-            patch: options.patch.as_deref().map(read).transpose()?,
+            patch,
             kubectl: if options.dry_run {
                 Kubectl::default()
             } else {
@@ -223,23 +226,15 @@ impl Job {
     /// Reads the Job of the sweep in this directory; `None` if it has none.
     fn read(sweep: &Path) -> Result<Option<Job>, HarnessError> {
         let path = sweep.join(FILE);
-        let failed = |why: String| {
-            HarnessError::new(format!("use {}", path.display()), why).advise(
-                "Add --kubernetes IMAGE to submit a new Job, or delete the file to continue on this machine.",
-            )
-        };
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            read => read.map_err(|error| failed(error.to_string()))?,
+            read => read.map_err(|error| unusable(&path, error))?,
         };
-        let JobFile { job, seal } =
-            serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))?;
-        match seal == job.seal(sweep) {
-            true => Ok(Some(job)),
-            false => {
-                Err(failed("it was copied or changed, so its Job may belong to another sweep".to_owned()))
-            }
+        let JobFile { job, seal } = serde_json::from_slice(&bytes).map_err(|error| unusable(&path, error))?;
+        if seal != job.seal(sweep) {
+            return Err(unusable(&path, "it was copied or changed, so its Job may belong to another sweep"));
         }
+        Ok(Some(job))
     }
 
     fn write(&self, sweep: &Path) -> Result<(), HarnessError> {
@@ -248,6 +243,12 @@ impl Job {
         messages::write_at_once(&path, &file)
             .map_err(|error| HarnessError::new(format!("write {}", path.display()), error))
     }
+}
+
+/// Returns the error for a [`FILE`] whose Job cannot be used.
+fn unusable(path: &Path, why: impl std::fmt::Display) -> HarnessError {
+    HarnessError::new(format!("use {}", path.display()), why)
+        .advise("Add --kubernetes IMAGE to submit a new Job, or delete the file to continue on this machine.")
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use super::messages::{self, Assignment, Report};
 use crate::explore::Listener;
 use crate::explore::sweep::results::{self, ResultsFile, TestLine};
-use crate::explore::sweep::{Guidance, Limits, Sweep, kept_runs, plan};
+use crate::explore::sweep::{Guidance, Limits, NumberedTest, Sweep, kept_runs, plan};
 use crate::spec::syntax::Syntax;
 use cluster::HarnessError;
 use serde::de::DeserializeOwned;
@@ -25,11 +25,13 @@ pub const CONNECT: &str = "sweep-connect";
 /// The directory of the part in its pod.
 pub const DIRECTORY: &str = "/tribunal-sweep";
 
-/// The files in [`DIRECTORY`]: the [`Assignment`]; the [`Report::End`]; one that shows that the controller
-/// has recorded everything; and one that is written regularly while it is connected.
+/// The file in [`DIRECTORY`] with the [`Assignment`].
 const ASSIGNMENT: &str = "assignment.json";
+/// The file with the [`Report::End`].
 const END: &str = "end.json";
+/// The file that shows that the controller has recorded everything.
 const RELEASED: &str = "released";
+/// The file that is written regularly while the controller is connected.
 const CONTACT: &str = "contact";
 
 /// How long a pod that runs no test waits for the controller.
@@ -56,9 +58,9 @@ impl Part {
         syntax: &dyn Syntax,
         stop: &AtomicBool,
     ) -> Result<Option<Part>, HarnessError> {
-        let own = cluster::version!();
-        if version != own {
-            let why = format!("the image has Tribunal {own}, not {version}");
+        let installed = cluster::version!();
+        if version != installed {
+            let why = format!("the image has Tribunal {installed}, not {version}");
             return Err(HarnessError::new("run this part", why));
         }
 
@@ -76,16 +78,15 @@ impl Part {
         let combinations: BTreeSet<&[String]> =
             tests.iter().map(|(_, test)| results::combination(test)).collect();
         let specs = plan::specs(combinations.into_iter().map(<[String]>::to_vec), syntax);
-        let (directory, file) = (directory.to_owned(), ResultsFile::open(directory)?);
         let sweep = Sweep {
             known: Default::default(),
-            directory,
-            file,
-            left: tests.into(),
+            directory: directory.to_owned(),
+            file: ResultsFile::open(directory)?,
+            left: tests.into_iter().map(|(number, words)| NumberedTest { number, words }).collect(),
             specs,
             max_anomalies,
             first_seeds: Mutex::default(),
-            guidance: corpus.map(|it| Guidance::new(it, Default::default())),
+            guidance: corpus.map(|records| Guidance::new(records, Default::default())),
         };
         Ok(Some(Part { sweep, limits }))
     }
@@ -97,8 +98,10 @@ impl Part {
     /// If the end cannot be recorded, or the controller does not connect.
     pub fn run(&self, stop: &AtomicBool, listener: &dyn Listener) -> Result<bool, HarnessError> {
         let directory = &self.sweep.directory;
-        let failure =
-            self.sweep.run_here(self.limits, stop, listener).map_or_else(Some, |state| state.failure);
+        let failure = match self.sweep.run_here(self.limits, stop, listener) {
+            Ok(state) => state.failure,
+            Err(error) => Some(error),
+        };
 
         // After a signal the part has not ended: another pod continues it.
         if !stop.load(Ordering::Relaxed) {
@@ -146,7 +149,9 @@ pub fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Wri
     messages::send(output, &Report::Ready { is_assigned }, None)?;
     let (assignment, files): (Assignment, _) = messages::receive(input)?;
     if !is_assigned {
-        files.map_or(Ok(()), |files| messages::unpack(files, Path::new("/")))?;
+        if let Some(files) = files {
+            messages::unpack(files, Path::new("/"))?;
+        }
         messages::write_at_once(&directory.join(ASSIGNMENT), &assignment)?;
     }
 
@@ -157,16 +162,16 @@ pub fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Wri
     let mut line = Vec::new();
     let mut alive = None::<Instant>;
     loop {
-        // The results before it are complete once this exists.
+        // The end is read first: if it exists, the results that are read next are complete.
         let end = read::<Report>(&directory.join(END));
         while results.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
             let result: TestLine = serde_json::from_slice(&std::mem::take(&mut line))?;
             if let Some(number) = wanted.remove(&result.test) {
-                let store = result
-                    .run
-                    .as_ref()
-                    .map(|_| pack_store(&kept_runs::store_of(directory, number)))
-                    .transpose()?;
+                let store = if result.run.is_some() {
+                    Some(pack_store(&kept_runs::store_of(directory, number))?)
+                } else {
+                    None
+                };
                 messages::send(output, &Report::Result(number, Box::new(result)), store.as_ref())?;
             }
         }

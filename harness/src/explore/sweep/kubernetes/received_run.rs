@@ -45,10 +45,6 @@ fn starts_the_same(test: &TestFile, definition: &str, requested: &TestSpec) -> b
     let drawn = swarm::draw(requested.clone(), &system, requested.seed.unwrap_or_default());
     let source = if let SystemSpec::Defined(defined) = &system { &defined.source[..] } else { "" };
 
-    // Their serialisation hides passwords.
-    let are_among = |some: &[Setting], all: &[Setting]| {
-        some.iter().all(|one| all.iter().any(|it| json!(it) == json!(one)))
-    };
     let is_same_system = recorded.system == drawn.system
         || Path::new(&drawn.system).canonicalize().is_ok_and(|file| file == Path::new(&recorded.system));
     let is_chosen_by_pod = drawn.on == Target::Auto && !recorded.on.properties().uses_infrastructure;
@@ -60,4 +56,9 @@ fn starts_the_same(test: &TestFile, definition: &str, requested: &TestSpec) -> b
         && are_among(&recorded.client_option, &drawn.client_option)
         && recorded.on.engine() == drawn.on.engine()
         && (recorded.on.name() == drawn.on.name() || is_chosen_by_pod)
+}
+
+fn are_among(some: &[Setting], all: &[Setting]) -> bool {
+    // Their serialisation hides passwords, which a recorded run lacks.
+    some.iter().all(|one| all.iter().any(|other| json!(other) == json!(one)))
 }

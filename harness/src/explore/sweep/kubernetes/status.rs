@@ -33,13 +33,10 @@ impl Status {
     pub fn of(objects: &Value) -> Status {
         let mut status = Status::default();
         let mut last_exit = None;
-        let is_kept = |object: &&Value| object["metadata"]["deletionTimestamp"].is_null();
-        let of_kind =
-            |kind: &'static str| list(&objects["items"]).filter(move |object| object["kind"] == kind);
-        for pod in of_kind("Pod").filter(is_kept) {
+        for pod in existing(objects, "Pod") {
             last_exit = status.add_pod(pod).or(last_exit);
         }
-        let Some(job) = of_kind("Job").find(is_kept) else { return status };
+        let Some(job) = existing(objects, "Job").next() else { return status };
         status.uid = Some(text(&job["metadata"]["uid"]).to_owned());
         for condition in list(&job["status"]["conditions"]).filter(|condition| condition["status"] == "True")
         {
@@ -57,8 +54,8 @@ impl Status {
         let name = text(&pod["metadata"]["name"]);
         let state = &pod["status"];
         let part: usize = text(&pod["metadata"]["annotations"][INDEX]).parse().ok()?;
-        if let Some(condition) =
-            list(&state["conditions"]).find(|it| it["type"] == "PodScheduled" && it["status"] == "False")
+        if let Some(condition) = list(&state["conditions"])
+            .find(|condition| condition["type"] == "PodScheduled" && condition["status"] == "False")
         {
             let error = HarnessError::new("schedule a pod", explanation(condition));
             self.unscheduled = Some(error.advise(
@@ -70,20 +67,27 @@ impl Status {
         let reason = text(&container["waiting"]["reason"]);
         if !["", "ContainerCreating", "PodInitializing"].contains(&reason) {
             let error = HarnessError::new("start a pod", explanation(&container["waiting"]));
-            self.obstacle = Some(match reason.contains("Image") {
-                true => error.advise("Check the name of the image, and push it where the nodes can pull it; --pod FILE can add imagePullSecrets."),
-                false => error,
+            self.obstacle = Some(if reason.contains("Image") {
+                error.advise("Check the name of the image, and push it where the nodes can pull it; --pod FILE can add imagePullSecrets.")
+            } else {
+                error
             });
         }
         if container["running"].is_object() && state["phase"] != "Failed" {
             self.running.insert(part, name.to_owned());
         }
-        match container["terminated"]["exitCode"].as_i64()? {
-            0 => drop(self.succeeded.insert(part)),
-            _ => return Some(&container["terminated"]),
+        if container["terminated"]["exitCode"].as_i64()? != 0 {
+            return Some(&container["terminated"]);
         }
+        self.succeeded.insert(part);
         None
     }
+}
+
+/// Returns the objects of a kind in a list, unless they are being deleted.
+fn existing<'o>(objects: &'o Value, kind: &'o str) -> impl Iterator<Item = &'o Value> {
+    list(&objects["items"])
+        .filter(move |object| object["kind"] == kind && object["metadata"]["deletionTimestamp"].is_null())
 }
 
 /// Explains a Job that has failed with this condition, after a container has ended in this state.
@@ -134,9 +138,10 @@ impl Events {
             found.is_scaling |= is_scaling(event);
             if event["type"] == "Warning" && event["reason"] != "FailedScheduling" {
                 let error = HarnessError::new("start a pod", explanation(event));
-                found.warning = Some(match error.why.contains("PodSecurity") {
-                    true => error.advise("Use a namespace that permits the rights of this target, or another target (docs/guides/kubernetes.md)."),
-                    false => error,
+                found.warning = Some(if error.why.contains("PodSecurity") {
+                    error.advise("Use a namespace that permits the rights of this target, or another target (docs/guides/kubernetes.md).")
+                } else {
+                    error
                 });
             }
         }

@@ -14,24 +14,25 @@ const SHOWN: usize = 8;
 /// nothing that is sent.
 pub fn remarks(home: &Path, sent: &BTreeSet<PathBuf>, store: &Path) -> Vec<String> {
     let store = store.canonicalize().unwrap_or_default();
-    // Paths are ordered by their components, so what is below one follows it directly.
-    let has_part = |path: &Path| sent.range(path.to_owned()..).next().is_some_and(|it| it.starts_with(path));
-    let name = |path: &Path| path.strip_prefix(home).unwrap_or(path).display().to_string();
 
     let mut missing = BTreeSet::new();
     let mut links = BTreeSet::new();
     let mut left = vec![home.to_owned()];
     while let Some(directory) = left.pop() {
         for path in fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
-            if !has_part(&path) {
+            let name = path.strip_prefix(home).unwrap_or(&path).display().to_string();
+            if !is_partly_sent(&path, sent) {
                 let is_needless =
                     store.starts_with(&path) || NEEDLESS.iter().any(|name| path.ends_with(name));
                 if !is_needless {
-                    missing.insert(name(&path) + if path.is_dir() { "/" } else { "" });
+                    missing.insert(name + if path.is_dir() { "/" } else { "" });
                 }
             } else if path.is_symlink() {
-                let target = path.canonicalize().ok().filter(|target| !has_part(target));
-                links.extend(target.map(|target| format!("{} to {}", name(&path), target.display())));
+                if let Ok(target) = path.canonicalize()
+                    && !is_partly_sent(&target, sent)
+                {
+                    links.insert(format!("{name} to {}", target.display()));
+                }
             } else if path.is_dir() {
                 left.push(path);
             }
@@ -39,21 +40,35 @@ pub fn remarks(home: &Path, sent: &BTreeSet<PathBuf>, store: &Path) -> Vec<Strin
     }
 
     let home = home.display();
-    let missing = listed(missing).map(|names| {
-        format!("from {home}, the pods do not get {names}; docs/guides/kubernetes.md says what is sent")
-    });
-    let links = listed(links).map(|links| {
-        format!("these links in {home} work in the pods only if the image has their targets: {links}")
-    });
-    missing.into_iter().chain(links).collect()
+    let mut remarks = Vec::new();
+    if !missing.is_empty() {
+        let names = listed(&missing);
+        remarks.push(format!(
+            "from {home}, the pods do not get {names}; docs/guides/kubernetes.md says what is sent"
+        ));
+    }
+    if !links.is_empty() {
+        let links = listed(&links);
+        remarks.push(format!(
+            "these links in {home} work in the pods only if the image has their targets: {links}"
+        ));
+    }
+    remarks
 }
 
-fn listed(names: BTreeSet<String>) -> Option<String> {
-    let more = if names.len() > SHOWN { Some(format!("and {} more", names.len() - SHOWN)) } else { None };
-    if names.is_empty() {
-        return None;
+/// Returns whether a path or anything below it is sent.
+fn is_partly_sent(path: &Path, sent: &BTreeSet<PathBuf>) -> bool {
+    // Paths are ordered by their components, so what is below a path follows it directly.
+    sent.range(path.to_owned()..).next().is_some_and(|next| next.starts_with(path))
+}
+
+/// Returns the first names, and the number of the others.
+fn listed(names: &BTreeSet<String>) -> String {
+    let mut shown: Vec<_> = names.iter().take(SHOWN).cloned().collect();
+    if names.len() > SHOWN {
+        shown.push(format!("and {} more", names.len() - SHOWN));
     }
-    Some(names.into_iter().take(SHOWN).chain(more).collect::<Vec<_>>().join(", "))
+    shown.join(", ")
 }
 
 #[cfg(test)]
