@@ -10,14 +10,28 @@ use crate::spec::{Branch, TestSpec};
 use crate::store::cause::{Cause, Moment};
 use checkers::Report;
 use cluster::HarnessError;
-use history::{Event, Phase, Time};
+use history::{Event, Phase, Time, TimedEvent};
 use std::fs;
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The largest number of moments.
 const MOMENTS: usize = 16;
 /// Moments are whole milliseconds, so that `--until` with a printed one gives the same branches.
 const MILLISECOND: u64 = 1_000_000;
+
+/// The anomaly whose cause is sought.
+struct Wanted<'w> {
+    checker: &'w str,
+    anomaly: &'w str,
+}
+
+impl Wanted<'_> {
+    fn is_among(&self, reports: &[Report]) -> bool {
+        let mut of_checker = reports.iter().filter(|report| report.checker == self.checker);
+        of_checker.any(|report| report.anomalies.iter().any(|anomaly| anomaly.name == self.anomaly))
+    }
+}
 
 impl Replay<'_> {
     /// Branches the run `count` times at each moment that the search chooses. `repeated` is its repetition.
@@ -32,58 +46,36 @@ impl Replay<'_> {
         stop: &AtomicBool,
         listener: &dyn Listener,
     ) -> Result<Cause, HarnessError> {
-        let refused = |why: &str| HarnessError::new("find the cause", why);
-        let of_report =
-            |report: &Report| Some((report.checker.clone(), report.anomalies.first()?.name.clone()));
-        let wanted = repeated
-            .analysis
-            .reports
-            .iter()
-            .find_map(of_report)
-            .ok_or_else(|| refused("the run has no anomaly"))?;
+        let wanted = repeated.analysis.reports.iter().find_map(|report| {
+            Some(Wanted { checker: &report.checker, anomaly: &report.anomalies.first()?.name })
+        });
+        let Some(wanted) = wanted else {
+            return Err(HarnessError::new("find the cause", "the run has no anomaly"));
+        };
 
         // A branch must begin in the main phase, which a violated invariant ends early.
         let history = &repeated.history;
-        let last_call = history
+        let main_end = history.began(Phase::Heal).or(history.began(Phase::Final)).unwrap_or(Time::NEVER);
+        let calls_and_faults = history
             .entries()
             .iter()
-            .filter(|it| matches!(it.event, Event::Invoke { .. } | Event::Inject(_)))
-            .map(|it| it.time);
-        let main_end = [Phase::Heal, Phase::Final]
-            .into_iter()
-            .find_map(|phase| history.began(phase))
-            .unwrap_or(Time::NEVER);
-        let end = last_call
-            .filter(|time| *time < main_end)
-            .max()
-            .ok_or_else(|| refused("the run has neither operations nor faults"))?;
-        let begin = self
-            .run
-            .spec
-            .branch
-            .iter()
-            .map(|branch| Time::ZERO + branch.at)
-            .chain(history.began(Phase::Main))
-            .max();
-
-        let measure = |time: Time| {
-            let mut moment = Moment { time, branches: 0, failed: 0 };
-            while moment.branches < count && !stop.load(Ordering::Relaxed) {
-                moment.branches += 1;
-                listener.status(&format!("branch {} of {count} at {time}", moment.branches));
-                let (reports, failure) = self.run_branch(time, moment.branches, stop)?;
-                let has_it = |report: &Report| {
-                    report.checker == wanted.0 && report.anomalies.iter().any(|it| it.name == wanted.1)
-                };
-                let failure = failure.filter(|_| !stop.load(Ordering::Relaxed));
-                moment.failed += u32::from(shows_anomaly(reports.iter().any(has_it), failure, time)?);
-            }
-            Ok(Some(moment).filter(|_| !stop.load(Ordering::Relaxed)))
+            .filter(|entry| matches!(entry.event, Event::Invoke { .. } | Event::Inject(_)));
+        let Some(last_event) = calls_and_faults.map(|entry| entry.time).filter(|time| *time < main_end).max()
+        else {
+            return Err(HarnessError::new("find the cause", "the run has neither operations nor faults"));
         };
+
+        // A run that is a branch itself can branch only later.
+        let mut begin = history.began(Phase::Main).unwrap_or(Time::ZERO);
+        for branch in &self.run.spec.branch {
+            begin = begin.max(Time::ZERO + branch.at);
+        }
         // The last moment follows the last event, which is often the deciding fault of a shrunk run.
-        let end = (end.0 + MILLISECOND).min(main_end.0 - 1);
-        let period = [begin.unwrap_or(Time::ZERO).0.div_ceil(MILLISECOND), end / MILLISECOND];
-        let cause = search(wanted.1.clone(), period, measure);
+        let end = (last_event.0 + MILLISECOND).min(main_end.0 - 1);
+        let cause =
+            search(wanted.anomaly.to_owned(), begin.0.div_ceil(MILLISECOND), end / MILLISECOND, |time| {
+                self.measure(time, count, &wanted, stop, listener)
+            });
 
         listener.status("");
         if stop.load(Ordering::Relaxed) {
@@ -96,6 +88,31 @@ impl Replay<'_> {
             has_given_operations: self.run.spec.operations.is_some(),
             ..cause
         })
+    }
+
+    /// Counts in how many of `count` branches at a time the anomaly occurs; `None` if `stop` becomes true.
+    fn measure(
+        &self,
+        time: Time,
+        count: u32,
+        wanted: &Wanted<'_>,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<Option<Moment>, HarnessError> {
+        let mut moment = Moment { time, branches: 0, failed: 0 };
+        while moment.branches < count && !stop.load(Ordering::Relaxed) {
+            moment.branches += 1;
+            listener.status(&format!("branch {} of {count} at {time}", moment.branches));
+            let (reports, failure) = self.run_branch(time, moment.branches, stop)?;
+            // The signal may have caused a failure.
+            if stop.load(Ordering::Relaxed) {
+                break;
+            }
+            if shows_anomaly(wanted.is_among(&reports), failure, time)? {
+                moment.failed += 1;
+            }
+        }
+        if stop.load(Ordering::Relaxed) { Ok(None) } else { Ok(Some(moment)) }
     }
 
     /// Returns the reports of a branch, and the error that has ended it.
@@ -138,61 +155,76 @@ fn shows_anomaly(is_found: bool, failure: Option<HarnessError>, at: Time) -> Res
 /// Names the event at which the chance rises, and a write that a power cut has found unsynced.
 fn answer(cause: &Cause, run: &RunResult) -> String {
     let course = run.course();
-    let unsynced = course.as_ref().and_then(|it| it.unsynced_write()).map(|(write, cut)| {
+    let unsynced = course.as_ref().and_then(|course| course.unsynced_write()).map(|(write, cut)| {
         format!(
             "A write was acknowledged ({}), and a power cut then lost data that was never synced: {}.",
             write.line(),
             cut.line()
         )
     });
-    let moments = course.map(|it| it.moments).unwrap_or_default();
-    let Some([from, to]) = cause.jump().map(|pair| pair.map(|it| it.time)) else {
-        let faults: Vec<_> = moments.iter().filter(|it| it.evidence.is_some()).map(|it| it.line()).collect();
-        return unsynced
-            .or((!faults.is_empty()).then(|| format!("The nearest faults: {}.", faults.join("; "))))
-            .unwrap_or_default();
+    let moments = course.map(|course| course.moments).unwrap_or_default();
+
+    let Some([before, after]) = cause.jump() else {
+        let faults: Vec<_> =
+            moments.iter().filter(|moment| moment.evidence.is_some()).map(|moment| moment.line()).collect();
+        return match unsynced {
+            Some(unsynced) => unsynced,
+            None if faults.is_empty() => String::new(),
+            None => format!("The nearest faults: {}.", faults.join("; ")),
+        };
     };
 
-    // A fault says more than an operation. Without either, the delay of a message or the order of threads has
-    // decided.
-    let between = run.history.entries().iter().filter(|it| (from..=to).contains(&it.time));
-    let fault = between.clone().find(|it| matches!(it.event, Event::Inject(_) | Event::Died { .. }));
-    let line = |it: &history::TimedEvent| format!("{} {:.200}", it.time, it.event.to_string());
-    let event = moments
-        .iter()
-        .find(|it| (from..=to).contains(&it.time))
-        .map(|it| it.line())
-        .or(fault.or(between.clone().next()).map(line));
-    let next = moments.iter().find(|it| it.time > to).map(|it| {
-        format!("The history has no event then, so messages or threads decide what follows: {}.", it.line())
-    });
-    event
-        .map(|it| format!("That is when this happens: {it}."))
-        .or(next)
-        .into_iter()
-        .chain(unsynced)
-        .collect::<Vec<_>>()
-        .join(" ")
+    let period = before.time..=after.time;
+    let mut sentences = Vec::new();
+    if let Some(moment) = moments.iter().find(|moment| period.contains(&moment.time)) {
+        sentences.push(format!("That is when this happens: {}.", moment.line()));
+    } else if let Some(TimedEvent { time, event, .. }) = deciding_event(run, &period) {
+        sentences.push(format!("That is when this happens: {time} {:.200}.", event.to_string()));
+    } else if let Some(next) = moments.iter().find(|moment| moment.time > after.time) {
+        let next = next.line();
+        sentences.push(format!(
+            "The history has no event then, so messages or threads decide what follows: {next}."
+        ));
+    }
+    if let Some(unsynced) = unsynced {
+        sentences.push(unsynced);
+    }
+    sentences.join(" ")
+}
+
+/// Returns the first fault or exit in a period, which says more than an operation, or else its first event.
+fn deciding_event<'r>(run: &'r RunResult, period: &RangeInclusive<Time>) -> Option<&'r TimedEvent> {
+    let mut events = run.history.entries().iter().filter(|entry| period.contains(&entry.time));
+    let fault = events.clone().find(|entry| matches!(entry.event, Event::Inject(_) | Event::Died { .. }));
+    fault.or(events.next())
 }
 
 /// Measures the chance at both ends of a period in milliseconds, and then wherever it jumps. `measure`
 /// returns `None` to give up.
 fn search(
     anomaly: String,
-    [begin, end]: [u64; 2],
+    begin: u64,
+    end: u64,
     mut measure: impl FnMut(Time) -> Result<Option<Moment>, HarnessError>,
 ) -> Result<Cause, HarnessError> {
     let mut cause =
         Cause { anomaly, moments: Vec::new(), has_given_operations: false, answer: String::new() };
     let mut due = if end > begin { vec![end, begin] } else { vec![begin] };
 
-    while let Some(moment) = due.pop().map(|time| measure(Time::from_millis(time))).transpose()?.flatten() {
+    while let Some(time) = due.pop() {
+        let Some(moment) = measure(Time::from_millis(time))? else { break };
         cause.moments.push(moment);
         cause.moments.sort_by_key(|moment| moment.time);
 
-        let jump = cause.jump().map(|pair| pair.map(|moment| moment.time.0 / MILLISECOND));
-        let is_open = due.is_empty() && cause.moments.len() < MOMENTS;
-        due.extend(jump.filter(|[from, to]| is_open && to - from > 1).map(|[from, to]| from.midpoint(to)));
+        if due.is_empty()
+            && cause.moments.len() < MOMENTS
+            && let Some(jump) = cause.jump()
+        {
+            let [from, to] = jump.map(|moment| moment.time.0 / MILLISECOND);
+            if to - from > 1 {
+                due.push(from.midpoint(to));
+            }
+        }
     }
     Ok(cause)
 }
@@ -203,7 +235,7 @@ mod tests {
 
     fn found(failed: impl Fn(Time) -> u32) -> Cause {
         let measure = |time| Ok(Some(Moment { time, branches: 8, failed: failed(time) }));
-        search("stale read".to_owned(), [100, 10_100], measure).unwrap()
+        search("stale read".to_owned(), 100, 10_100, measure).unwrap()
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! Compares a repeated run with the recorded one.
 
-use crate::check::analyze;
-use crate::check::rules;
+use crate::check::{analyze, rules, signs};
 use crate::recorded::run::RecordedRun;
 use crate::run::RunResult;
 use crate::store::run_directory::RunDirectory;
+use checkers::Report;
 use history::History;
 use linux::virtual_time::internal::REVISION;
+use std::collections::BTreeSet;
 
 /// What a repetition is compared with. It is noted beforehand, because the new run takes over the link
 /// `latest`.
@@ -53,39 +54,47 @@ impl<'r> Original<'r> {
 
     /// Returns how this repetition differs.
     pub fn compare(self, repeated: &RunResult) -> Difference {
-        let expected = self.run.digest.as_ref().filter(|_| self.run.spec.on.properties().replays_exactly);
-        let history = expected.map(|digest| {
-            if *digest == repeated.analysis.digest {
-                let other = self.directory.and_then(|run| other_result(&run, self.run, repeated));
-                return other.map_or(HistoryMatch::Same, HistoryMatch::OtherResult);
-            }
-            let recorded = self.directory.and_then(|run| analyze::read_recorded(&run).ok());
-            let first_event = recorded.and_then(|recorded| first_difference(&recorded.0, &repeated.history));
-            HistoryMatch::Different { reason: reason(self.run), first_event }
-        });
-
-        let environment = self.environment_changes.filter(|_| history != Some(HistoryMatch::Same));
+        let history = self.compare_history(repeated);
+        let environment = if history == Some(HistoryMatch::Same) { None } else { self.environment_changes };
         Difference { history, environment }
+    }
+
+    fn compare_history(&self, repeated: &RunResult) -> Option<HistoryMatch> {
+        let digest = self.run.digest.as_ref()?;
+        if !self.run.spec.on.properties().replays_exactly {
+            return None;
+        }
+
+        let directory = self.directory.as_ref();
+        if *digest == repeated.analysis.digest {
+            let other = directory.and_then(|directory| other_result(directory, self.run, repeated));
+            return Some(other.map_or(HistoryMatch::Same, HistoryMatch::OtherResult));
+        }
+        let recorded = directory.and_then(|directory| analyze::read_recorded(directory).ok());
+        let first_event = recorded.and_then(|(history, ..)| first_difference(&history, &repeated.history));
+        Some(HistoryMatch::Different { reason: reason(self.run), first_event })
     }
 }
 
 /// Describes the first custom check whose result differs from the one that is stored in `directory`.
 fn other_result(directory: &RunDirectory, run: &RecordedRun, repeated: &RunResult) -> Option<String> {
-    let result = |report: &checkers::Report| {
-        let found = report.anomalies.iter().flat_map(|it| crate::check::signs::symptoms(&report.checker, it));
-        let found = Vec::from_iter(std::collections::BTreeSet::from_iter(found)).join("; ");
-        if found.is_empty() { report.verdict.to_string() } else { format!("{} ({found})", report.verdict) }
-    };
-    rules::stored(directory, &run.test.application.checks, &repeated.history).iter().find_map(|stored| {
-        let now = repeated.analysis.reports.iter().find(|it| it.checker == stored.checker);
-        let before = result(stored);
-        let now = now.map_or("missing".to_owned(), result);
+    for stored in rules::stored(directory, &run.test.application.checks, &repeated.history) {
+        let before = result_of(&stored);
+        let now = repeated.analysis.reports.iter().find(|report| report.checker == stored.checker);
+        let now = now.map_or("missing".to_owned(), result_of);
         if before != now {
-            Some(format!("the check {:?} was {before}, and is now {now}", stored.checker))
-        } else {
-            None
+            return Some(format!("the check {:?} was {before}, and is now {now}", stored.checker));
         }
-    })
+    }
+    None
+}
+
+/// Returns the verdict of a check, with its symptoms.
+fn result_of(report: &Report) -> String {
+    let symptoms: BTreeSet<_> =
+        report.anomalies.iter().flat_map(|anomaly| signs::symptoms(&report.checker, anomaly)).collect();
+    let symptoms = symptoms.into_iter().collect::<Vec<_>>().join("; ");
+    if symptoms.is_empty() { report.verdict.to_string() } else { format!("{} ({symptoms})", report.verdict) }
 }
 
 /// Describes the first event in which two histories differ.
@@ -102,7 +111,7 @@ fn first_difference(recorded: &History, repeated: &History) -> Option<String> {
 /// Returns why a repeated run may differ, as far as it is known.
 fn reason(run: &RecordedRun) -> String {
     let recorded = &run.test.version;
-    let own = cluster::version!();
+    let current = cluster::version!();
     let revision = run.test.simulator_revision.unwrap_or(0);
 
     if run.spec.on.properties().has_copies {
@@ -114,9 +123,9 @@ fn reason(run: &RecordedRun) -> String {
         )
     } else if run.test.simulated_servers || run.test.workload.starts_with(workloads::maelstrom::PREFIX) {
         "; this is expected if the program, its runtime or its environment has changed, or a run was interrupted or warned of it".to_owned()
-    } else if recorded == own {
+    } else if recorded == current {
         "; if neither run was interrupted, please report this bug".to_owned()
     } else {
-        format!(": version {recorded} recorded it, this is {own}")
+        format!(": version {recorded} recorded it, this is {current}")
     }
 }

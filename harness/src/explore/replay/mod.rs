@@ -99,7 +99,7 @@ impl<'r> Replay<'r> {
             files::optional(files::read(&self.run.run_directory.path, HISTORY_FILE)).unwrap_or_default();
         self.prepare()?.open_shell(until, reporter, stop, |history| {
             let events = history.iter().filter(|byte| **byte == b'\n').count();
-            stopped(recorded.starts_with(history).then_some(events));
+            stopped(if recorded.starts_with(history) { Some(events) } else { None });
         })
     }
 }

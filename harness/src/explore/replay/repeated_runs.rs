@@ -33,18 +33,25 @@ pub enum RunEnd<'r> {
     Kept(&'r Analysis, &'r Path),
 }
 
+/// The runs with one anomaly.
+#[derive(Debug)]
+pub struct Occurrences {
+    pub count: u32,
+    /// The directory of the first run.
+    pub first: PathBuf,
+}
+
 /// The results of several runs.
 #[derive(Debug)]
 pub struct RepeatedRuns {
-    /// That of the worst run.
+    /// The conclusion of the worst run.
     pub conclusion: Conclusion,
     /// The verdicts of the runs that have one.
     pub verdicts: Vec<Verdict>,
     /// The errors of the harness.
     pub errors: Vec<HarnessError>,
-    /// The number of runs with each anomaly, and the directory of the first one. Only the first anomaly of a
-    /// run counts.
-    pub anomalies: BTreeMap<String, (u32, PathBuf)>,
+    /// The runs with each anomaly. Only the first anomaly of a run counts.
+    pub anomalies: BTreeMap<String, Occurrences>,
     /// Whether the directories of valid runs are kept.
     keep_valid: bool,
 }
@@ -60,16 +67,18 @@ impl RepeatedRuns {
         listener: &dyn RunListener,
         run: impl Fn(u32) -> Result<RunResult, HarnessError>,
     ) -> RepeatedRuns {
-        let verdicts = Vec::new();
-        let errors = Vec::new();
-        let anomalies = BTreeMap::new();
-        let mut runs =
-            RepeatedRuns { conclusion: Conclusion::Valid, verdicts, errors, anomalies, keep_valid };
+        let mut runs = RepeatedRuns {
+            conclusion: Conclusion::Valid,
+            verdicts: Vec::new(),
+            errors: Vec::new(),
+            anomalies: BTreeMap::new(),
+            keep_valid,
+        };
 
         for number in 1..=count {
             let result = run(number);
             if stop.load(Ordering::Relaxed) {
-                // Others are missing.
+                // The later runs are missing.
                 runs.conclusion = runs.conclusion.max(Conclusion::Unknown);
                 runs.add_interrupted(number, result, listener);
                 break;
@@ -110,7 +119,8 @@ impl RepeatedRuns {
         let written = result.write();
         listener.ended(number, RunEnd::Kept(&result.analysis, &result.run_directory.path));
         if let Some(name) = first_anomaly(&result.analysis) {
-            self.anomalies.entry(name.to_owned()).or_insert((0, result.run_directory.path)).0 += 1;
+            let first = result.run_directory.path;
+            self.anomalies.entry(name.to_owned()).or_insert(Occurrences { count: 0, first }).count += 1;
         }
         self.add_errors(result.failure.into_iter().chain(written.err()), listener);
     }
@@ -184,7 +194,7 @@ mod tests {
             (Conclusion::Invalid, 1),
             "the error does not hide the anomaly"
         );
-        let (count, directory) = &runs.anomalies["stale read"];
+        let Occurrences { count, first: directory } = &runs.anomalies["stale read"];
         assert!(*count == 1 && directory.join("verdict.json").exists());
         assert_eq!(fs::read_dir(store.path().join("raft-register")).unwrap().count(), 1);
     }

@@ -1,16 +1,15 @@
 //! The results of repeated runs and of branches as text.
 
-use super::repeated_runs::RepeatedRuns;
+use super::repeated_runs::{Occurrences, RepeatedRuns};
 use crate::report::count::counted;
 use checkers::Verdict;
 
 /// Returns as text in how many runs an anomaly was found, not counting those with the verdict `unknown`;
 /// `None` if there are no others.
 pub fn share_of_anomalies(verdicts: &[Verdict]) -> Option<String> {
-    let count = |verdict: Verdict| verdicts.iter().filter(|other| **other == verdict).count() as u32;
-    let failures = count(Verdict::Invalid);
-    let undecided = count(Verdict::Unknown);
-    let decided = failures + count(Verdict::Valid);
+    let [valid, failures, undecided] = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown]
+        .map(|wanted| verdicts.iter().filter(|verdict| **verdict == wanted).count() as u32);
+    let decided = failures + valid;
     if decided == 0 {
         return None;
     }
@@ -31,7 +30,7 @@ pub fn share_of_anomalies(verdicts: &[Verdict]) -> Option<String> {
 /// Returns the number of branches with an anomaly as text, and for each anomaly the command that repeats the
 /// first one.
 pub fn of_branches(branches: &RepeatedRuns) -> String {
-    let total: u32 = branches.anomalies.values().map(|(count, _)| count).sum();
+    let total: u32 = branches.anomalies.values().map(|runs| runs.count).sum();
     let errors = match branches.errors.len() {
         0 => String::new(),
         count => format!("; errors: {count}"),
@@ -41,8 +40,8 @@ pub fn of_branches(branches: &RepeatedRuns) -> String {
         "an anomaly in {total} of {}{errors}\n",
         counted(branches.verdicts.len(), "branch", "branches")
     );
-    for (name, (count, path)) in &branches.anomalies {
-        text += &format!("{name}: {count}, first with `tribunal replay {}`\n", path.display());
+    for (name, Occurrences { count, first }) in &branches.anomalies {
+        text += &format!("{name}: {count}, first with `tribunal replay {}`\n", first.display());
     }
     text
 }

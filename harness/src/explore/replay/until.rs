@@ -43,15 +43,15 @@ impl StopTime {
             }
         };
 
-        let too_late = |why: String| Err(HarnessError::new(format!("stop the test at {time}"), why));
         let main_end = [Phase::Heal, Phase::Final].into_iter().find_map(|phase| history.began(phase));
-        match (history.entries().last().map(|last| last.time), main_end) {
-            (Some(end), _) if end < time => too_late(format!("it ended at {end}")),
+        let why_too_late = match (history.entries().last().map(|last| last.time), main_end) {
+            (Some(end), _) if end < time => format!("it ended at {end}"),
             (_, Some(end)) if branches && end < time => {
-                too_late(format!("branches must begin in the main phase, which ended at {end}"))
+                format!("branches must begin in the main phase, which ended at {end}")
             }
-            _ => Ok(time),
-        }
+            _ => return Ok(time),
+        };
+        Err(HarnessError::new(format!("stop the test at {time}"), why_too_late))
     }
 }
 

@@ -21,6 +21,9 @@ use neighbours::Neighbours;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+/// At least one in this number of runs must have tested the bug.
+const RUNS_PER_TESTED: usize = 5;
+
 /// A shrunk run as a test of today's code.
 pub struct Regression {
     /// The name of its anomaly.
@@ -95,7 +98,7 @@ impl Regression {
         }
 
         let mut claims = Claims::default();
-        let evidence = if 5 * runs >= count {
+        let evidence = if RUNS_PER_TESTED * runs >= count {
             Ok(counted(runs, "run", "runs"))
         } else {
             Err(format!("in {} of {count} runs, {doubt}", count - runs))
@@ -125,7 +128,10 @@ impl Regression {
         if lacking.may_be_shown_without_faults() {
             lacking.remove_shown_without_faults(&self.attempt(self.neighbours.without_faults(), stop)?);
         }
-        let evidence = lacking.first().map_or(Ok("as in the stored run".to_owned()), Err);
+        let evidence = match lacking.first() {
+            Some(missing) => Err(missing),
+            None => Ok("as in the stored run".to_owned()),
+        };
         claims.add("what showed the bug was compared", evidence, true);
         Ok(())
     }
@@ -135,14 +141,18 @@ impl Regression {
         let executor = Executor::new(stop);
         let preview = executor.preview(&test).filter(|run| run.verdict != Verdict::Invalid);
         let passed = if let Some(run) = preview {
-            run.failure.map_or(Ok(()), Err).map_err(Ended::Error)?;
+            if let Some(failure) = run.failure {
+                return Err(Ended::Error(failure));
+            }
             Passed { history: run.history, reports: run.reports, suite: None }
         } else {
             let run = executor.execute(test).map_err(Ended::Error)?;
             if run.verdict() == Verdict::Invalid {
                 return Err(Ended::With(Status::Failed(Box::new(run))));
             }
-            run.failure.map_or(Ok(()), Err).map_err(Ended::Error)?;
+            if let Some(failure) = run.failure {
+                return Err(Ended::Error(failure));
+            }
             let suite = SuiteLog::read(&run.run_directory.path, self.needed.checker());
             let _kept = std::fs::remove_dir_all(&run.run_directory.path);
             Passed { history: run.history, reports: run.analysis.reports, suite }
