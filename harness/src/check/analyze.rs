@@ -132,15 +132,17 @@ pub const DEFAULT_MEMORY_LIMIT: usize = 2 << 30;
 /// The time limit for reading the history of an earlier run, if the command has no option for it.
 const READ_TIME: Duration = Duration::from_secs(600);
 
-/// Returns the default of `check --memory-budget`: half of the memory that the machine and the control groups
-/// have left now.
+/// Returns the default of `check --memory-budget`: half of the memory that the machine and the cgroups have
+/// left now.
 pub fn memory_limit_of_machine() -> usize {
-    let half = |bytes: u64| usize::try_from(bytes / 2).unwrap_or(usize::MAX);
-    linux::cgroup::available_memory().map_or(DEFAULT_MEMORY_LIMIT, half)
+    match linux::cgroup::available_memory() {
+        Some(bytes) => usize::try_from(bytes / 2).unwrap_or(usize::MAX),
+        None => DEFAULT_MEMORY_LIMIT,
+    }
 }
 
-/// Returns the memory limit for checking a run: [`DEFAULT_MEMORY_LIMIT`], or half of the limit of the control
-/// group if that is less. It does not depend on what is free at the moment, so that a seed keeps its verdict.
+/// Returns the memory limit for checking a run: [`DEFAULT_MEMORY_LIMIT`], or half of the limit of the cgroup
+/// if that is less. It does not depend on what is free at the moment, so that a seed keeps its verdict.
 pub(crate) fn memory_limit_of_run() -> usize {
     static LIMIT: LazyLock<Option<u64>> =
         LazyLock::new(|| linux::cgroup::MemoryLimits::of_this_process().smallest());
@@ -221,11 +223,14 @@ pub(crate) fn reports(
 ) -> Vec<Report> {
     let coverage = Coverage { planned: spec.nemesis.clone(), calls: workload.calls.clone() };
     let mut checkers: Vec<&dyn Checker> = workload.checkers.iter().map(AsRef::as_ref).collect();
-    let violated = || history.entries().iter().any(|entry| matches!(entry.event, Event::Violated(_)));
-    if spec.check_invariants || violated() {
+    if spec.check_invariants
+        || history.entries().iter().any(|entry| matches!(entry.event, Event::Violated(_)))
+    {
         checkers.push(&Invariants);
     }
     checkers.push(&UnexpectedExits);
+
+    // These checkers count successes. For an API, they get a history in which error statuses are failures.
     let of_faults = FaultCoverage(coverage.clone());
     let mut counting: Vec<&dyn Checker> = Vec::new();
     if workload.name == workloads::own::NONE {
@@ -248,7 +253,10 @@ pub(crate) fn reports(
 impl Analysis {
     /// Returns the anomaly that reports begin with, and that `shrink` keeps.
     pub(crate) fn first_anomaly(&self) -> Option<&checkers::Anomaly> {
-        self.reports.iter().filter(|it| it.verdict == Verdict::Invalid).find_map(|it| it.anomalies.first())
+        self.reports
+            .iter()
+            .filter(|report| report.verdict == Verdict::Invalid)
+            .find_map(|report| report.anomalies.first())
     }
 
     /// Adds the numbers of a history to the reports of its checkers.
@@ -280,6 +288,6 @@ fn anomaly_events(reports: &[Report], history: &History) -> Vec<AnomalyEvent> {
     let mut indexes: Vec<usize> = anomalies.flat_map(|anomaly| anomaly.events.iter().copied()).collect();
     indexes.sort_unstable();
     indexes.dedup();
-    let event_line = |index: usize| Some(AnomalyEvent::of(index, history.entries().get(index)?));
-    indexes.into_iter().filter_map(event_line).collect()
+    let entries = history.entries();
+    indexes.into_iter().filter_map(|index| Some(AnomalyEvent::of(index, entries.get(index)?))).collect()
 }

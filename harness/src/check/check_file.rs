@@ -71,6 +71,9 @@ impl CheckedFile {
 /// The number of events that are read to guess the model.
 const GUESS_EVENTS: usize = 2_000;
 
+/// The number of events between two reports of progress.
+const PROGRESS_INTERVAL: usize = 1 << 14;
+
 /// The result of one way to read a file.
 pub enum Attempt {
     /// The file was checked; the second field says what was guessed to read it.
@@ -99,7 +102,7 @@ pub fn check(
         (None, None) => first_guess(source, reader, request)?,
         (None, Some(kept)) => {
             let mut guess = Guess::default();
-            for (_, entry) in kept.iter() {
+            for (_, entry) in kept {
                 guess.observe(&entry.event);
             }
             guess
@@ -107,21 +110,22 @@ pub fn check(
     };
     loop {
         let (attempt, whole) = read(&mut events, request, &guess, insist, progress)?;
-        match attempt {
-            Some(mut attempt) => {
-                if let (Attempt::Checked(checked, _), Some(_)) = (&mut attempt, &request.model) {
-                    let others = unchecked(&checked.models, &whole.models());
-                    checked.warnings.extend(others);
-                }
-                if let Attempt::Checked(checked, read) = &mut attempt {
-                    add_limits(checked, &whole, request);
-                    add_versions(checked, read.versions.take(), request);
-                }
-                return Ok(attempt);
-            }
+        let Some(mut attempt) = attempt else {
             // Later operations in the file show that other models apply than the first ones suggested.
-            None => guess = whole,
+            guess = whole;
+            continue;
+        };
+
+        if let Attempt::Checked(checked, read) = &mut attempt {
+            if request.model.is_some()
+                && let Some(warning) = unchecked(&checked.models, &whole.models())
+            {
+                checked.warnings.push(warning);
+            }
+            add_limits(checked, &whole, request);
+            add_versions(checked, read.versions.take(), request);
         }
+        return Ok(attempt);
     }
 }
 
@@ -134,14 +138,14 @@ impl CheckedFile {
     /// Makes the verdict unknown, for this reason. The anomalies are still shown.
     pub(crate) fn withhold(&mut self, why: String) {
         self.analysis.verdict = Verdict::Unknown;
-        for report in self.analysis.reports.iter_mut() {
+        for report in &mut self.analysis.reports {
             report.verdict = Verdict::Unknown;
         }
         self.warnings.push(why);
     }
 }
 
-/// Says what the operations of the whole file show that its models do not check.
+/// Adds warnings about what the operations of the whole file need, and its models do not check.
 fn add_limits(checked: &mut CheckedFile, whole: &Guess, request: &CheckRequest) {
     if whole.has_leases() && checked.has_model("lock") && !checked.has_model("leases") {
         let why = "not checked: that each lease lasts as long as requested; --model leases checks that";
@@ -166,7 +170,8 @@ fn add_versions(checked: &mut CheckedFile, versions: Option<VersionCheck>, reque
     let Some(VersionCheck { operations, violations, doubt, .. }) = versions else { return };
     let is_linearizable = matches!(request.expect.as_deref(), None | Some("linearizable" | "all"));
     if !checked.has_model("register") || !is_linearizable {
-        return checked.warnings.push("not checked: versions, which only --model register checks".to_owned());
+        checked.warnings.push("not checked: versions, which only --model register checks".to_owned());
+        return;
     }
     // The values show the same anomalies with more detail.
     if checked.analysis.verdict == Verdict::Invalid {
@@ -183,16 +188,20 @@ fn add_versions(checked: &mut CheckedFile, versions: Option<VersionCheck>, reque
             (verdict, format!("the versions of {operations} operations show a {name}"))
         }
     };
-    let anomaly = |(name, story): (&str, String)| Anomaly {
-        name: name.to_owned(),
-        key: None,
-        story,
-        events: Vec::new(),
-        circles: Vec::new(),
-    };
-    let anomalies = violations.into_iter().map(anomaly).collect();
+    let mut anomalies = Vec::new();
+    for (name, story) in violations {
+        anomalies.push(Anomaly {
+            name: name.to_owned(),
+            key: None,
+            story,
+            events: Vec::new(),
+            circles: Vec::new(),
+        });
+    }
 
-    checked.warnings.extend(doubt);
+    if let Some(doubt) = doubt {
+        checked.warnings.push(doubt);
+    }
     checked.analysis.verdict = Verdict::combine([checked.analysis.verdict, verdict]);
     checked.analysis.reports.push(Report {
         checker: "versions".to_owned(),
@@ -227,20 +236,21 @@ fn read(
 ) -> Result<(Option<Attempt>, Guess), Unread> {
     let reader = events.reader;
     let format = events.reader.format;
-    let (models, made) = checkers(format, request, guess)?;
-    let mut checkers: Vec<&dyn Checker> = made.iter().map(AsRef::as_ref).collect();
+    let Models { names: models, checkers: of_models } = checkers(format, request, guess)?;
+    let mut checkers: Vec<&dyn Checker> = of_models.iter().map(AsRef::as_ref).collect();
     if format == Format::Jsonl {
         checkers.extend([&Invariants as &dyn Checker, &UnexpectedExits]);
     }
     let mut checker_set = CheckerSet::new(&checkers, request.bytes);
     checker_set.reserve(events.estimated_count()?);
+
     let mut sequence = Sequence::default();
     let mut whole = Guess::default();
-    let read = events.scan(request.time, |line, entry| {
+    let mut read = events.scan(request.time, |line, entry| {
         let index = sequence.len();
         let admitted = sequence.admit(entry.time, &entry.event);
         admitted.map_err(|source| ReadError::Malformed { line, source })?;
-        if index.is_multiple_of(1 << 14) {
+        if index.is_multiple_of(PROGRESS_INTERVAL) {
             progress(index);
         }
         if matches!(&entry.event, Event::Invoke { call, .. } if call.is_own()) {
@@ -250,8 +260,7 @@ fn read(
         whole.observe(&entry.event);
         checker_set.observe(index, entry);
         Ok(())
-    });
-    let mut read = read?;
+    })?;
     progress(sequence.len());
     if read.needs_mapping && !insist {
         return Ok((Some(Attempt::NeedsMapping), whole));
@@ -259,6 +268,7 @@ fn read(
     if request.model.is_none() && models != guessed_models(&whole, request) {
         return Ok((None, whole));
     }
+
     let torn = truncation_note(&read.scanned, format);
     let Scanned { names, labels, skipped, warnings, .. } = std::mem::take(&mut read.scanned);
     checker_set.set_id_info(names.id_info());
@@ -284,6 +294,7 @@ fn read(
         drop(std::thread::Builder::new().spawn(move || drop(history)));
         Ok::<_, String>(reports)
     })?;
+
     let NamedEvents { anomaly_events, original_names, .. } = shown;
     let analysis = Analysis { torn, anomaly_events, ..Analysis::of(reports, sequence.len()) };
     let reader = Some(reader.clone());
@@ -313,8 +324,8 @@ impl NamedEvents<'_> {
 /// # Errors
 /// If the model has no checker.
 pub fn check_logs(name: &str, model: &str, request: &CheckRequest) -> Result<CheckedFile, HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("check {name}"), why);
-    let checker = checker(model, request.expect.as_deref(), Format::Jsonl, request).map_err(failed)?;
+    let checker = checker(model, request.expect.as_deref(), Format::Jsonl, request)
+        .map_err(|why| HarnessError::new(format!("check {name}"), why))?;
     let budget = Budget::new(request.time, request.bytes);
     let reports = checkers::check_all(&[&*checker], &History::new(), &budget);
     Ok(CheckedFile {
@@ -370,8 +381,11 @@ fn guess(file: &HistoryFile, reader: &Reader, request: &CheckRequest, limit: usi
     Ok(scanned.map(|_| guess)?)
 }
 
-/// The names of models and their checkers.
-type Models = (Vec<String>, Vec<Box<dyn Checker>>);
+/// The models that a history is checked against.
+struct Models {
+    names: Vec<String>,
+    checkers: Vec<Box<dyn Checker>>,
+}
 
 /// Returns the models of a guess, or `register` if the history contains no calls.
 fn guessed_models(guess: &Guess, request: &CheckRequest) -> Vec<&'static str> {
@@ -389,18 +403,20 @@ fn checkers(format: Format, request: &CheckRequest, guess: &Guess) -> Result<Mod
         Some(model) => vec![model.as_str()],
         None => guessed_models(guess, request),
     };
-    let made = |model: &&str, expect| checker(model, expect, format, request);
-    // With several guessed models it is enough if one has the expected level.
-    let has_level = |model: &&str| models.len() == 1 || made(model, expect).is_ok();
-    if let (Some(first), false) = (models.first(), models.iter().any(has_level)) {
-        made(first, expect)?;
+
+    // With several guessed models it is enough if one has the expected level. If none has, the error is that
+    // of the first.
+    let mut checkers = Vec::new();
+    let is_level_known =
+        models.len() > 1 && models.iter().any(|model| checker(model, expect, format, request).is_ok());
+    for model in &models {
+        let made = match checker(model, expect, format, request) {
+            Err(_) if is_level_known => checker(model, None, format, request)?,
+            made => made?,
+        };
+        checkers.push(guess.only(model, made));
     }
-    let made = models.iter().map(|model| {
-        let expect = expect.filter(|_| has_level(model));
-        Ok(guess.only(model, made(model, expect)?))
-    });
-    let made = made.collect::<Result<_, String>>()?;
-    Ok((models.iter().map(|model| (*model).to_owned()).collect(), made))
+    Ok(Models { names: models.iter().map(|model| (*model).to_owned()).collect(), checkers })
 }
 
 fn checker(

@@ -1,7 +1,8 @@
-//! Passes over the events of a history file, which checking needs several of.
+//! Passes over the events of a history file. Checking needs several passes.
 //!
-//! Most files are streamed anew for each pass. One that needs a mapping is held in memory before its first
-//! event is known. Its events are smaller than that, so they are kept, and it is read only once.
+//! Most files are streamed anew for each pass. A file that needs a mapping is held in memory as a whole
+//! before its first event is known. Its events are smaller than the file, so they are kept, and it is read
+//! only once.
 
 use crate::check::read_ahead;
 use crate::check::read_history::{Cores, Timed, Unread, open, scan_until};
@@ -34,7 +35,8 @@ impl<'e> Events<'e> {
                 kept.push((line, entry));
                 Ok(())
             })?;
-            (events.kept, events.rest) = (Some(kept), Some(rest));
+            events.kept = Some(kept);
+            events.rest = Some(rest);
         }
         Ok(events)
     }
@@ -54,8 +56,10 @@ impl<'e> Events<'e> {
         time: Duration,
         mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
     ) -> Result<Interpreted, Unread> {
-        if let Some((kept, rest)) = self.kept.as_ref().zip(self.rest.take()) {
-            for (line, entry) in kept.iter() {
+        if let Some(kept) = &self.kept
+            && let Some(rest) = self.rest.take()
+        {
+            for (line, entry) in kept {
                 visit(*line, entry.clone())?;
             }
             return Ok(rest);
@@ -74,7 +78,8 @@ impl<'e> Events<'e> {
         let Some(last) = indexes.last() else { return Ok(()) };
         if let Some(kept) = &self.kept {
             for index in indexes.range(..kept.len()) {
-                visit(*index, &kept[*index].1);
+                let (_, entry) = &kept[*index];
+                visit(*index, entry);
             }
             return Ok(());
         }
@@ -93,6 +98,7 @@ impl<'e> Events<'e> {
             index += 1;
             Ok(if index <= *last { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         });
-        scanned.map(|_| ()).map_err(|error| error.to_string())
+        scanned.map_err(|error| error.to_string())?;
+        Ok(())
     }
 }

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The longest line of a file of records, in bytes.
-const LINE: u64 = 1 << 20;
+const LONGEST_LINE: u64 = 1 << 20;
 
 /// Reads the file of `--records`: the votes and decisions that nodes logged about transactions, one JSON
 /// object per line. `--model atomicity` checks them.
@@ -20,29 +20,36 @@ const LINE: u64 = 1 << 20;
 /// If the file cannot be read, a line is malformed, or the records take more than this `time` or these
 /// `bytes`.
 pub fn read_records(path: &Path, time: Duration, bytes: usize) -> Result<Vec<Record>, HarnessError> {
-    let doing = || format!("read the transaction records {}", path.display());
-    let failed = |why: String| HarnessError::new(doing(), why);
-    let file = files::open_named(path).and_then(formats::open);
-    let mut file = Timed::new(file.map_err(|error| failed(error.to_string()))?, time);
+    parse_records(path, time, bytes)
+        .map_err(|why| HarnessError::new(format!("read the transaction records {}", path.display()), why))
+}
+
+fn parse_records(path: &Path, time: Duration, bytes: usize) -> Result<Vec<Record>, String> {
+    let file = files::open_named(path).and_then(formats::open).map_err(|error| error.to_string())?;
+    let mut file = Timed::new(file, time);
+    let max_records = bytes / size_of::<Record>();
+
     let mut records = Vec::new();
-    let most = bytes / size_of::<Record>();
-    let mut bytes = Vec::new();
+    let mut line = Vec::new();
     for number in 1_u64.. {
-        bytes.clear();
-        let read = (&mut file).take(LINE).read_until(b'\n', &mut bytes);
-        match read.map_err(|error| failed(format!("line {number}: {error}")))? {
-            0 => break,
-            read if read as u64 == LINE => {
-                return Err(failed(format!("line {number} is longer than {LINE} bytes")));
-            }
-            _ if bytes.trim_ascii().is_empty() => continue,
-            _ if records.len() >= most => {
-                return Err(failed("they are larger than --memory-budget".to_owned()));
-            }
-            _ => {}
+        line.clear();
+        let length = (&mut file)
+            .take(LONGEST_LINE)
+            .read_until(b'\n', &mut line)
+            .map_err(|error| format!("line {number}: {error}"))?;
+        if length == 0 {
+            break;
         }
-        let record = serde_json::from_slice(&bytes);
-        records.push(record.map_err(|error| failed(format!("line {number}: {error}")))?);
+        if length as u64 == LONGEST_LINE {
+            return Err(format!("line {number} is longer than {LONGEST_LINE} bytes"));
+        }
+        if line.trim_ascii().is_empty() {
+            continue;
+        }
+        if records.len() >= max_records {
+            return Err("they are larger than --memory-budget".to_owned());
+        }
+        records.push(serde_json::from_slice(&line).map_err(|error| format!("line {number}: {error}"))?);
     }
     Ok(records)
 }
@@ -55,22 +62,10 @@ pub fn read_records(path: &Path, time: Duration, bytes: usize) -> Result<Vec<Rec
 /// If `path` is neither a file nor a run directory, a log cannot be read, or all logs together are larger
 /// than `bytes`.
 pub fn read_logs(path: &Path, bytes: usize) -> Result<Vec<(NodeId, Option<String>)>, HarnessError> {
-    let mut logs = Vec::new();
-    let mut left = bytes as u64;
-    let mut add = |node, path: &Path, file| {
-        let text = log(path, file, &mut left)?;
-        // A forbidden line may have been in the part that is missing.
-        let was_cut = text.as_ref().is_some_and(|text| text.contains(linux::log_file::LOG_GAP));
-        logs.push((node, text));
-        if was_cut {
-            logs.push((node, None));
-        }
-        Ok::<_, HarnessError>(())
-    };
-
+    let mut logs = Logs { all: Vec::new(), bytes_left: bytes as u64 };
     if path.is_file() {
-        add(NodeId(1), path, files::open_named(path))?;
-        return Ok(logs);
+        logs.add(NodeId(1), path, files::open_named(path))?;
+        return Ok(logs.all);
     }
 
     let folders = files::list(path, "nodes").map_err(|error| {
@@ -84,29 +79,51 @@ pub fn read_logs(path: &Path, bytes: usize) -> Result<Vec<(NodeId, Option<String
         let number = folder.file_name().and_then(|name| name.to_str()?.strip_prefix('n')?.parse().ok());
         if let Some(number) = number {
             let name = folder.join("node.log");
-            add(NodeId(number), &path.join(&name), files::open(path, &name))?;
+            logs.add(NodeId(number), &path.join(&name), files::open(path, &name))?;
         }
     }
-    logs.sort_by_key(|(node, _)| *node);
-    Ok(logs)
+    logs.all.sort_by_key(|(node, _)| *node);
+    Ok(logs.all)
 }
 
-/// Reads the log that was opened at `path`; `None` if it does not exist. Invalid UTF-8 is replaced.
-fn log(path: &Path, file: io::Result<File>, left: &mut u64) -> Result<Option<String>, HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("read the node's log {}", path.display()), why);
-    let file = match file {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        file => file.map_err(|error| failed(error.to_string()))?,
-    };
-    let mut bytes = Vec::new();
-    let file = formats::open(file).map_err(|error| failed(error.to_string()))?;
-    let read = file.take(left.saturating_add(1)).read_to_end(&mut bytes);
-    let read = read.map_err(|error| failed(error.to_string()))? as u64;
-    *left = left
-        .checked_sub(read)
-        .ok_or_else(|| failed("the logs are larger than --memory-budget".to_owned()))?;
-    Ok(Some(match String::from_utf8(bytes) {
-        Ok(log) => log,
-        Err(error) => String::from_utf8_lossy(error.as_bytes()).into_owned(),
-    }))
+/// The logs that were read so far.
+struct Logs {
+    all: Vec<(NodeId, Option<String>)>,
+    bytes_left: u64,
+}
+
+impl Logs {
+    /// Adds the log that was opened at `path`.
+    fn add(&mut self, node: NodeId, path: &Path, file: io::Result<File>) -> Result<(), HarnessError> {
+        let text = self
+            .read(file)
+            .map_err(|why| HarnessError::new(format!("read the node's log {}", path.display()), why))?;
+        let was_cut = text.as_ref().is_some_and(|text| text.contains(linux::log_file::LOG_GAP));
+        self.all.push((node, text));
+        // A forbidden line may have been in the part that is missing.
+        if was_cut {
+            self.all.push((node, None));
+        }
+        Ok(())
+    }
+
+    /// Returns the text of a log; `None` if it does not exist. Invalid UTF-8 is replaced.
+    fn read(&mut self, file: io::Result<File>) -> io::Result<Option<String>> {
+        let file = match file {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => formats::open(file?)?,
+        };
+
+        let mut bytes = Vec::new();
+        let length = file.take(self.bytes_left.saturating_add(1)).read_to_end(&mut bytes)? as u64;
+        if length > self.bytes_left {
+            return Err(io::Error::other("the logs are larger than --memory-budget"));
+        }
+        self.bytes_left -= length;
+
+        Ok(Some(match String::from_utf8(bytes) {
+            Ok(log) => log,
+            Err(error) => String::from_utf8_lossy(error.as_bytes()).into_owned(),
+        }))
+    }
 }

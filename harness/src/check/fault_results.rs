@@ -69,8 +69,8 @@ pub fn counts(fault_attempts: &[FaultAttempt]) -> BTreeMap<FaultKind, FaultCount
 /// Like [`counts`], but each fault of a definition is counted under its own name.
 pub(crate) fn counts_by_label(attempts: &[FaultAttempt]) -> Vec<(&str, FaultCounts)> {
     let mut labelled: BTreeMap<(FaultKind, &str), Vec<FaultAttempt>> = BTreeMap::new();
-    for it in attempts.iter() {
-        labelled.entry((it.kind, it.label())).or_default().push(it.clone());
+    for attempt in attempts {
+        labelled.entry((attempt.kind, attempt.label())).or_default().push(attempt.clone());
     }
     labelled.into_iter().map(|((kind, label), attempts)| (label, counts(&attempts)[&kind])).collect()
 }
@@ -98,12 +98,15 @@ impl FaultAttempt {
             Injection::Skipped(why) => ("skipped", why),
             Injection::Doubtful(why) => ("doubtful", why),
         };
+
         // The event that triggered a fault is recorded immediately before the request.
-        let before = span.requested_at.checked_sub(1).filter(|_| span.requested_at < index);
-        let moment = before.and_then(|before| match &entries[before].event {
-            Event::Noticed { moment, node } => Some(format!("{moment} {node}")),
-            _ => None,
-        });
+        let mut moment = None;
+        if span.requested_at < index
+            && let Some(before) = entries[..span.requested_at].last()
+            && let Event::Noticed { moment: trigger, node } = &before.event
+        {
+            moment = Some(format!("{trigger} {node}"));
+        }
         let at = entries[span.requested_at].time;
         let until = span.ended.map(|(ordered, _)| entries[ordered].time);
         Some(FaultAttempt {

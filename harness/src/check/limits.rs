@@ -1,4 +1,4 @@
-//! The figures by which exercises judge a program that speaks Maelstrom's protocol, and their limits.
+//! The figures by which exercises assess a program that speaks Maelstrom's protocol, and their limits.
 
 use checkers::{Anomaly, Report, SetFull};
 use history::History;
@@ -6,6 +6,20 @@ use maelstrom::Limits;
 
 /// The name of the report. It is stored like that of a check, because the history lacks the messages.
 pub const NAME: &str = "limits";
+
+/// A measurement of a run, and the largest value that it may have.
+struct Figure {
+    /// The name of the anomaly if the value is too large.
+    name: &'static str,
+    /// The subject of the sentence that explains the anomaly.
+    what: &'static str,
+    value: Option<f64>,
+    limit: Option<f64>,
+}
+
+fn anomaly(name: &str, story: String, events: Vec<usize>) -> Anomaly {
+    Anomaly { name: name.to_owned(), key: None, story, events, circles: Vec::new() }
+}
 
 /// Returns the figures of a run in which nodes and services have sent this many `messages` to each other.
 pub fn report(limits: &Limits, history: &History, messages: u64) -> Report {
@@ -15,61 +29,55 @@ pub fn report(limits: &Limits, history: &History, messages: u64) -> Report {
     let per_op = messages as f64 / count;
     let share = 1.0 - others.len() as f64 / count;
     let latencies = SetFull::stable_latencies(history);
-    let [median, longest] =
-        [latencies.get(latencies.len() / 2), latencies.last()].map(|ms| ms.map(|ms| *ms as f64));
-    let anomaly = |name: &str, story, events| Anomaly {
-        name: name.to_owned(),
-        key: None,
-        story,
-        events,
-        circles: Vec::new(),
-    };
+    let median = latencies.get(latencies.len() / 2).map(|ms| *ms as f64);
+    let longest = latencies.last().map(|ms| *ms as f64);
+
+    let figures = [
+        Figure {
+            name: "too many messages",
+            what: "The number of messages for each operation",
+            value: Some(per_op),
+            limit: limits.messages_per_op,
+        },
+        Figure {
+            name: "slow replication",
+            what: "The median time in ms until all reads have an element",
+            value: median,
+            limit: limits.median_latency,
+        },
+        Figure {
+            name: "slow replication",
+            what: "The longest time in ms until all reads have an element",
+            value: longest,
+            limit: limits.latency,
+        },
+    ];
     let mut anomalies = Vec::new();
-    for (name, what, value, limit) in [
-        (
-            "too many messages",
-            "The number of messages for each operation",
-            Some(per_op),
-            limits.messages_per_op,
-        ),
-        (
-            "slow replication",
-            "The median time in ms until all reads have an element",
-            median,
-            limits.median_latency,
-        ),
-        (
-            "slow replication",
-            "The longest time in ms until all reads have an element",
-            longest,
-            limits.latency,
-        ),
-    ] {
-        let exceeded = value.zip(limit).filter(|(value, limit)| value > limit);
-        anomalies.extend(exceeded.map(|(value, limit)| {
-            anomaly(name, format!("{what} is {value:.1}; the limit is {limit}."), Vec::new())
-        }));
+    for Figure { name, what, value, limit } in figures {
+        if let (Some(value), Some(limit)) = (value, limit)
+            && value > limit
+        {
+            anomalies.push(anomaly(name, format!("{what} is {value:.1}; the limit is {limit}."), Vec::new()));
+        }
     }
-    if let Some((least, first)) = limits.availability.filter(|least| share < *least).zip(others.first()) {
+    if let Some(least) = limits.availability
+        && share < least
+        && let Some(first) = others.first()
+    {
         let story = format!(
             "{} of {count} operations did not succeed, but {} % must. The first:",
             others.len(),
             100.0 * least
         );
-        anomalies.push(anomaly(
-            "unavailable",
-            story,
-            [first.invoked].into_iter().chain(first.completed).collect(),
-        ));
+        let events = [first.invoked].into_iter().chain(first.completed).collect();
+        anomalies.push(anomaly("unavailable", story, events));
     }
-    let stable = median
-        .zip(longest)
-        .map(|(median, longest)| format!("; in all reads after {median} ms (median), at most {longest} ms"));
+
     let percent = (1e3 * share).floor() / 10.0;
-    let summary = format!(
-        "{per_op:.1} messages for each operation; {percent} % succeeded{}",
-        stable.unwrap_or_default()
-    );
+    let mut summary = format!("{per_op:.1} messages for each operation; {percent} % succeeded");
+    if let (Some(median), Some(longest)) = (median, longest) {
+        summary += &format!("; in all reads after {median} ms (median), at most {longest} ms");
+    }
     if anomalies.is_empty() {
         Report::valid(NAME, summary)
     } else {

@@ -13,10 +13,14 @@ pub fn collect(event: &Event, names: &Names, into: &mut BTreeMap<String, String>
     }
     let (keys, values) = keys_and_values(event);
     for key in keys {
-        into.extend(names.key(key).map(|name| (format!("k{}", key.0), name.to_owned())));
+        if let Some(name) = names.key(key) {
+            into.insert(format!("k{}", key.0), name.to_owned());
+        }
     }
     for value in values {
-        into.extend(names.value(value).map(|name| (value.0.to_string(), name.to_owned())));
+        if let Some(name) = names.value(value) {
+            into.insert(value.0.to_string(), name.to_owned());
+        }
     }
 }
 
@@ -38,7 +42,9 @@ fn keys_and_values(event: &Event) -> (Vec<Key>, Vec<Value>) {
             }
         }
         Event::Invoke { call, .. } => {
-            keys.extend(call.key());
+            if let Some(key) = call.key() {
+                keys.push(key);
+            }
             match call {
                 Call::Write { value, .. }
                 | Call::Add { value, .. }
@@ -52,13 +58,13 @@ fn keys_and_values(event: &Event) -> (Vec<Key>, Vec<Value>) {
             }
         }
         Event::Complete { outcome: Outcome::Ok(reply), .. } => match reply {
-            Reply::Read(value) => values.extend(*value),
+            Reply::Read(Some(value)) => values.push(*value),
             Reply::List(list) => values.extend(list),
             Reply::Balances(balances) => keys.extend(balances.iter().map(|(key, _)| *key)),
             Reply::Txn(results) => {
                 for result in results.iter() {
                     match result {
-                        MopResult::Value(value) => values.extend(*value),
+                        MopResult::Value(Some(value)) => values.push(*value),
                         MopResult::List(list) => values.extend(list),
                         _ => {}
                     }

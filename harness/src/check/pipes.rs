@@ -1,4 +1,4 @@
-//! Copies a history that comes through a pipe. That can be read only once, and checking reads two or three
+//! Copies a history that comes through a pipe. A pipe can be read only once, and checking reads two or three
 //! times.
 
 use crate::check::read_history::{self, FREE_BYTES, Timed, Unread};
@@ -28,13 +28,9 @@ pub fn find(
     format: Option<Format>,
     time: Duration,
 ) -> Result<HistoryFile, Unread<HarnessError>> {
-    let is_stream = |found: std::fs::Metadata| {
-        let kind = found.file_type();
-        kind.is_fifo() || kind.is_char_device() || kind.is_socket()
-    };
     let (name, pipe): (_, io::Result<Box<dyn Read>>) = if argument.as_os_str() == "-" {
         ("standard input".into(), Ok(Box::new(io::stdin().lock())))
-    } else if argument.metadata().is_ok_and(is_stream) {
+    } else if argument.metadata().is_ok_and(|metadata| is_stream(metadata.file_type())) {
         (argument.to_string_lossy(), files::open_named(argument).map(|pipe| Box::new(pipe) as _))
     } else {
         return HistoryFile::find(argument).map_err(|why| Unread { why, kind: ErrorKind::Other });
@@ -50,16 +46,28 @@ pub fn find(
         .map_err(|error| Unread { why: error.to_string(), kind: error.kind() }.doing(format!("check {name}")))
 }
 
+fn is_stream(kind: std::fs::FileType) -> bool {
+    kind.is_fifo() || kind.is_char_device() || kind.is_socket()
+}
+
 /// Returns how many bytes a copy in this file may have.
 fn room(file: &File) -> io::Result<u64> {
     let system = fstatfs(file)?;
-    let free = system.blocks_available().saturating_mul(u64::try_from(system.block_size()).unwrap_or(1));
-    // Some file systems report no size at all.
-    let of_disk = if system.blocks() > 0 { Some(free / 2) } else { None };
+    let mut room = MAX_COPY;
 
+    // Some file systems report no size at all.
+    if system.blocks() > 0 {
+        let block_size = u64::try_from(system.block_size()).unwrap_or(1);
+        let free = system.blocks_available().saturating_mul(block_size);
+        room = room.min(free / 2);
+    }
     // The files of a tmpfs take memory, which the checkers need too.
-    let memory = (system.filesystem_type() == TMPFS_MAGIC).then(linux::cgroup::available_memory).flatten();
-    Ok(of_disk.into_iter().chain(memory.map(|bytes| bytes / 2)).fold(MAX_COPY, u64::min))
+    if system.filesystem_type() == TMPFS_MAGIC
+        && let Some(memory) = linux::cgroup::available_memory()
+    {
+        room = room.min(memory / 2);
+    }
+    Ok(room)
 }
 
 /// Copies at most `room` bytes of a pipe into `file`.

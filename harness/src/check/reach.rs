@@ -1,7 +1,7 @@
 //! What runs have reached: which faults met which nodes and events, and what happened in the cluster.
 //!
 //! A valid verdict says nothing about situations that never arose. A sweep adds up the counts of its runs and
-//! names those.
+//! names the situations that are missing.
 
 use cluster::Roles;
 use history::internal::CallTrigger;
@@ -55,7 +55,6 @@ fn trigger_of(event: &AwaitedEvent) -> String {
 /// never met the others.
 fn no_hits(possible: &[&str], words: Option<&String>) -> BTreeMap<String, u64> {
     let words = words.iter().flat_map(|words| words.split([':', '+']));
-    let is_node = |word: &str| word.strip_prefix('n').is_some_and(|number| number.parse::<u16>().is_ok());
     if words.clone().any(is_node) {
         return BTreeMap::new();
     }
@@ -67,92 +66,158 @@ fn no_hits(possible: &[&str], words: Option<&String>) -> BTreeMap<String, u64> {
     meant.iter().map(|name| ((*name).to_owned(), 0)).collect()
 }
 
+/// Returns whether a word is the name of a node, such as `n1`.
+fn is_node(word: &str) -> bool {
+    word.strip_prefix('n').is_some_and(|number| number.parse::<u16>().is_ok())
+}
+
+/// A fault that has no result yet.
+struct Requested<'h> {
+    fault: &'h Fault,
+    time: Time,
+    /// The trigger at which it began, if it waited for an event.
+    trigger: Option<String>,
+}
+
+impl Setting<'_> {
+    /// Returns whether the protocol has a leader. If it has none, every node reports to be one, also when all
+    /// faults are repaired.
+    fn has_leader(&self) -> bool {
+        let last = self.leaders.iter().rfind(|(_, leaders)| !leaders.is_empty());
+        self.nodes > 1 && last.is_some_and(|(_, leaders)| leaders.len() == 1)
+    }
+
+    /// Returns the nodes that reported to be leader just before this time.
+    fn leaders_before(&self, time: Time) -> &[NodeId] {
+        let earlier = self.leaders.partition_point(|(since, _)| *since < time);
+        match self.leaders[..earlier].last() {
+            Some((_, leaders)) => leaders,
+            None => &[],
+        }
+    }
+
+    /// Returns the kinds of nodes that a fault can hit: the roles, and leaders and followers.
+    fn kinds_of_nodes(&self) -> Vec<&str> {
+        let mut kinds: Vec<&str> = self.roles.iter().map(|(role, _)| role).collect();
+        if self.has_leader() {
+            kinds.extend(["leader", "follower"]);
+        }
+        if kinds.is_empty() {
+            kinds.push("node");
+        }
+        kinds
+    }
+
+    /// Returns the kinds of the nodes that a fault has hit.
+    fn kinds_hit_by(&self, requested: &Requested<'_>) -> BTreeSet<&str> {
+        let has_leader = self.has_leader();
+        let leaders = self.leaders_before(requested.time);
+        let mut kinds = BTreeSet::new();
+        for node in victims(requested.fault, self.nodes) {
+            kinds.insert(if !has_leader {
+                "node"
+            } else if leaders.contains(&node) {
+                "leader"
+            } else {
+                "follower"
+            });
+            if let Some(role) = self.roles.of(node) {
+                kinds.insert(role);
+            }
+        }
+        kinds
+    }
+}
+
 impl Reach {
     /// Counts what one run has reached.
     pub fn of(history: &History, setting: &Setting<'_>) -> Reach {
-        let Setting { roles, leaders, nodes, .. } = *setting;
-        // In a protocol without a leader, every node reports to be one, also when all faults are repaired.
-        let has_leader = leaders
-            .iter()
-            .rfind(|(_, all)| !all.is_empty())
-            .is_some_and(|(_, all)| all.len() == 1 && nodes > 1);
-        let mut possible: Vec<&str> = roles.iter().map(|(role, _)| role).collect();
-        possible.extend(["leader", "follower"].into_iter().filter(|_| has_leader));
-        if possible.is_empty() {
-            possible.push("node");
+        let mut reach = Reach::default();
+        reach.count_faults(history, setting);
+        if setting.has_leader() {
+            reach.count_leaders(setting.leaders);
         }
-        let none = |fault: &str| no_hits(&possible, setting.own.get(fault));
-        let mut reach = Reach {
-            faults: setting.planned.iter().map(|name| (name.clone(), none(name))).collect(),
-            ..Reach::default()
-        };
-        let mut noticed = None;
-        let mut begun = Vec::new();
+        if let Some(timeout) = setting.late_after {
+            reach.count_late_answers(history, timeout);
+        }
+        reach
+    }
+
+    fn count_faults(&mut self, history: &History, setting: &Setting<'_>) {
+        let possible = setting.kinds_of_nodes();
+        for name in &setting.planned {
+            self.faults.insert(name.clone(), no_hits(&possible, setting.own.get(name)));
+        }
+
+        let mut trigger = None;
+        let mut pending = Vec::new();
         for entry in history.entries() {
             match &entry.event {
-                Event::Noticed { moment, .. } => noticed = Some(trigger_of(moment)),
-                Event::Inject(fault) if !fault.is_repair() => begun.push((fault, entry.time, noticed.take())),
+                Event::Noticed { moment, .. } => trigger = Some(trigger_of(moment)),
+                Event::Inject(fault) if !fault.is_repair() => {
+                    pending.push(Requested { fault, time: entry.time, trigger: trigger.take() });
+                }
                 Event::Injected { fault, result } => {
-                    let Some(place) = begun.iter().position(|(other, ..)| *other == fault) else {
-                        noticed = None;
+                    let Some(index) = pending.iter().position(|requested| *requested.fault == **fault) else {
+                        trigger = None;
                         continue;
                     };
-                    let (_, time, moment) = begun.remove(place);
-                    let before = leaders.partition_point(|(since, _)| *since < time).checked_sub(1);
-                    let is_leader = |node: &NodeId| before.is_some_and(|at| leaders[at].1.contains(node));
-                    let kind = |node| {
-                        if !has_leader {
-                            "node"
-                        } else if is_leader(node) {
-                            "leader"
-                        } else {
-                            "follower"
-                        }
-                    };
-                    let victims = victims(fault, nodes);
-                    let met = victims.iter().flat_map(|node| [Some(kind(node)), roles.of(*node)]).flatten();
-                    let met: BTreeSet<&str> =
-                        met.filter(|name| possible.contains(name)).chain(moment.as_deref()).collect();
+                    let requested = pending.remove(index);
                     let label = fault.label();
-                    let counts = reach.faults.entry(label.to_owned()).or_insert_with(|| none(label));
-                    for name in met.into_iter().filter(|_| matches!(**result, Injection::Installed(_))) {
+                    let counts = self
+                        .faults
+                        .entry(label.to_owned())
+                        .or_insert_with(|| no_hits(&possible, setting.own.get(label)));
+                    if !matches!(**result, Injection::Installed(_)) {
+                        continue;
+                    }
+
+                    let mut met = setting.kinds_hit_by(&requested);
+                    met.retain(|kind| possible.contains(kind));
+                    if let Some(trigger) = &requested.trigger {
+                        met.insert(trigger);
+                    }
+                    for name in met {
                         *counts.entry(name.to_owned()).or_default() += 1;
                     }
                 }
                 _ => {}
             }
         }
-        if has_leader {
-            let new =
-                leaders.windows(2).flat_map(|pair| pair[1].1.iter().filter(|node| !pair[0].1.contains(node)));
-            let mut in_turn: Vec<&NodeId> = leaders[0].1.iter().chain(new).collect();
-            in_turn.dedup();
-            reach.events.insert(LEADER_CHANGES.to_owned(), in_turn.len() as u64 - 1);
-            reach.events.insert(
-                SEVERAL_LEADERS.to_owned(),
-                leaders.iter().filter(|(_, all)| all.len() > 1).count() as u64,
-            );
+    }
+
+    fn count_leaders(&mut self, changes: &[(Time, Vec<NodeId>)]) {
+        let mut in_turn: Vec<NodeId> = Vec::new();
+        let mut before: &[NodeId] = &[];
+        for (_, leaders) in changes {
+            in_turn.extend(leaders.iter().filter(|node| !before.contains(node)));
+            before = leaders;
         }
-        if let Some(timeout) = setting.late_after {
-            let time = |index: usize| history.entries()[index].time;
-            let answered = history.ops().filter(|op| !op.outcome.is_unknown());
-            let late = answered
-                .filter(|op| op.completed.is_some_and(|end| time(end).since(time(op.invoked)) > timeout));
-            reach.events.insert(LATE_ANSWERS.to_owned(), late.count() as u64);
+        in_turn.dedup();
+        self.events.insert(LEADER_CHANGES.to_owned(), in_turn.len() as u64 - 1);
+
+        let several = changes.iter().filter(|(_, leaders)| leaders.len() > 1).count();
+        self.events.insert(SEVERAL_LEADERS.to_owned(), several as u64);
+    }
+
+    fn count_late_answers(&mut self, history: &History, timeout: Duration) {
+        let entries = history.entries();
+        let mut late = 0;
+        for op in history.ops().filter(|op| !op.outcome.is_unknown()) {
+            if let Some(end) = op.completed
+                && entries[end].time.since(entries[op.invoked].time) > timeout
+            {
+                late += 1;
+            }
         }
-        reach
+        self.events.insert(LATE_ANSWERS.to_owned(), late);
     }
 
     /// Adds the counts of another run.
     pub fn add(&mut self, other: &Reach) {
-        let add = |sum: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>| {
-            for (name, count) in counts.iter() {
-                *sum.entry(name.clone()).or_default() += count;
-            }
-        };
-        add(&mut self.events, &other.events);
-        for (fault, counts) in other.faults.iter() {
-            add(self.faults.entry(fault.clone()).or_default(), counts);
+        add_counts(&mut self.events, &other.events);
+        for (fault, counts) in &other.faults {
+            add_counts(self.faults.entry(fault.clone()).or_default(), counts);
         }
     }
 
@@ -163,40 +228,55 @@ impl Reach {
 
     /// Returns a label and a text for each fault, for the other events, and for what never happened.
     pub fn rows(&self) -> Vec<(String, String)> {
+        let mut rows = Vec::new();
         let mut never = Vec::new();
-        let mut listed = |counts: &BTreeMap<String, u64>, prefix: &str| {
-            let (none, some): (Vec<_>, Vec<_>) = counts.iter().partition(|(_, count)| **count == 0);
-            never.extend(none.iter().map(|(name, _)| format!("{prefix}{name}")));
-            let mut some: Vec<String> = some.iter().map(|(name, count)| format!("{name} {count}")).collect();
-            some.sort_by_key(|text| text.starts_with('@'));
-            some.join(", ")
-        };
-        let mut rows: Vec<(String, String)> = self
-            .faults
-            .iter()
-            .map(|(fault, counts)| (fault.clone(), listed(counts, &format!("{fault} of a "))))
-            .collect();
-        rows.push(("events".to_owned(), listed(&self.events, "")));
+        for (fault, counts) in &self.faults {
+            rows.push((fault.clone(), listed(counts)));
+            never.extend(unreached(counts).map(|kind| format!("{fault} of a {kind}")));
+        }
+        rows.push(("events".to_owned(), listed(&self.events)));
+        never.extend(unreached(&self.events).cloned());
         rows.push(("never".to_owned(), never.join(", ")));
         rows.retain(|(_, text)| !text.is_empty());
         rows
     }
 }
 
+fn add_counts(sum: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
+    for (name, count) in counts {
+        *sum.entry(name.clone()).or_default() += count;
+    }
+}
+
+/// Lists the counts that are not zero. Triggers come last.
+fn listed(counts: &BTreeMap<String, u64>) -> String {
+    let reached = counts.iter().filter(|(_, count)| **count > 0);
+    let mut texts: Vec<String> = reached.map(|(name, count)| format!("{name} {count}")).collect();
+    texts.sort_by_key(|text| text.starts_with('@'));
+    texts.join(", ")
+}
+
+/// Returns the names whose count is zero.
+fn unreached(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = &String> {
+    counts.iter().filter(|(_, count)| **count == 0).map(|(name, _)| name)
+}
+
 /// Returns the nodes that a fault hits. A partition hits those that cannot exchange messages with a majority,
 /// if there are any.
 fn victims(fault: &Fault, nodes: u16) -> Vec<NodeId> {
-    let (all, Fault::Cut { links, .. }) = (fault.victims(), fault) else { return fault.victims() };
-    let is_cut_off = |node: &NodeId| {
-        let ends = links
-            .iter()
-            .filter(|link| link.from == *node || link.to == *node)
-            .flat_map(|link| [link.from, link.to]);
-        2 * (ends.collect::<BTreeSet<_>>().len() - 1) >= usize::from(nodes)
-    };
-    Some(all.iter().copied().filter(is_cut_off).collect::<Vec<_>>())
-        .filter(|some| !some.is_empty())
-        .unwrap_or(all)
+    let all = fault.victims();
+    let Fault::Cut { links, .. } = fault else { return all };
+
+    let mut cut_off = Vec::new();
+    for &node in &all {
+        let of_node = links.iter().filter(|link| link.from == node || link.to == node);
+        let ends: BTreeSet<NodeId> = of_node.flat_map(|link| [link.from, link.to]).collect();
+        let lost_peers = ends.len() - 1;
+        if 2 * lost_peers >= usize::from(nodes) {
+            cut_off.push(node);
+        }
+    }
+    if cut_off.is_empty() { all } else { cut_off }
 }
 
 #[cfg(test)]

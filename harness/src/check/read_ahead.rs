@@ -14,6 +14,7 @@ const BATCH: usize = 1 << 15;
 /// The number of batches that can wait.
 const WAITING: usize = 4;
 
+/// Events with their line numbers.
 type Batch = Vec<(usize, TimedEvent)>;
 
 /// Reads a history in other threads, so that parsing goes on while `visit` handles earlier events in this
@@ -34,7 +35,13 @@ pub fn scan(
     std::thread::scope(|scope| {
         let (sender, batches) = sync_channel(WAITING);
         let thread = scope.spawn(move || read(reader, source, &sender));
-        let visited = batches.iter().flatten().try_for_each(|(line, entry)| visit(line, entry));
+        let mut visited = Ok(());
+        for (line, entry) in batches.iter().flatten() {
+            visited = visit(line, entry);
+            if visited.is_err() {
+                break;
+            }
+        }
         // After an error this makes the reader stop.
         drop(batches);
         let scanned = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
@@ -49,7 +56,6 @@ fn read(
 ) -> Result<Interpreted, ReadError> {
     let mut batch = Vec::new();
     let mut bytes = 0;
-    let stopped = |line| ReadError::Garbled { line, why: "the receiver has stopped".to_owned() };
     let scanned = reader.scan_parallel(source, |line, entry| {
         bytes += checkers::weight(&entry.event);
         batch.push((line, entry));
@@ -58,7 +64,8 @@ fn read(
         }
         let next = Vec::with_capacity(batch.len());
         bytes = 0;
-        sender.send(std::mem::replace(&mut batch, next)).map_err(|_| stopped(line))
+        let full = std::mem::replace(&mut batch, next);
+        sender.send(full).map_err(|_| ReadError::Garbled { line, why: "the receiver has stopped".to_owned() })
     });
     // The events before an error are delivered before the error.
     let _ = sender.send(batch);

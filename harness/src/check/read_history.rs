@@ -41,11 +41,17 @@ pub fn open(
     if head.is_empty() {
         return Err("the file is empty".to_owned());
     }
+
     let format = format.or_else(|| Format::detect(&head));
     let is_table = format.is_none() && formats::is_table(&head);
-    let format = format.or(is_table.then_some(Format::Json)).ok_or_else(|| Format::unknown(&head))?;
-    let among_first = head.iter().filter(|byte| **byte == b'\n').count();
-    let lines = usize::try_from(length).unwrap_or(usize::MAX) / head.len() * among_first;
+    let format = match format {
+        Some(format) => format,
+        None if is_table => Format::Json,
+        None => return Err(Format::unknown(&head)),
+    };
+
+    let lines_in_head = head.iter().filter(|byte| **byte == b'\n').count();
+    let lines = usize::try_from(length).unwrap_or(usize::MAX) / head.len() * lines_in_head;
     Ok(OpenedHistory { format, is_table, lines, source: io::Cursor::new(head).chain(source) })
 }
 
@@ -55,6 +61,9 @@ const OUT_OF_TIME: &str = "reading it takes longer than --time-budget: raise tha
 /// The number of bytes that are read whatever the time limit is, so that a small file always gets to its
 /// checkers.
 pub const FREE_BYTES: usize = 16 << 20;
+
+/// The number of bytes between two looks at the clock.
+const CLOCK_INTERVAL: usize = 1 << 20;
 
 /// A source that fails after a time, because a pipe may never end, and a small compressed file can expand
 /// without bounds.
@@ -76,7 +85,7 @@ impl<S> Timed<S> {
             if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, OUT_OF_TIME));
             }
-            self.left = 1 << 20;
+            self.left = CLOCK_INTERVAL;
         }
         Ok(())
     }
@@ -85,7 +94,9 @@ impl<S> Timed<S> {
 impl<S: Read> Read for Timed<S> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         self.check()?;
-        self.source.read(into).inspect(|count| self.left = self.left.saturating_sub(*count))
+        let count = self.source.read(into)?;
+        self.left = self.left.saturating_sub(count);
+        Ok(count)
     }
 }
 
@@ -192,9 +203,16 @@ pub fn read_with(
     time: Duration,
     bytes: usize,
 ) -> Result<Option<(History, Scanned)>, Unread<HarnessError>> {
-    let failed = |why: Unread| why.doing(format!("read {}", source.name));
-    let content =
-        Timed::new(open(source, Some(reader.format)).map_err(|why| failed(why.into()))?.source, time);
+    read_within(source, reader, time, bytes).map_err(|why| why.doing(format!("read {}", source.name)))
+}
+
+fn read_within(
+    source: &HistoryFile,
+    reader: &Reader,
+    time: Duration,
+    bytes: usize,
+) -> Result<Option<(History, Scanned)>, Unread> {
+    let content = Timed::new(open(source, Some(reader.format))?.source, time);
     let mut history = History::new();
     let mut left = Some(bytes);
     let scanned = read_ahead::scan(reader, content, |line, entry| {
@@ -209,7 +227,7 @@ pub fn read_with(
     if left.is_none() {
         return Ok(None);
     }
-    let scanned = scanned.map_err(|error| failed(error.into()))?.scanned;
+    let scanned = scanned?.scanned;
     history.set_id_info(scanned.names.id_info());
     Ok(Some((history, scanned)))
 }

@@ -27,9 +27,12 @@ pub fn reader(source: &HistoryFile, request: &CheckRequest) -> Result<Reader, St
         return Err(format!("--map applies only to edn, json, csv and log, not to {}", opened.format));
     }
     reader.is_table = opened.is_table;
-    reader.mapping = (opened.is_table || !request.mapping.is_empty()).then(|| request.mapping.clone());
-    reader.model =
-        request.model.as_deref().map(catalog::lookup).transpose()?.map(|model| model.name.to_owned());
+    if opened.is_table || !request.mapping.is_empty() {
+        reader.mapping = Some(request.mapping.clone());
+    }
+    if let Some(model) = &request.model {
+        reader.model = Some(catalog::lookup(model)?.name.to_owned());
+    }
     reader.max_bytes = request.bytes / 2;
     Ok(reader)
 }
@@ -50,6 +53,7 @@ pub fn check(
     checked.map_err(|why| why.doing(format!("check {}", source.name)))
 }
 
+/// Checks one file in each of the ways in which it can be read.
 struct Readings<'r> {
     source: &'r HistoryFile,
     request: &'r CheckRequest,
@@ -60,6 +64,7 @@ impl Readings<'_> {
     fn check(&mut self, reader: Reader) -> Result<CheckedFile, Unread> {
         let (mut checked, read) = self.first(reader)?;
         let Some(reader) = checked.reader.clone() else { return Ok(checked) };
+
         let is_guessed = self.request.model.is_none() && self.request.expect.is_none();
         let mut request = self.request.clone();
         if is_guessed
@@ -68,28 +73,27 @@ impl Readings<'_> {
             && checked.analysis.verdict == Verdict::Invalid
         {
             request.expect = Some("eventual".to_owned());
-            checked = self.with(&request, &reader)?.0;
+            (checked, _) = self.with(&request, &reader)?;
             let why = "guessed: --expect eventual, because reads are marked as final, as in Maelstrom; with --expect all, \
                        which also checks the other reads, the history is invalid";
             checked.warnings.push(why.to_owned());
         }
+
         let verdict = checked.analysis.verdict;
-        if let Some(other) =
-            read.other.clone().filter(|other| other.is_as_likely || verdict == Verdict::Invalid)
+        if let Some(other) = &read.other
+            && (other.is_as_likely || verdict == Verdict::Invalid)
         {
+            let chosen = &other.chosen;
+            let entry = other.entry;
             let mut reader = reader.clone();
-            reader.mapping.get_or_insert_default().add(other.entry)?;
-            let second = self.with(&request, &reader).map_or(verdict, |(second, _)| second.analysis.verdict);
+            reader.mapping.get_or_insert_default().add(entry)?;
+            let second = self.verdict_with(&request, &reader).unwrap_or(verdict);
             if second != verdict && verdict != Verdict::Unknown {
-                let chosen = other.chosen;
-                let entry = other.entry;
-                checked.withhold(
-                    format!(
-                        "the history is {verdict} with --map {chosen}, but {second} with --map {entry}: choose one"
-                    ),
-                );
+                let both = format!("{verdict} with --map {chosen}, but {second} with --map {entry}");
+                checked.withhold(format!("the history is {both}: choose one"));
             }
         }
+
         if checked.analysis.verdict == Verdict::Valid
             && let Some(why) = self.overturn(&read.suspicions, &request, reader.clone())
         {
@@ -108,7 +112,9 @@ impl Readings<'_> {
             } else if let Some(cautious) = read.suspicions.iter().find(|suspicion| suspicion.is_cautious) {
                 let mut reader = reader;
                 reader.mapping = Some(cautious.mapping.clone());
-                checked = self.with(&request, &reader).map_or(checked, |(certain, _)| certain);
+                if let Ok((certain, _)) = self.with(&request, &reader) {
+                    checked = certain;
+                }
             }
         }
         Ok(checked)
@@ -122,28 +128,34 @@ impl Readings<'_> {
         request: &CheckRequest,
         mut reader: Reader,
     ) -> Option<String> {
-        let mut likely = suspicions.iter().filter(|suspicion| suspicion.is_likely);
-        let Suspicion { denial, option, .. } = likely.find(|suspicion| {
-            reader.mapping = Some(suspicion.mapping.clone());
-            self.with(request, &reader).is_ok_and(|(checked, _)| checked.analysis.verdict == Verdict::Invalid)
-        })?;
-        Some(format!("the history is valid with {denial}, but invalid with {option}: choose one"))
+        for Suspicion { mapping, denial, option, .. } in
+            suspicions.iter().filter(|suspicion| suspicion.is_likely)
+        {
+            reader.mapping = Some(mapping.clone());
+            if self.verdict_with(request, &reader) == Some(Verdict::Invalid) {
+                return Some(format!(
+                    "the history is valid with {denial}, but invalid with {option}: choose one"
+                ));
+            }
+        }
+        None
     }
 
-    /// Returns what to say if a file of completions is invalid only by the order between its processes. It
-    /// may be their logs, one after the other.
+    /// Returns what to say if a file of completions is invalid only by the order between its processes. The
+    /// file may consist of their logs, one after the other.
     fn needs_order_of_file(&mut self, request: &CheckRequest, reader: &Reader) -> Option<String> {
-        let level =
-            request.expect.as_deref().map_or(Ok(Isolation::StrictSerializable), str::parse).ok()?.name();
-        let weaker = level.strip_prefix("strict-").or(level.strip_prefix("strong-"))?;
+        let level: Isolation = match &request.expect {
+            Some(level) => level.parse().ok()?,
+            None => Isolation::StrictSerializable,
+        };
+        let weaker = level.name().strip_prefix("strict-").or(level.name().strip_prefix("strong-"))?;
         if weaker.starts_with("session-") || request.mapping.keeps_order_of_file() {
             return None;
         }
 
         let level = format!("strong-session-{weaker}");
         let request = CheckRequest { expect: Some(level.clone()), ..request.clone() };
-        let verdict = self.with(&request, reader).ok()?.0.analysis.verdict;
-        if verdict == Verdict::Invalid {
+        if self.verdict_with(&request, reader)? == Verdict::Invalid {
             return None;
         }
         Some(format!(
@@ -167,8 +179,7 @@ impl Readings<'_> {
                 continue;
             }
             reader.mapping = Some(suspicion.mapping.clone());
-            let verdict =
-                self.with(request, &reader).map_or(Verdict::Invalid, |(checked, _)| checked.analysis.verdict);
+            let verdict = self.verdict_with(request, &reader).unwrap_or(Verdict::Invalid);
             if verdict != Verdict::Invalid {
                 denial.get_or_insert(&suspicion.denial);
                 readings.push(format!("{verdict} with {}", suspicion.option));
@@ -188,6 +199,7 @@ impl Readings<'_> {
             Err(why) if why.kind == ErrorKind::TimedOut => return Err(why),
             Err(why) => Some(why),
         };
+
         let mut whole = reader.clone();
         whole.mapping = Some(self.request.mapping.clone());
         match (self.with(self.request, &whole), error) {
@@ -217,13 +229,20 @@ impl Readings<'_> {
             let opened = open(self.source, Some(reader.format)).ok();
             let whole = opened.and_then(|opened| reader.scan(opened.source, |_, _| Ok(())).ok());
             let whole = whole.unwrap_or_default();
-            read.guesses = whole.guesses.into_iter().filter(|_| read.has_unread_fields).collect();
+            read.guesses = if read.has_unread_fields { whole.guesses } else { Vec::new() };
             read.suspicions = whole.suspicions;
             checked.warnings.extend(read.guesses.clone());
         }
         (checked, read)
     }
 
+    /// Returns the verdict of one reading; `None` if the file cannot be read in that way.
+    fn verdict_with(&mut self, request: &CheckRequest, reader: &Reader) -> Option<Verdict> {
+        let (checked, _) = self.with(request, reader).ok()?;
+        Some(checked.analysis.verdict)
+    }
+
+    /// Checks the file with this reader, even if it may need a mapping.
     fn with(
         &mut self,
         request: &CheckRequest,
@@ -236,40 +255,35 @@ impl Readings<'_> {
     }
 }
 
-/// Returns what else than a fault of the system may explain the anomalies of a file.
+/// Returns what other than a bug of the system may explain the anomalies of a file.
 fn doubt(checked: &CheckedFile, read: &Interpreted) -> Option<String> {
     let is_mixed = checked.guessed
         && checked.reader.as_ref().is_some_and(Reader::has_records)
         && shares_reads(&checked.models);
     let is_explained =
         read.is_excerpt && has(checked, &UNWRITTEN) && !has(checked, &["stale", "lost element"]);
-    let doubts = [
-        (
-            !read.guesses.is_empty(),
-            "the anomalies may come from how the file was read: settle that as described above",
-        ),
-        (
-            is_mixed,
-            "the reads of registers and of other objects look alike: check each kind in a file of its own",
-        ),
-        (is_explained, "operations before the excerpt may explain the anomalies: check the whole history"),
-        (
-            read.has_only_completions && checked.has_model("log") && has_only(checked, "future read"),
-            "the anomalies depend on when calls began: record the invocations, too",
-        ),
-        (
-            may_be_clock_fault(checked),
-            "a lease may end early if the nemesis changed clocks: add --model leases if it did not, or else --model lock",
-        ),
-    ];
-    doubts.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why.to_owned())
+
+    let why = if !read.guesses.is_empty() {
+        "the anomalies may come from how the file was read: settle that as described above"
+    } else if is_mixed {
+        "the reads of registers and of other objects look alike: check each kind in a file of its own"
+    } else if is_explained {
+        "operations before the excerpt may explain the anomalies: check the whole history"
+    } else if read.has_only_completions && checked.has_model("log") && has_only(checked, "future read") {
+        "the anomalies depend on when calls began: record the invocations, too"
+    } else if may_be_clock_fault(checked) {
+        "a lease may end early if the nemesis changed clocks: add --model leases if it did not, or else --model lock"
+    } else {
+        return None;
+    };
+    Some(why.to_owned())
 }
 
 /// Whether several of these models have a function `read` or `get`, which a file can have only for one of
 /// them.
 fn shares_reads(models: &[String]) -> bool {
-    let has = |names: &[&str]| models.iter().any(|model| names.contains(&model.as_str()));
-    has(&["register"]) && has(&["counter", "set", "list", "text"])
+    let has_register = models.iter().any(|model| model == "register");
+    has_register && models.iter().any(|model| ["counter", "set", "list", "text"].contains(&model.as_str()))
 }
 
 /// Whether only the guessed model `leases` is violated, in a file with faults, whose kinds are not read.

@@ -1,4 +1,5 @@
-//! What tells the bug of one run from that of another: its symptoms, and the faults that it had.
+//! What distinguishes the bug of one run from the bug of another: its symptoms, and the faults that the run
+//! had.
 
 use super::claims::{self, FaultEvidence};
 use super::rules::{self, OF_SUITE, PRINTED as OF_OUTPUT};
@@ -11,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-/// The anomalies that are one mistake as different workloads see it. All others stand for themselves.
+/// The anomalies that are one mistake as different workloads see it. Each other anomaly is a family by
+/// itself.
 const FAMILIES: [(&str, &str); 3] = [
     (
         "reads miss earlier writes",
@@ -30,7 +32,9 @@ pub const GROUPS_OF_FAULTS: [(&str, &[&str]); 2] =
 /// What precedes the place of a hold among faults.
 pub const HOLD_AT: &str = "hold@";
 
+/// The largest number of symptoms that are recorded for one checker.
 const MAX_SYMPTOMS: usize = 100;
+/// The largest number of characters that are kept of a message or an explanation.
 const LONGEST_TEXT: usize = 300;
 
 /// What a sweep records of the reports of a run.
@@ -42,7 +46,8 @@ pub struct Signs {
     /// Each symptom, with the beginning of its explanation.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub symptoms: BTreeMap<String, String>,
-    /// If there is one, the kinds of faults that may have had an effect, and the places of holds.
+    /// The kinds of faults that may have had an effect, and the places of holds. Empty if there is no
+    /// symptom.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub faults: BTreeSet<String>,
     /// The steps that follow each other on a node in the sequence diagram of its first anomaly, as in
@@ -59,7 +64,7 @@ pub struct Signs {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub tested: FaultEvidence,
     /// The summaries of the checkers that could not decide, if others have found an anomaly. A known finding
-    /// does not excuse these.
+    /// does not excuse an undecided checker.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub undecided: Vec<String>,
 }
@@ -67,47 +72,52 @@ pub struct Signs {
 impl Signs {
     pub fn of(reports: &[Report], history: &History) -> Signs {
         let mut signs = Signs {
-            rules: reports.iter().map(|it| (it.checker.clone(), it.verdict)).collect(),
+            rules: reports.iter().map(|report| (report.checker.clone(), report.verdict)).collect(),
             tested: claims::fault_evidence(reports),
             ..Signs::default()
         };
-        for report in reports.iter().filter(|it| it.verdict == Verdict::Invalid) {
-            let mut own = BTreeMap::from_iter(
-                report.anomalies.is_empty().then(|| (report.checker.clone(), report.summary.clone())),
-            );
-            for anomaly in &report.anomalies {
-                for symptom in symptoms(&report.checker, anomaly) {
-                    let symptom = if own.len() < MAX_SYMPTOMS {
-                        symptom
-                    } else {
-                        format!("{}: further anomalies", report.checker)
-                    };
-                    if let Some(messages) = rules::earlier_messages(anomaly) {
-                        let name = |it: String| {
-                            format!("{}: {}", report.checker, shortened(&it))
-                                .trim_end_matches(": ")
-                                .to_owned()
-                        };
-                        signs.earlier_names.insert(symptom.clone(), messages.map(name));
-                    }
-                    own.entry(symptom).or_insert_with(|| shortened(&anomaly.story));
-                }
-            }
-            signs.symptoms.extend(own);
+        for report in reports.iter().filter(|report| report.verdict == Verdict::Invalid) {
+            signs.add_symptoms(report);
+        }
+        if signs.symptoms.is_empty() {
+            return signs;
         }
 
-        if !signs.symptoms.is_empty() {
-            signs.undecided = undecided(reports, history);
-            signs.faults.extend(
-                fault_spans(history)
-                    .iter()
-                    .filter(|it| !it.is_skipped())
-                    .map(|it| it.fault.label().to_owned()),
-            );
-            let holds = strikes::recorded(history).into_iter().filter(|it| it.is_hold());
-            signs.faults.extend(holds.map(|it| format!("{HOLD_AT}{}", it.at.place)));
+        signs.undecided = undecided(reports, history);
+        for span in fault_spans(history) {
+            if !span.is_skipped() {
+                signs.faults.insert(span.fault.label().to_owned());
+            }
+        }
+        for strike in strikes::recorded(history) {
+            if strike.is_hold() {
+                signs.faults.insert(format!("{HOLD_AT}{}", strike.at.place));
+            }
         }
         signs
+    }
+
+    /// Adds the symptoms of an invalid report. One without anomalies is itself a symptom.
+    fn add_symptoms(&mut self, report: &Report) {
+        let checker = &report.checker;
+        let mut found = BTreeMap::new();
+        if report.anomalies.is_empty() {
+            found.insert(checker.clone(), report.summary.clone());
+        }
+
+        for anomaly in &report.anomalies {
+            for mut symptom in symptoms(checker, anomaly) {
+                if found.len() >= MAX_SYMPTOMS {
+                    symptom = format!("{checker}: further anomalies");
+                }
+                if let Some(messages) = rules::earlier_messages(anomaly) {
+                    let names = messages.map(|message| earlier_name(checker, &message));
+                    self.earlier_names.insert(symptom.clone(), names);
+                }
+                found.entry(symptom).or_insert_with(|| shortened(&anomaly.story));
+            }
+        }
+        self.symptoms.extend(found);
     }
 
     /// Returns whether a command of the user has found this symptom, and not a checker of the history.
@@ -121,6 +131,11 @@ impl Signs {
     pub fn had(&self, need: &str) -> bool {
         self.faults.iter().any(|fault| fault == need || group_of(fault) == need)
     }
+}
+
+/// Returns the name that version 417a6f0d gave to a symptom with this message.
+fn earlier_name(checker: &str, message: &str) -> String {
+    format!("{checker}: {}", shortened(message)).trim_end_matches(": ").to_owned()
 }
 
 /// Returns the summaries of the checkers that could not decide, unless an anomaly has ended the work of the
@@ -137,6 +152,7 @@ fn undecided(reports: &[Report], history: &History) -> Vec<String> {
     unknown.map(|report| shortened(&title(&report.checker, &report.summary))).collect()
 }
 
+/// Returns the name of the group of a fault, or of the fault itself if it is in none.
 pub fn group_of(fault: &str) -> &str {
     GROUPS_OF_FAULTS.iter().find(|(_, faults)| faults.contains(&fault)).map_or(fault, |(group, _)| group)
 }
@@ -146,11 +162,11 @@ pub fn family(symptom: &str) -> &str {
     if rules::is_outage(symptom) {
         return "tests cannot reach the system during a fault";
     }
-    let name = symptom.split_once(": ").map(|(_, name)| name);
-    FAMILIES
-        .iter()
-        .find(|(_, names)| names.split(',').any(|it| Some(it) == name))
-        .map_or(symptom, |(family, _)| family)
+    let Some((_, name)) = symptom.split_once(": ") else { return symptom };
+    match FAMILIES.iter().find(|(_, members)| members.split(',').any(|member| member == name)) {
+        Some((family, _)) => family,
+        None => symptom,
+    }
 }
 
 /// Returns whether a symptom is the exit of a node, whose message says more about its bug than the faults do.
@@ -173,19 +189,23 @@ pub fn symptoms(checker: &str, anomaly @ Anomaly { name, story, .. }: &Anomaly) 
     if is_exit(&plain) {
         messages.push(masked(checkers::internal::message_of_exit(story), &[]));
     } else if story.starts_with(OF_SUITE) {
-        messages.extend(
-            FAILED_TEST
-                .captures_iter(story)
-                .filter_map(|it| Some(it.iter().skip(1).flatten().next()?.as_str().to_owned())),
-        );
-        // None, one and many are different mistakes.
-        let last = story.lines().skip(1).last().filter(|_| messages.is_empty());
-        messages.extend(last.map(|line| masked(line, &["0", "1"])));
+        for test in FAILED_TEST.captures_iter(story).filter_map(rules::first_group) {
+            messages.push(test.as_str().to_owned());
+        }
+        if messages.is_empty()
+            && let Some(last_line) = story.lines().skip(1).last()
+        {
+            // None, one and many are different mistakes.
+            messages.push(masked(last_line, &["0", "1"]));
+        }
     } else if let Some(line) = checkers::internal::forbidden_line(story) {
         messages.push(masked(line, &[]));
-    } else if story.lines().next().is_some_and(|it| it.contains(OF_OUTPUT)) {
-        messages.extend(story.lines().nth(1).and_then(sentence));
+    } else if story.lines().next().is_some_and(|heading| heading.contains(OF_OUTPUT))
+        && let Some(printed) = story.lines().nth(1).and_then(sentence)
+    {
+        messages.push(printed);
     }
+
     if messages.is_empty() {
         vec![plain]
     } else {
@@ -193,7 +213,7 @@ pub fn symptoms(checker: &str, anomaly @ Anomaly { name, story, .. }: &Anomaly) 
     }
 }
 
-/// Returns the name of an anomaly with that of its checker.
+/// Returns the name of an anomaly after the name of its checker.
 pub fn title(checker: &str, name: &str) -> String {
     match checker {
         _ if checker == name => name.to_owned(),
@@ -204,20 +224,22 @@ pub fn title(checker: &str, name: &str) -> String {
     }
 }
 
-/// Returns a line with `*` for all but its plain words, if it has enough of these. A row of data would make
-/// each run a finding.
+/// Returns a line with `*` for all but its plain words; `None` if it has too few plain words. A row of data
+/// would make each run a finding.
 fn sentence(line: &str) -> Option<String> {
     const FEWEST_WORDS: usize = 6;
-    let is_plain = |word: &str| word.trim_end_matches([',', '.', ':']).chars().all(char::is_alphabetic);
-
     let mut words: Vec<_> =
-        line.split_whitespace().map(|word| if is_plain(word) { word } else { "*" }).collect();
+        line.split_whitespace().map(|word| if is_plain_word(word) { word } else { "*" }).collect();
     words.dedup();
     if words.iter().filter(|word| **word != "*").count() >= FEWEST_WORDS {
         Some(words.join(" "))
     } else {
         None
     }
+}
+
+fn is_plain_word(word: &str) -> bool {
+    word.trim_end_matches([',', '.', ':']).chars().all(char::is_alphabetic)
 }
 
 /// Replaces numbers, times and ids by `*`, except for those to be `kept`.
@@ -229,7 +251,8 @@ pub fn masked(text: &str, kept: &[&str]) -> String {
     });
     VARYING
         .replace_all(text.trim(), |found: &Captures<'_>| {
-            if kept.contains(&&found[0]) { &found[0] } else { "*" }.to_owned()
+            let shown = if kept.contains(&&found[0]) { &found[0] } else { "*" };
+            shown.to_owned()
         })
         .into_owned()
 }
@@ -241,7 +264,10 @@ pub fn shortened(text: &str) -> String {
 /// Keeps so many characters of a text, and marks that more would follow.
 pub fn cut(text: impl std::fmt::Display, length: usize) -> String {
     let text = text.to_string();
-    text.char_indices().nth(length).map_or(text.clone(), |(end, _)| format!("{}…", &text[..end]))
+    match text.char_indices().nth(length) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
 }
 
 #[cfg(test)]

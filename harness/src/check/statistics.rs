@@ -1,7 +1,7 @@
 //! The measurements of a run as numbers: those in `verdict.json`, and what benchmarks and comparisons share.
 
 use crate::check::tally::Tally;
-use history::{History, Op, Phase, Time};
+use history::{History, Phase, Time};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -55,29 +55,46 @@ pub fn longest_outage(successes: impl Iterator<Item = Time>, (begin, end): (Time
     times.windows(2).map(|pair| pair[1].since(pair[0])).max().unwrap_or_default()
 }
 
+impl Latency {
+    /// Returns `None` if no operation has succeeded.
+    fn of(history: &History) -> Option<Latency> {
+        let entries = history.entries();
+        let mut nanoseconds = Vec::new();
+        for op in history.ops() {
+            if let Some(completed) = op.completed
+                && op.outcome.is_ok()
+            {
+                nanoseconds.push(entries[completed].time.0.saturating_sub(entries[op.invoked].time.0));
+            }
+        }
+        if nanoseconds.is_empty() {
+            return None;
+        }
+
+        nanoseconds.sort_unstable();
+        let [p50, p95, p99, max] = [0.5, 0.95, 0.99, 1.0]
+            .map(|share| history::quantile(&nanoseconds, share).unwrap_or_default() as f64 / 1e6);
+        Some(Latency { p50, p95, p99, max })
+    }
+}
+
 impl Statistics {
     /// Calculates durations and latencies from a history. `tally` has the counts of its operations.
     pub fn of(history: &History, tally: &Tally) -> Statistics {
-        let entries = history.entries();
-        let last = entries.last().map_or(Time::ZERO, |entry| entry.time);
-        let main =
-            history.began(Phase::Main).map_or(0.0, |begin| main_phase(history).1.since(begin).as_secs_f64());
-        let took = |op: Op<'_>| {
-            let done = op.completed.filter(|_| op.outcome.is_ok())?;
-            Some(entries[done].time.0.saturating_sub(entries[op.invoked].time.0))
-        };
-        let mut latencies: Vec<u64> = history.ops().filter_map(took).collect();
-        latencies.sort_unstable();
-        let at = |share| history::quantile(&latencies, share).unwrap_or_default() as f64 / 1e6;
-        let latency = || Latency { p50: at(0.5), p95: at(0.95), p99: at(0.99), max: at(1.0) };
+        let last = history.entries().last().map_or(Time::ZERO, |entry| entry.time);
+        let mut main_seconds = 0.0;
+        if history.began(Phase::Main).is_some() {
+            let (begin, end) = main_phase(history);
+            main_seconds = end.since(begin).as_secs_f64();
+        }
         Statistics {
             seconds: last.as_secs_f64(),
-            main_seconds: main,
+            main_seconds,
             operations: tally.calls,
             ok: tally.ok,
             fail: tally.fail,
             unknown: tally.uncertain(),
-            latency_ms: (!latencies.is_empty()).then(latency),
+            latency_ms: Latency::of(history),
         }
     }
 }

@@ -52,12 +52,12 @@ impl Tally {
             return self.set_active(&kind, None);
         }
 
-        let (place, words) = match result {
+        let (index, words) = match result {
             Injection::Installed(_) => (0, Some(fault.brief())),
             Injection::Skipped(_) => (1, None),
             Injection::Doubtful(_) => (2, Some(format!("{} (doubtful)", fault.brief()))),
         };
-        self.faults.entry(kind.listed_as()).or_default()[place] += 1;
+        self.faults.entry(kind.listed_as()).or_default()[index] += 1;
         if words.is_some() {
             self.set_active(&kind, words);
         }
@@ -67,11 +67,17 @@ impl Tally {
     /// their words begin with their names.
     fn set_active(&mut self, kind: &Kind, words: Option<String>) {
         let entry = kind.listed_as();
-        let shared = self.active_faults.remove(&entry).filter(|_| entry == FaultKind::Damage);
-        let is_other = |part: &&str| part.split([' ', ':']).next() != Some(kind.name());
-        let others = shared.iter().flat_map(|shared| shared.split("; ")).filter(is_other);
+        let previous = self.active_faults.remove(&entry).unwrap_or_default();
+        let mut all = Vec::new();
+        if entry == FaultKind::Damage && !previous.is_empty() {
+            all.extend(
+                previous.split("; ").filter(|part| part.split([' ', ':']).next() != Some(kind.name())),
+            );
+        }
 
-        let all: Vec<_> = others.chain(words.as_deref()).collect();
+        if let Some(words) = &words {
+            all.push(words);
+        }
         if !all.is_empty() {
             self.active_faults.insert(entry, all.join("; "));
         }

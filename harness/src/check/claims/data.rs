@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct DataAcross {
     /// The kinds of faults for which no such data is known yet, each with its faults that took effect.
     wanted: BTreeMap<String, Vec<Installed>>,
+    /// For each kind of fault, the description of the data that was found across it.
     found: BTreeMap<String, String>,
     /// The open calls, with the times of their invocations.
     calls: BTreeMap<ProcessId, (Call, Time)>,
@@ -111,8 +112,8 @@ impl DataAcross {
     }
 
     fn follow_result(&mut self, fault: &Fault, result: &Injection, confirmed: Time) {
-        let Some(place) = self.requested.iter().position(|(other, _)| other == fault) else { return };
-        let (_, requested) = self.requested.remove(place);
+        let Some(index) = self.requested.iter().position(|(other, _)| other == fault) else { return };
+        let (_, requested) = self.requested.remove(index);
         if let (Some(faults), Injection::Installed(evidence)) = (self.wanted.get_mut(fault.label()), result) {
             let victims: BTreeSet<NodeId> = fault.victims().into_iter().collect();
             let spares_replicas = victims.is_subset(&self.client_nodes) && victims != self.client_nodes;

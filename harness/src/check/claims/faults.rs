@@ -15,17 +15,22 @@ impl Installed<'_, '_> {
     /// Returns the number of operations that were in progress during one of these faults.
     pub fn operations_during(&self) -> usize {
         let mut count = 0;
-        // The faults that have begun are those before `next`, and the last of them to end does so at `end`.
+        // The index of the first fault that has not begun yet, and the event at which all earlier faults have
+        // ended.
         let mut next = 0;
         let mut end = 0;
         for op in self.history.ops() {
             let completed = op.completed.unwrap_or(usize::MAX);
-            while let Some(span) = self.spans.get(next).filter(|span| span.requested_at < op.invoked) {
+            while let Some(span) = self.spans.get(next)
+                && span.requested_at < op.invoked
+            {
                 end = end.max(span.ended.map_or(usize::MAX, |(_, repaired)| repaired));
                 next += 1;
             }
             let meets_next = self.spans.get(next).is_some_and(|span| span.requested_at < completed);
-            count += usize::from(op.invoked < end || meets_next);
+            if op.invoked < end || meets_next {
+                count += 1;
+            }
         }
         count
     }

@@ -99,5 +99,5 @@ impl Claims {
 
 /// Returns the values of the measures of a report that have this name.
 pub fn measures<'r>(report: &'r Report, name: &'r str) -> impl Iterator<Item = &'r str> {
-    report.measures.iter().filter(move |(own, _)| own == name).map(|(_, value)| value.as_str())
+    report.measures.iter().filter(move |(measure, _)| measure == name).map(|(_, value)| value.as_str())
 }

@@ -78,8 +78,8 @@ pub fn of_run(history: &History, reports: &[Report], demands: &Demands) -> Optio
             (_, None) => of_operations(kind, installed, demands),
         };
         let is_required = demands.faults.iter().any(|demanded| demanded == kind) && !ended_early(history);
-        evidence
-            .push((if matches!(tested, Tested::Not(_)) { WITHOUT_EVIDENCE } else { WITH_EVIDENCE }, *kind));
+        let measure = if matches!(tested, Tested::Not(_)) { WITHOUT_EVIDENCE } else { WITH_EVIDENCE };
+        evidence.push((measure, *kind));
 
         match tested {
             Tested::Across(shown) => claims.add(statement(kind, demands, of_api), Ok(shown), is_required),
@@ -91,9 +91,12 @@ pub fn of_run(history: &History, reports: &[Report], demands: &Demands) -> Optio
     if !met.is_empty() {
         claims.add("operations have met the faults", Ok(met.join(", ")), true);
     }
+
     let mut obstacles = Vec::new();
     for (statement, evidence) in recovery(history, &spans, reports, demands) {
-        obstacles.extend(evidence.clone().err());
+        if let Err(why) = &evidence {
+            obstacles.push(why.clone());
+        }
         claims.add(statement, evidence, demands.recovery && !ended_early(history));
     }
 

@@ -24,7 +24,10 @@ pub fn of_sweep<'r>(runs: impl Iterator<Item = (&'r str, &'r FaultEvidence)>) ->
     let mut systems: BTreeMap<&str, BTreeMap<&str, usize>> = BTreeMap::new();
     for (system, evidence) in runs {
         for (kind, is_tested) in evidence {
-            *systems.entry(system).or_default().entry(kind).or_default() += usize::from(*is_tested);
+            let tested_runs = systems.entry(system).or_default().entry(kind).or_default();
+            if *is_tested {
+                *tested_runs += 1;
+            }
         }
     }
 

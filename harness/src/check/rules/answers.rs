@@ -10,7 +10,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use protocols::rpc::NodeAddresses;
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::net::{IpAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::path::PathBuf;
 use std::sync::PoisonError;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -60,60 +60,77 @@ pub fn during<T>(variables: &Variables, work: impl FnOnce() -> T) -> (T, Answer<
         return (work(), simulated_answer(begin));
     }
 
-    let open = |node| Tap::open(node, variables);
-    let Some(mut taps) = variables.nodes.iter().map(open).collect::<Option<Vec<Tap>>>() else {
+    let taps: Option<Vec<Tap>> = variables.nodes.iter().map(|node| Tap::open(node, variables)).collect();
+    let Some(taps) = taps else {
         return (work(), Answer::Unobserved);
     };
 
     let (working, ended) = mpsc::channel::<()>();
-    let listen = move || {
-        let mut last = Answer::None;
-        let mut goes_on = true;
-        while goes_on {
-            goes_on = ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout);
-            for tap in &mut taps {
-                if tap.has_data() {
-                    last = Answer::At(Instant::now());
-                }
-            }
-        }
-        last
-    };
     thread::scope(|scope| {
-        let listener = scope.spawn(listen);
+        let listener = scope.spawn(move || listen(taps, &ended));
         let result = work();
         drop(working);
         (result, listener.join().unwrap_or(Answer::Unobserved))
     })
 }
 
-/// The same for pods, whose data passes through a relay.
+/// Empties the taps until the channel `ended` closes, and once more after that. Returns when one last had
+/// data.
+fn listen(mut taps: Vec<Tap>, ended: &mpsc::Receiver<()>) -> Answer<Instant> {
+    let mut last = Answer::None;
+    let mut goes_on = true;
+    while goes_on {
+        goes_on = ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout);
+        for tap in &mut taps {
+            if tap.has_data() {
+                last = Answer::At(Instant::now());
+            }
+        }
+    }
+    last
+}
+
+/// Like [`during`], for pods, whose data passes through a relay.
 pub fn of_pods<T>(pods: &Orchestration, work: impl FnOnce() -> T) -> (T, Answer<Instant>) {
     let begin = Instant::now();
     let result = work();
     let last = *pods.last_answer.lock().unwrap_or_else(PoisonError::into_inner);
-    (result, last.filter(|last| *last >= begin).map_or(Answer::None, Answer::At))
+    (result, answer_since(begin, last))
 }
 
 /// Asks the simulator for the last answer since `begin`.
 fn simulated_answer(begin: Instant) -> Answer<Instant> {
     let Ok(world::Answer::Ago(ago)) = world::Request::LastData.send() else { return Answer::Unobserved };
     let last = ago.and_then(|ago| Instant::now().checked_sub(ago));
-    last.filter(|last| *last >= begin).map_or(Answer::None, Answer::At)
+    answer_since(begin, last)
+}
+
+fn answer_since(begin: Instant, last: Option<Instant>) -> Answer<Instant> {
+    match last {
+        Some(last) if last >= begin => Answer::At(last),
+        _ => Answer::None,
+    }
+}
+
+/// Opens a raw socket that gets the packets of one protocol from this address.
+fn raw_socket(ip: Ipv4Addr, protocol: SockProtocol) -> Option<UdpSocket> {
+    let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+    let raw = UdpSocket::from(socket(AddressFamily::Inet, SockType::Raw, flags, protocol).ok()?);
+    raw.connect((ip, 0)).ok()?;
+
+    // Until it was connected, it got the packets of all senders. These are discarded.
+    for _ in 0..MAX_PACKETS {
+        if raw.recv(&mut [0]).is_err() {
+            break;
+        }
+    }
+    Some(raw)
 }
 
 impl Tap {
     fn open(node: &systems::NodeVariables, variables: &Variables) -> Option<Tap> {
         let IpAddr::V4(ip) = node.ip else { return None };
-        let open = |protocol| {
-            let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-            let raw = UdpSocket::from(socket(AddressFamily::Inet, SockType::Raw, flags, protocol).ok()?);
-            raw.connect((ip, 0)).ok()?;
-            // Until it was connected, it got the packets of all senders.
-            (0..MAX_PACKETS).try_for_each(|_| raw.recv(&mut [0]).ok().map(drop));
-            Some(raw)
-        };
-        let sockets = vec![open(SockProtocol::Tcp)?, open(SockProtocol::Udp)?];
+        let sockets = vec![raw_socket(ip, SockProtocol::Tcp)?, raw_socket(ip, SockProtocol::Udp)?];
 
         let ready = variables.data_of(node).with_file_name("ready");
         let mut tap = Tap { sockets, ready, control_ports: BTreeSet::new() };
@@ -122,9 +139,11 @@ impl Tap {
     }
 
     fn read_control_port(&mut self) {
-        let addresses =
-            fs::read_to_string(&self.ready).ok().and_then(|text| text.parse::<NodeAddresses>().ok());
-        self.control_ports.extend(addresses.map(|addresses| addresses.control.port()));
+        if let Ok(text) = fs::read_to_string(&self.ready)
+            && let Ok(addresses) = text.parse::<NodeAddresses>()
+        {
+            self.control_ports.insert(addresses.control.port());
+        }
     }
 
     /// Returns whether the node has sent data since the last call, other than its status for Tribunal.
@@ -135,7 +154,11 @@ impl Tap {
         for raw in &self.sockets {
             for _ in 0..MAX_PACKETS {
                 match raw.recv(&mut packet) {
-                    Ok(length) => ports.extend(source_port_of_data(&packet[..length])),
+                    Ok(length) => {
+                        if let Some(port) = source_port_of_data(&packet[..length]) {
+                            ports.insert(port);
+                        }
+                    }
                     Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                     // An error of ICMP that concerns another socket.
                     Err(_) => {}
@@ -143,6 +166,7 @@ impl Tap {
             }
         }
 
+        // An unknown port may be the control port of a node that was restarted.
         if !ports.is_subset(&self.control_ports) {
             self.read_control_port();
         }
@@ -153,8 +177,17 @@ impl Tap {
 /// Returns the source port of an IPv4 packet with TCP or UDP; `None` if it has no data, as when a connection
 /// is opened or refused.
 fn source_port_of_data(packet: &[u8]) -> Option<u16> {
-    let segment = packet.get(4 * usize::from(packet.first()? & 0xf)..)?;
-    let is_tcp = *packet.get(9)? == SockProtocol::Tcp as u8;
-    let header = if is_tcp { 4 * usize::from(segment.get(12)? >> 4) } else { 8 };
-    segment.first_chunk().filter(|_| segment.len() > header).map(|port| u16::from_be_bytes(*port))
+    const PROTOCOL_OFFSET: usize = 9;
+    const TCP_LENGTH_OFFSET: usize = 12;
+    const UDP_HEADER: usize = 8;
+
+    // IP and TCP give the lengths of their headers in four bits, as numbers of 32-bit words.
+    let ip_header = 4 * usize::from(packet.first()? & 0xf);
+    let segment = packet.get(ip_header..)?;
+    let is_tcp = *packet.get(PROTOCOL_OFFSET)? == SockProtocol::Tcp as u8;
+    let header = if is_tcp { 4 * usize::from(segment.get(TCP_LENGTH_OFFSET)? >> 4) } else { UDP_HEADER };
+    if segment.len() <= header {
+        return None;
+    }
+    Some(u16::from_be_bytes(*segment.first_chunk()?))
 }

@@ -8,11 +8,16 @@ use history::{History, NodeId, Phase, Time};
 use linux::virtual_time::internal::AssertionTimes;
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use systems::assertions::OF_CLIENTS;
 use systems::supervisor::ASSERTIONS_FOLDER;
+
+/// The largest number of characters that are shown of the details of an assertion.
+const LONGEST_DETAILS: usize = 1_000;
+/// The size in bytes at which a record of many lines stops growing.
+const LONGEST_RECORD: usize = 16 << 20;
 
 #[derive(Deserialize)]
 struct Line {
@@ -36,12 +41,12 @@ struct Assertion {
 
 impl Assertion {
     fn has_failed(&self) -> bool {
-        self.hit
-            && if self.assert_type == "reachability" {
-                !self.must_hit
-            } else {
-                self.assert_type == "always" && !self.condition
-            }
+        let is_violated = if self.assert_type == "reachability" {
+            !self.must_hit
+        } else {
+            self.assert_type == "always" && !self.condition
+        };
+        self.hit && is_violated
     }
 
     /// Returns whether it has held, or need not be reached.
@@ -54,9 +59,39 @@ impl Assertion {
         let place = self.location["file"]
             .as_str()
             .map(|file| format!(" in {file}, line {},", self.location["begin_line"]));
-        let details: String = self.details.to_string().chars().take(1_000).collect();
+        let details: String = self.details.to_string().chars().take(LONGEST_DETAILS).collect();
         format!("The assertion{} has failed on {node}{time}. Details: {details}", place.unwrap_or_default())
     }
+}
+
+/// One failure of an assertion. The order of the fields is the order in which failures are sorted.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Failure {
+    /// Only the simulator knows when an assertion was written.
+    time: Option<Time>,
+    message: String,
+    explanation: String,
+}
+
+impl Failure {
+    /// Returns the anomaly, with the faults that were in force shortly before it.
+    fn into_anomaly(self, history: &History) -> checkers::Anomaly {
+        let faults = match self.time {
+            Some(time) => {
+                let earlier = Time::ZERO + time.since(Time::ZERO + AFTERMATH);
+                faults_between(history, earlier, time)
+            }
+            None => Vec::new(),
+        };
+        anomaly(&self.message, self.explanation, faults)
+    }
+}
+
+/// Returns when the record at this offset of a file was written.
+fn time_of(times: &AssertionTimes, file: &Path, offset: u64, history: &History) -> Option<Time> {
+    let (_, since_main_phase) = times.get(file)?.range(..=offset).next_back()?;
+    let main_phase = history.began(Phase::Main)?;
+    Some(Time(main_phase.0.saturating_add_signed(*since_main_phase)))
 }
 
 /// Checks the assertions of all `nodes` of the run in this directory. Each that has failed is an anomaly with
@@ -71,30 +106,23 @@ pub fn check(
     history: &History,
     is_requested: bool,
 ) -> Result<Report, String> {
-    let times = files::optional(files::read(run, ASSERTION_TIMES))
-        .and_then(|it| serde_json::from_slice::<AssertionTimes>(&it).ok());
-    let time_of = |file: &Path, offset| {
-        let (_, since) = times.as_ref()?.get(file)?.range(..=offset).next_back()?;
-        Some(Time(history.began(Phase::Main)?.0.saturating_add_signed(*since)))
-    };
+    let times = files::optional(files::read(run, ASSERTION_TIMES)).unwrap_or_default();
+    let times: AssertionTimes = serde_json::from_slice(&times).unwrap_or_default();
 
-    // By message: whether the assertion has held, or need not have been reached.
     let mut failed = Vec::new();
+    // By message: whether the assertion has held, or need not have been reached.
     let mut is_met = BTreeMap::<String, bool>::new();
-    let mut evaluated = 0;
+    let mut is_any_evaluated = false;
     for (node, folder) in folders(run, nodes) {
-        let read = for_each(run, &folder, |assertion, file, offset| {
-            evaluated += usize::from(assertion.hit);
+        let read = visit_assertions(run, &folder, |assertion, file, offset| {
+            is_any_evaluated |= assertion.hit;
             *is_met.entry(assertion.message.clone()).or_default() |= assertion.is_met();
             if assertion.has_failed() {
                 let is_of_client =
                     file.file_name().is_some_and(|name| name.to_string_lossy().starts_with(OF_CLIENTS));
-                let time = time_of(file, offset);
-                failed.push((
-                    time,
-                    assertion.message.clone(),
-                    assertion.explanation(if is_of_client { "a client" } else { &node }, time),
-                ));
+                let time = time_of(&times, file, offset, history);
+                let explanation = assertion.explanation(if is_of_client { "a client" } else { &node }, time);
+                failed.push(Failure { time, message: assertion.message, explanation });
             }
         });
         read.map_err(|error| format!("cannot read {}: {error}", run.join(folder).display()))?;
@@ -102,25 +130,21 @@ pub fn check(
     if is_met.is_empty() && !is_requested {
         return Ok(Report::valid(name, "the services have written none"));
     }
-    if evaluated == 0 && is_requested {
+    if !is_any_evaluated && is_requested {
         return Err("no process has evaluated an assertion of a library of Antithesis".to_owned());
     }
 
-    // Of each assertion, only the first failure is shown.
-    let mut shown = std::collections::BTreeSet::new();
+    // Of each assertion, only the first failure is shown. Failures without a time come last.
     failed.sort();
-    failed.sort_by_key(|(time, ..)| time.is_none());
-    failed.retain(|(_, message, _)| shown.insert(message.clone()));
-    let faults = |time: Time| faults_between(history, Time::ZERO + time.since(Time::ZERO + AFTERMATH), time);
+    failed.sort_by_key(|failure| failure.time.is_none());
+    let mut shown = BTreeSet::new();
+    failed.retain(|failure| shown.insert(failure.message.clone()));
 
     let unmet: Vec<String> =
         is_met.iter().filter(|(_, is_met)| !**is_met).map(|(message, _)| format!("{message:?}")).collect();
     let unmet = if unmet.is_empty() { String::new() } else { format!("; never held: {}", unmet.join(", ")) };
     let summary = format!("{} of {} assertions failed{unmet}", failed.len(), is_met.len());
-    let anomalies: Vec<_> = failed
-        .into_iter()
-        .map(|(time, message, story)| anomaly(&message, story, time.into_iter().flat_map(faults)))
-        .collect();
+    let anomalies: Vec<_> = failed.into_iter().map(|failure| failure.into_anomaly(history)).collect();
     Ok(if anomalies.is_empty() {
         Report::valid(name, summary)
     } else {
@@ -132,44 +156,60 @@ pub fn check(
 pub fn held(run: &Path, nodes: u16) -> BTreeMap<String, bool> {
     let mut held = BTreeMap::<String, bool>::new();
     for (_, folder) in folders(run, nodes) {
-        let _missing =
-            for_each(run, &folder, |it, _, _| *held.entry(it.message.clone()).or_default() |= it.is_met());
+        let _missing = visit_assertions(run, &folder, |assertion, _, _| {
+            *held.entry(assertion.message.clone()).or_default() |= assertion.is_met();
+        });
     }
     held
 }
 
 /// Returns whether a process in one of these directories has reported that the system is ready for tests.
 pub fn is_set_up(run: &Path, directories: &[PathBuf]) -> bool {
-    let names = directories.iter().flat_map(|it| files::list(run, it.join(ASSERTIONS_FOLDER))).flatten();
-    let mut lines = names
-        .flat_map(|name| files::open_large(run, name))
-        .flat_map(|file| records(files::lines(file)).map_while(Result::ok));
-    lines.any(|(_, line)| {
-        serde_json::from_slice::<Value>(&line).is_ok_and(|it| it["antithesis_setup"]["status"] == "complete")
-    })
+    for directory in directories {
+        for name in files::list(run, directory.join(ASSERTIONS_FOLDER)).unwrap_or_default() {
+            let Ok(file) = files::open_large(run, name) else { continue };
+            if records(files::lines(file)).map_while(Result::ok).any(|record| record.completes_setup()) {
+                return true;
+            }
+        }
+    }
+    false
 }
 
-/// Returns the folders with assertions, from the run directory: that of each node, and of each simulated
-/// service that is none.
+/// Returns the name of each node, and of each simulated service that is no node, with the folder of its
+/// assertions in the run directory.
 fn folders(run: &Path, nodes: u16) -> Vec<(String, PathBuf)> {
-    let of_node = |node: NodeId| (node.to_string(), format!("nodes/n{}/{ASSERTIONS_FOLDER}", node.0).into());
-    let of_service = |directory: PathBuf| {
-        let name = directory.to_str()?.strip_prefix("nodes/service-")?;
+    let mut folders = Vec::new();
+    for node in NodeId::all(nodes) {
+        folders.push((node.to_string(), format!("nodes/n{}/{ASSERTIONS_FOLDER}", node.0).into()));
+    }
+    for directory in files::list(run, "nodes").unwrap_or_default() {
+        let Some(service) = directory.to_str().and_then(|path| path.strip_prefix("nodes/service-")) else {
+            continue;
+        };
         let folder = directory.join(ASSERTIONS_FOLDER);
-        if run.join(&folder).exists() { Some((name.to_owned(), folder)) } else { None }
-    };
-    let services = files::list(run, "nodes").into_iter().flatten().filter_map(of_service);
-    NodeId::all(nodes).into_iter().map(of_node).chain(services).collect()
+        if run.join(&folder).exists() {
+            folders.push((service.to_owned(), folder));
+        }
+    }
+    folders
 }
 
-/// Passes on the assertions in all files of a node, each with its file and offset. Other lines are events of
-/// other kinds, or were cut off by a kill.
-fn for_each(run: &Path, folder: &Path, mut visit: impl FnMut(Assertion, &Path, u64)) -> io::Result<()> {
+/// Calls `visit` with each assertion in the files of a folder, its file and its offset. Other records are
+/// events of other kinds, or were cut off by a kill.
+fn visit_assertions(
+    run: &Path,
+    folder: &Path,
+    mut visit: impl FnMut(Assertion, &Path, u64),
+) -> io::Result<()> {
     // A node that has never started has no folder.
-    for name in if run.join(folder).exists() { files::list(run, folder)? } else { Vec::new() } {
+    if !run.join(folder).exists() {
+        return Ok(());
+    }
+    for name in files::list(run, folder)? {
         for record in records(files::lines(files::open_large(run, &name)?)) {
-            let (offset, text) = record?;
-            if let Ok(Line { antithesis_assert }) = serde_json::from_slice(&text) {
+            let Record { offset, json } = record?;
+            if let Ok(Line { antithesis_assert }) = serde_json::from_slice(&json) {
                 visit(antithesis_assert, &name, offset);
             }
         }
@@ -177,26 +217,54 @@ fn for_each(run: &Path, folder: &Path, mut visit: impl FnMut(Assertion, &Path, u
     Ok(())
 }
 
-/// Returns the records of a file, each with the offset of its last line. Old versions of the library for
-/// Python write each record on many lines, of which only the first and the last are not indented.
-fn records(
-    lines: impl Iterator<Item = io::Result<Vec<u8>>>,
-) -> impl Iterator<Item = io::Result<(u64, Vec<u8>)>> {
-    const LONGEST: usize = 16 << 20;
-    let mut end = 0;
-    let mut begun = Vec::new();
-    let mut add = move |line: Vec<u8>| {
-        let offset = end;
-        end += line.len() as u64 + u64::from(!line.ends_with(b"\n"));
+/// One JSON value in a file of assertions.
+struct Record {
+    /// The offset of its last line.
+    offset: u64,
+    json: Vec<u8>,
+}
+
+impl Record {
+    fn completes_setup(&self) -> bool {
+        serde_json::from_slice::<Value>(&self.json)
+            .is_ok_and(|event| event["antithesis_setup"]["status"] == "complete")
+    }
+}
+
+/// Joins lines into records. Old versions of the library for Python write each record on many lines, of which
+/// only the first and the last are not indented.
+#[derive(Default)]
+struct RecordJoiner {
+    next_offset: u64,
+    /// The lines so far of a record that has many.
+    begun: Vec<u8>,
+}
+
+impl RecordJoiner {
+    /// Returns the record that this line completes.
+    fn add(&mut self, line: Vec<u8>) -> Option<Record> {
+        let offset = self.next_offset;
+        self.next_offset += line.len() as u64;
+        if !line.ends_with(b"\n") {
+            self.next_offset += 1;
+        }
+
         match line.trim_ascii_end() {
-            b"{" => begun = line,
-            b"}" => return Some((offset, [std::mem::take(&mut begun), line].concat())),
-            [b' ' | b'\t', ..] if (1..LONGEST).contains(&begun.len()) => begun.extend(line),
-            _ => return Some((offset, line)),
+            b"{" => self.begun = line,
+            b"}" => return Some(Record { offset, json: [std::mem::take(&mut self.begun), line].concat() }),
+            [b' ' | b'\t', ..] if (1..LONGEST_RECORD).contains(&self.begun.len()) => self.begun.extend(line),
+            _ => return Some(Record { offset, json: line }),
         }
         None
-    };
-    lines.filter_map(move |line| line.map(&mut add).transpose())
+    }
+}
+
+fn records(lines: impl Iterator<Item = io::Result<Vec<u8>>>) -> impl Iterator<Item = io::Result<Record>> {
+    let mut joiner = RecordJoiner::default();
+    lines.filter_map(move |line| match line {
+        Ok(line) => joiner.add(line).map(Ok),
+        Err(error) => Some(Err(error)),
+    })
 }
 
 #[cfg(test)]

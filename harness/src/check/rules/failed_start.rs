@@ -13,6 +13,8 @@ const EXIT_DELAY: Duration = Duration::from_millis(400);
 const RESTART: Duration = Duration::from_secs(30);
 /// The number of lines that are shown of the log.
 const LINES: usize = 8;
+/// The number of bytes at the end of the log from which they are taken.
+const TAIL: u64 = 2_000;
 
 /// Waits until the exit of a process during `init` has ended its node.
 pub fn await_exits(definition: &Description) {
@@ -43,8 +45,8 @@ pub fn check(definition: &Description, cluster: &dyn Cluster, run: &Path) -> Res
         }
     };
 
-    let log =
-        linux::log_file::tail(&run.join(format!("nodes/n{}/node.log", node.0)), 2_000).unwrap_or_default();
+    let log = run.join(format!("nodes/n{}/node.log", node.0));
+    let log = linux::log_file::tail(&log, TAIL).unwrap_or_default();
     let log = String::from_utf8_lossy(&log);
     let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
     let tail = lines[lines.len().saturating_sub(LINES)..].join("\n  ");

@@ -52,65 +52,103 @@ impl Wrappers {
             .ok()?;
         fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o700)).ok()?;
 
-        // The wrapper leaves `PATH` as it was, so what starts the script must not have one. `ls` fails if
-        // there is nothing to list.
-        let is_wrapped =
-            |name: &&str| !SHELLS.contains(name) && *name != "ls" && command.get_program() != *name;
-        let is_program = |name: &&str| env::split_paths(&path).any(|folder| folder.join(name).is_file());
-        let words = script.split(|c: char| !c.is_ascii_alphanumeric() && !"_-+./".contains(c));
+        let words = script
+            .split(|character: char| !character.is_ascii_alphanumeric() && !"_-+./".contains(character));
         let names: BTreeSet<&str> = words.filter(|word| !word.contains('/')).collect();
-        for name in names.into_iter().filter(is_wrapped).filter(is_program) {
-            symlink(&wrapper, directory.path().join(name)).ok()?;
+        for name in names {
+            // The wrapper takes itself out of `PATH`, so what starts the script must not be wrapped. `ls`
+            // fails if there is nothing to list.
+            if SHELLS.contains(&name) || name == "ls" || command.get_program() == name {
+                continue;
+            }
+            if env::split_paths(&path).any(|folder| folder.join(name).is_file()) {
+                symlink(&wrapper, directory.path().join(name)).ok()?;
+            }
         }
+
         command.env("PATH", format!("{}:{path}", directory.path().display()));
         Some(Wrappers(directory))
     }
 
-    /// Returns a program that has failed, and was not repeated with success.
+    /// Describes a program that has failed, and was not repeated with success.
     pub fn failure(&self) -> Option<String> {
         let exits = fs::read(self.0.path().join(".exits")).ok()?;
         let exits = String::from_utf8_lossy(&exits);
 
-        // A query that differs only in numbers may be the same one at the next node.
-        let without_numbers = |call: &str| call.replace(|c: char| c.is_ascii_digit(), "");
-        let calls = exits.split_terminator('\0').filter_map(|exit| exit.split_once(' '));
-        let last: BTreeMap<String, _> =
-            calls.map(|(code, call)| (without_numbers(call), (code, call))).collect();
-
-        last.into_values().find_map(|(code, call)| {
-            let name = call.split(' ').next()?;
-            let is_result =
-                ["1", "123"].contains(&code) && call.split(' ').any(|word| COMPARISONS.contains(&word));
-            // Its reader, such as `head`, had seen enough.
-            let is_cut_off = code == "141" || (name, code) == ("curl", "23");
-            if code != "0" && !is_result && !is_cut_off {
-                Some(format!("{name} exited with {code} in a pipe or a substitution"))
-            } else {
-                None
+        // Only the last exit of each query counts. A query that differs only in numbers may be the same one
+        // at the next node.
+        let mut last_exits = BTreeMap::new();
+        for exit in exits.split_terminator('\0') {
+            if let Some((code, call)) = exit.split_once(' ') {
+                let query = call.replace(|character: char| character.is_ascii_digit(), "");
+                last_exits.insert(query, Exit { code, call });
             }
-        })
+        }
+
+        let exit = last_exits.into_values().find(Exit::is_failure)?;
+        Some(format!("{} exited with {} in a pipe or a substitution", exit.program(), exit.code))
+    }
+}
+
+/// What a wrapper has recorded of one run of a program.
+struct Exit<'e> {
+    code: &'e str,
+    /// The name of the program and its arguments.
+    call: &'e str,
+}
+
+impl Exit<'_> {
+    fn program(&self) -> &str {
+        self.call.split(' ').next().unwrap_or_default()
+    }
+
+    fn is_failure(&self) -> bool {
+        // `xargs` exits with 123 if its command has exited with 1.
+        let is_result =
+            ["1", "123"].contains(&self.code) && self.call.split(' ').any(|word| COMPARISONS.contains(&word));
+        // A reader such as `head` had seen enough: 141 stands for SIGPIPE, and curl reports a failed write
+        // by 23.
+        let is_cut_off = self.code == "141" || self.program() == "curl" && self.code == "23";
+        self.code != "0" && !is_result && !is_cut_off
     }
 }
 
 /// Returns the words of a command and the files that they name, if a shell runs it.
 fn script_of(command: &Command) -> Option<String> {
     let directory = command.get_current_dir().unwrap_or(Path::new("."));
-    let words: Vec<&str> =
-        [command.get_program()].into_iter().chain(command.get_args()).filter_map(|it| it.to_str()).collect();
-    let read = |word: &str| {
-        let file = directory.join(word);
-        fs::metadata(&file).ok().filter(|file| file.is_file() && file.len() <= MAX_SCRIPT)?;
-        fs::read_to_string(file).ok()
-    };
-    let is_shell = |word: &str| word.rsplit('/').next().is_some_and(|name| SHELLS.contains(&name));
+    let words: Vec<&str> = [command.get_program()]
+        .into_iter()
+        .chain(command.get_args())
+        .filter_map(|word| word.to_str())
+        .collect();
 
-    let program = read(words.first()?).unwrap_or_default();
+    let program = read_script(&directory.join(words.first()?)).unwrap_or_default();
     let interpreter = program.lines().next().and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
     if !words.iter().copied().chain(interpreter.split(' ')).any(is_shell) {
         return None;
     }
-    let files = words.iter().filter_map(|word| read(word));
-    Some(files.fold(words.join("\n"), |script, file| script + "\n" + &file))
+
+    let mut script = words.join("\n");
+    for word in words {
+        if let Some(text) = read_script(&directory.join(word)) {
+            script.push('\n');
+            script.push_str(&text);
+        }
+    }
+    Some(script)
+}
+
+/// Returns the text of a file, if it is small enough to be a script.
+fn read_script(path: &Path) -> Option<String> {
+    let metadata = fs::metadata(path).ok()?;
+    if !metadata.is_file() || metadata.len() > MAX_SCRIPT {
+        return None;
+    }
+    fs::read_to_string(path).ok()
+}
+
+fn is_shell(word: &str) -> bool {
+    word.rsplit('/').next().is_some_and(|name| SHELLS.contains(&name))
 }
 
 fn pattern(text: &str) -> Regex {

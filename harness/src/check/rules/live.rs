@@ -1,12 +1,13 @@
 //! Runs the checks that need the running system, each on a thread beside the clients.
 //!
-//! A check is tried before the first operation, so that a mistake in it is an error and not a verdict. Then
-//! it runs again and again, and once more after all repairs. A check for `eventually` need not hold at first,
-//! but what it prints then is no violation later.
+//! A check is tried before the first operation, so that a mistake in it is an error and not a verdict. After
+//! this trial it runs again and again, and once more after all repairs. A check for `eventually` need not
+//! hold at first, but the output that it has then does not count as a violation later.
 
 mod suite_passes;
 
 use super::answers::Answer;
+use super::clock::{Clock, Period};
 use super::load::SuiteRuns;
 use super::look::{Look, is_usual, look};
 use super::progress::ProgressChecks;
@@ -22,7 +23,6 @@ use checkers::Report;
 use cluster::internal::Orchestration;
 use cluster::{Cluster, HarnessError};
 use history::{Event, History, Time};
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -36,7 +36,7 @@ use systems::internal::Description;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between two runs of a suite, and before a check is tried again.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long a check is repeated that has never been able to look.
+/// How long a check is repeated if it has never been able to look.
 const TRIAL: Duration = Duration::from_secs(3);
 
 /// Returns how long after a single command the checks wait for the retries of nodes.
@@ -49,6 +49,7 @@ pub fn time_for_retries(is_simulated: bool) -> Duration {
 pub struct LiveChecks {
     running: Vec<Running>,
     abort: Arc<AtomicBool>,
+    /// The number of suites that have not ended once since their trial.
     jobs: Arc<AtomicUsize>,
     replicas: Vec<ReplicaCheck>,
     test_commands: Option<TestCommands>,
@@ -58,39 +59,48 @@ pub struct LiveChecks {
     has_lost_node: Arc<AtomicBool>,
     /// The checks that the main loop runs itself.
     pub progress: ProgressChecks,
-    /// How each suite behaves without faults. That of the command after `--` is the last.
+    /// How each suite behaves without faults. The baseline of the command after `--` is the last.
     pub baselines: Vec<Baseline>,
 }
 
+/// The handle of the thread that runs one check.
 struct Running {
     check: Check,
-    /// Reports that all faults are repaired, with the file of the history.
+    /// Tells the thread that all faults are repaired, and sends it the path of the history.
     repaired: Option<Sender<PathBuf>>,
-    /// Gets the result of the trial, and then that of the run.
+    /// Receives the result of the trial, and later the result of the whole run.
     results: Receiver<Looks>,
 }
 
 /// What the runs of one check have shown.
 #[derive(Default)]
 struct Looks {
+    /// The number of runs in which the rule held.
     held: u32,
+    /// The number of runs that could not look.
     blind: u32,
-    /// The output of the violation, and when its command ran.
-    violation: Option<(String, (Time, Time))>,
+    violation: Option<Violation>,
     /// Why the last run could not look.
     error: Option<String>,
-    /// Whether it exited with 0 nevertheless.
+    /// Whether the last run exited with 0 although it could not look.
     is_hollow: bool,
     /// The runs of a suite that have passed.
     passes: Vec<Pass>,
-    /// Those that have not.
+    /// The runs of a suite that have failed, and what is needed to assess them.
     suite: SuiteLog,
-    /// Whether the suite is a test runner, and whether the faults are repaired.
+    /// Whether the suite is a test runner, and not a plain script.
     is_runner: bool,
+    /// Whether all faults are repaired.
     is_repaired: bool,
     /// How the last run of a suite has ended, and its output without colours.
     ending: Ending,
     output: String,
+}
+
+/// A run of a check that has found its rule violated.
+struct Violation {
+    output: String,
+    period: Period,
 }
 
 /// The thread of one check.
@@ -99,28 +109,27 @@ struct Watch {
     variables: Variables,
     /// The run directory.
     directory: PathBuf,
-    /// Whether the addresses in these lead through a helper container, which published ports do not.
+    /// Whether the addresses in `variables` lead through a helper container, which published ports do not.
     is_relayed: bool,
-    /// The pods that these lead to, if they do.
+    /// The pods to which the addresses lead, if the nodes are pods.
     pods: Option<Orchestration>,
-    /// An instant, and its time in the history.
-    clock: (Instant, Time),
+    clock: Clock,
     abort: Arc<AtomicBool>,
     violated: Arc<AtomicBool>,
     has_begun: Arc<AtomicBool>,
     has_lost_node: Arc<AtomicBool>,
     jobs: Arc<AtomicUsize>,
-    /// Counts its runs if it is a suite, which gives the nodes work.
+    /// Counts the runs of a suite for the progress checks, because a suite gives the nodes work.
     runs: Option<Arc<SuiteRuns>>,
 }
 
 impl LiveChecks {
-    /// Tries those of the `checks` that need the system, and lets them go on. They set `violated` at a
+    /// Tries the `checks` that need the running system, and lets them go on. They set `violated` at a
     /// violation.
     ///
     /// # Errors
-    /// If one does not hold although nothing has happened yet, a node has exited by then, or `stop` becomes
-    /// true.
+    /// If a check does not hold although nothing has happened yet, a node has exited by then, or `stop`
+    /// becomes true.
     pub fn start(
         checks: &[Check],
         definition: &Description,
@@ -137,39 +146,43 @@ impl LiveChecks {
         super::test_commands::await_services(checks, definition, &directory, stop)?;
 
         // Other checks may need what the first command creates.
-        let start = |check| {
-            TestCommands::start(check, (definition, &directory), cluster.now(), (violated, stop)).transpose()
-        };
-        all.test_commands = checks.iter().find_map(start).transpose()?;
+        for check in checks {
+            all.test_commands =
+                TestCommands::start(check, definition, &directory, cluster.now(), violated, stop)?;
+            if all.test_commands.is_some() {
+                break;
+            }
+        }
 
-        let is_of_helper = |(_, ip): &(_, IpAddr)| ip.is_loopback() || ip.is_multicast();
-        let is_relayed = definition.has_containers() && cluster.addresses().iter().any(is_of_helper);
+        let is_relayed = definition.has_containers()
+            && cluster.addresses().iter().any(|(_, ip)| ip.is_loopback() || ip.is_multicast());
         let pods = cluster.orchestration();
 
         for check in checks.iter().filter(|check| check.is_live() && !check.command.is_empty()) {
             let check = &mut check.clone();
             check.environment = pods.clone().unwrap_or_default().environment;
             if let Method::Replicas(_) = check.method {
-                all.replicas.push(ReplicaCheck::start(check, (definition, &directory), cluster, stop)?);
+                all.replicas.push(ReplicaCheck::start(check, definition, &directory, cluster, stop)?);
                 continue;
             }
 
-            let variables = client_variables(definition, &cluster.addresses(), &directory);
+            let Some(variables) = client_variables(definition, &cluster.addresses(), &directory) else {
+                return Err(HarnessError::new("start the checks", "no node is running"));
+            };
+            let is_suite = matches!(check.method, Method::Suite { .. });
             let watch = Watch {
                 check: check.clone(),
-                variables: variables
-                    .ok_or_else(|| HarnessError::new("start the checks", "no node is running"))?
-                    .in_run(&directory),
+                variables: variables.in_run(&directory),
                 directory: directory.clone(),
                 is_relayed,
                 pods: pods.clone(),
-                clock: (Instant::now(), cluster.now()),
+                clock: Clock { instant: Instant::now(), time: cluster.now() },
                 abort: Arc::clone(&all.abort),
                 violated: Arc::clone(violated),
                 has_begun: Arc::clone(&all.has_begun),
                 has_lost_node: Arc::clone(&all.has_lost_node),
                 jobs: all.jobs(),
-                runs: matches!(check.method, Method::Suite { .. }).then(|| all.progress.add_suite()),
+                runs: if is_suite { Some(all.progress.add_suite()) } else { None },
             };
             let (repaired, is_repaired) = mpsc::channel();
             let (report, results) = mpsc::channel();
@@ -182,6 +195,7 @@ impl LiveChecks {
         Ok(all)
     }
 
+    /// Waits until each check has passed its trial, and returns the baselines of the checks.
     fn await_trials(
         &self,
         check_nodes: impl Fn() -> Result<(), HarnessError>,
@@ -193,12 +207,15 @@ impl LiveChecks {
             let trial = self.receive(running, stop);
             check_nodes()?;
             baselines.push(trial.suite.baseline.clone());
+
             let why = match trial {
                 Looks { error: Some(_), .. } if stop.load(Ordering::Relaxed) => {
                     return Err(HarnessError::new("begin the test", "it was interrupted"));
                 }
-                Looks { violation: Some((output, _)), .. } => format!("it fails before any fault: {output}"),
-                // Its file or its table may come with the first operation.
+                Looks { violation: Some(Violation { output, .. }), .. } => {
+                    format!("it fails before any fault: {output}")
+                }
+                // A hollow look is accepted: its file or its table may come with the first operation.
                 Looks { error: Some(why), is_hollow: false, .. } => why,
                 _ => continue,
             };
@@ -244,14 +261,13 @@ impl LiveChecks {
             && self.progress.is_empty()
     }
 
-    /// Lets the nodes retry a request that a fault has failed. A single command may have ended before they
-    /// do.
+    /// Gives the nodes time to retry a request that a fault has failed. A single command may have ended
+    /// before they retry.
     fn await_retries(&self, history: &History, stop: &AtomicBool) {
-        let has_method = |is_wanted: fn(&Method) -> bool| {
-            self.running.iter().any(|running| is_wanted(&running.check.method))
-        };
-        let has_query = has_method(|method| matches!(method, Method::Output(..)));
-        let has_load = history.ops().len() > 0 || has_method(|method| matches!(method, Method::Suite { .. }));
+        let has_query = self.running.iter().any(|running| matches!(running.check.method, Method::Output(..)));
+        let has_suite =
+            self.running.iter().any(|running| matches!(running.check.method, Method::Suite { .. }));
+        let has_load = history.ops().len() > 0 || has_suite;
         if !has_query || has_load || fault_attempts(history).iter().all(|fault| fault.label() != "request") {
             return;
         }
@@ -275,28 +291,53 @@ impl LiveChecks {
         if obstacle.is_none() {
             self.await_retries(history, stop);
         }
-        let of_commands = self.test_commands.take().map(|it| it.finish(history, obstacle, stop));
-        let is_needed = self.running.iter().any(|running| {
-            ["history", "faults"].iter().any(|it| running.check.command.concat().contains(it))
-        });
-        let file = if is_needed { operations::write(history) } else { operations::write(&History::new()) };
-        let file = file.map_err(|error| format!("cannot write the history for it: {error}"));
-        let file = obstacle.map_or(file, |why| Err(why.to_owned()));
-        self.abort.fetch_or(file.is_err(), Ordering::Relaxed);
-        let has_exit = history.entries().iter().any(|it| matches!(it.event, Event::Died { .. }));
-        self.has_lost_node
-            .store(has_exit && cluster.serving().len() < cluster.nodes().len(), Ordering::Relaxed);
-        for repaired in self.running.iter_mut().filter_map(|running| running.repaired.take()) {
-            let _ended = file.as_ref().map(|file| repaired.send(file.path()));
+        let of_commands = self.test_commands.take().map(|commands| commands.finish(history, obstacle, stop));
+
+        let mut files = self.write_history(history);
+        if let Some(why) = obstacle {
+            files = Err(why.to_owned());
         }
-        let report = |running: &Running| {
+        self.abort.fetch_or(files.is_err(), Ordering::Relaxed);
+
+        let has_exit = history.entries().iter().any(|entry| matches!(entry.event, Event::Died { .. }));
+        let has_lost_node = has_exit && cluster.serving().len() < cluster.nodes().len();
+        self.has_lost_node.store(has_lost_node, Ordering::Relaxed);
+
+        // A thread whose sender is dropped without a message skips its last look.
+        for running in &mut self.running {
+            if let Some(repaired) = running.repaired.take()
+                && let Ok(files) = &files
+            {
+                let _ended = repaired.send(files.path());
+            }
+        }
+
+        let mut reports = Vec::new();
+        for running in &self.running {
             let mut looks = self.receive(running, stop);
-            looks.error = file.as_ref().err().cloned().or(looks.error);
-            looks.report(&running.check, history, cluster)
-        };
-        let of_replicas = self.replicas.iter().map(|check| check.finish(history, obstacle, cluster, stop));
-        let reports: Vec<_> = self.running.iter().map(report).chain(of_replicas).chain(of_commands).collect();
-        [reports, std::mem::take(&mut self.progress).finish(history, &cluster.serving())].concat()
+            if let Err(why) = &files {
+                looks.error = Some(why.clone());
+            }
+            reports.push(looks.report(&running.check, history, cluster));
+        }
+        for check in &self.replicas {
+            reports.push(check.finish(history, obstacle, cluster, stop));
+        }
+        if let Some(report) = of_commands {
+            reports.push(report);
+        }
+        reports.extend(std::mem::take(&mut self.progress).finish(history, &cluster.serving()));
+        reports
+    }
+
+    /// Writes the history for the last looks. The files are empty if no command mentions them.
+    fn write_history(&self, history: &History) -> Result<operations::Files, String> {
+        let is_needed = self.running.iter().any(|running| {
+            let command = running.check.command.concat();
+            command.contains("history") || command.contains("faults")
+        });
+        let files = if is_needed { operations::write(history) } else { operations::write(&History::new()) };
+        files.map_err(|error| format!("cannot write the history for it: {error}"))
     }
 }
 
@@ -305,8 +346,8 @@ impl Drop for LiveChecks {
         self.abort.store(true, Ordering::Relaxed);
         for Running { repaired, results, .. } in self.running.drain(..) {
             drop(repaired);
-            // Until its thread has ended its command.
-            results.into_iter().for_each(drop);
+            // The channel closes when the thread has ended its command.
+            while results.recv().is_ok() {}
         }
     }
 }
@@ -319,19 +360,21 @@ impl Looks {
 
     fn report_of_runs(&self, check: &Check, history: &History, cluster: &dyn Cluster) -> Report {
         let Looks { held, blind, violation, error, passes, suite, .. } = self;
-        let had_fault = |end: Time| {
-            history.entries().iter().any(|it| it.time < end && matches!(it.event, Event::Inject(_)))
-        };
-        if let Some(why) = cluster.relay_failure().filter(|_| violation.is_some() || !suite.failed.is_empty())
+        let has_failed = violation.is_some() || !suite.failed.is_empty();
+        if let Some(why) = cluster.relay_failure()
+            && has_failed
         {
             return undecided(check, &format!("it failed, but so did the way of its connections: {why}"));
         }
 
-        if let Some(first) = suite.failed.first().filter(|it| !had_fault(it.end)) {
+        if let Some(first) = suite.failed.first()
+            && !has_fault_before(history, first.end)
+        {
             let status = &first.status;
             let output = first.failures[0].traceback.replace('\n', " ");
             return undecided(check, &format!("it failed before any fault, with {status} {output}"));
         }
+
         match (suite.report(check, history), error) {
             (Some(report), None) => return report,
             (Some(report), Some(why)) if !report.anomalies.is_empty() => {
@@ -349,7 +392,9 @@ impl Looks {
             {
                 undecided(check, "not all nodes were running after the repairs")
             }
-            (Some((output, period)), ..) => finding::report(check, output, Some(*period), history),
+            (Some(Violation { output, period }), ..) => {
+                finding::report(check, output, Some(*period), history)
+            }
             (None, _, Some(why)) => undecided(check, why),
             (None, Method::Output(When::Eventually, _), None) => {
                 Report::valid(&check.name, "holds after the repairs")
@@ -371,6 +416,10 @@ impl Looks {
     }
 }
 
+fn has_fault_before(history: &History, time: Time) -> bool {
+    history.entries().iter().any(|entry| entry.time < time && matches!(entry.event, Event::Inject(_)))
+}
+
 /// Returns the report of a suite that has always passed.
 fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cluster) -> Report {
     let addresses = cluster.addresses();
@@ -378,8 +427,10 @@ fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cl
     // Through a relay, the probe for the leader gets answers too.
     let has_others = if cluster.orchestration().is_some() { cluster.has_leader() } else { share_loopback };
     let is_shared = has_others || history.ops().len() > 0;
+
     // The pass after the repair suffices to show a recovery, if it has reached the system.
-    let shows_recovery = check.expects_recovery && passes.last().is_some_and(|it| it.answer != Answer::None);
+    let shows_recovery =
+        check.expects_recovery && passes.last().is_some_and(|pass| pass.answer != Answer::None);
     if !shows_recovery
         && let Some(why) =
             suite::missed_the_faults(passes, &fault_attempts(history), &cluster.nodes(), is_shared)
@@ -387,10 +438,9 @@ fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cl
         return undecided(check, &why);
     }
 
-    let all = |answer| passes.iter().all(|pass| pass.answer == answer);
-    let limit = if all(Answer::None) {
+    let limit = if passes.iter().all(|pass| pass.answer == Answer::None) {
         "; no node has answered it"
-    } else if all(Answer::Unobserved) {
+    } else if passes.iter().all(|pass| pass.answer == Answer::Unobserved) {
         "; whether it reached the nodes can be observed only as root on their machine, or with --on netns"
     } else if is_shared {
         "; answers to it cannot be told from those to other clients and nodes here"
@@ -404,6 +454,7 @@ fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cl
 }
 
 impl Watch {
+    /// Sends the result of the trial to `report`, and the result of the whole run after the repairs.
     fn run(self, repaired: &Receiver<PathBuf>, report: &Sender<Looks>) {
         if self.check.method == Method::Scenario {
             return self.run_once(report);
@@ -411,10 +462,11 @@ impl Watch {
         if matches!(self.check.method, Method::Suite { .. }) {
             return self.run_suite(repaired, report);
         }
+
         let is_eventual = matches!(self.check.method, Method::Output(When::Eventually, _));
         let mut trial = Looks::default();
         if !is_eventual {
-            self.insist(&mut trial, None, self.check.within.min(TRIAL));
+            self.repeat_while_open(&mut trial, None, self.check.within.min(TRIAL));
         }
         let mut at_first = Looks::default();
         if is_eventual && let Ok(nothing) = operations::write(&History::new()) {
@@ -424,38 +476,41 @@ impl Watch {
         let first_error = trial.error.clone();
         let _ended = report.send(trial);
 
-        let is_over = |looks: &Looks| looks.violation.is_some();
         let mut looks = Looks::default();
         let history = loop {
             match repaired.recv_timeout(INTERVAL) {
                 Ok(history) => break Some(history),
                 Err(RecvTimeoutError::Disconnected) => break None,
-                Err(RecvTimeoutError::Timeout) if is_eventual || is_over(&looks) => {}
+                Err(RecvTimeoutError::Timeout) if is_eventual || looks.violation.is_some() => {}
                 Err(RecvTimeoutError::Timeout) => {
                     self.look(&mut looks, None);
-
                     self.violated.fetch_or(looks.violation.is_some(), Ordering::Relaxed);
                 }
             }
         };
 
-        if let Some(history) = history.filter(|_| !is_over(&looks)) {
-            self.insist(&mut looks, Some(&history), self.check.within.min(TRIAL));
+        if let Some(history) = history
+            && looks.violation.is_none()
+        {
+            self.repeat_while_open(&mut looks, Some(&history), self.check.within.min(TRIAL));
             // If it still fails as it did before any fault, no recovery of the system will help.
             let is_mistaken = looks.held == 0 && looks.error.is_some() && looks.error == first_error;
             if self.is_open(&looks) && !is_mistaken && self.check.within > TRIAL {
-                self.insist(&mut looks, Some(&history), self.check.within - TRIAL);
+                self.repeat_while_open(&mut looks, Some(&history), self.check.within - TRIAL);
             }
         }
-        let outputs = looks.violation.as_ref().zip(at_first.violation);
-        if let Some(why) = outputs.and_then(|((output, _), (first, _))| is_usual(output, &first)) {
-            (looks.violation, looks.error) = (None, Some(why));
+
+        if let Some(violation) = &looks.violation
+            && let Some(first) = &at_first.violation
+            && let Some(why) = is_usual(&violation.output, &first.output)
+        {
+            looks.violation = None;
+            looks.error = Some(why);
         }
         let _ended = report.send(looks);
     }
 
-    /// Runs the command when the faults of the first moment are in force, and ends the main phase soon after
-    /// it.
+    /// Runs the command of a scenario once, when the first faults are in force, and then ends the main phase.
     fn run_once(self, report: &Sender<Looks>) {
         let mut looks = Looks::default();
         let _ended = report.send(Looks::default());
@@ -479,7 +534,7 @@ impl Watch {
     }
 
     /// Repeats the check for at most this time, while its result is open.
-    fn insist(&self, looks: &mut Looks, history: Option<&Path>, time: Duration) {
+    fn repeat_while_open(&self, looks: &mut Looks, history: Option<&Path>, time: Duration) {
         let begin = Instant::now();
         loop {
             let is_last = begin.elapsed() >= time;
@@ -490,24 +545,32 @@ impl Watch {
                 return;
             }
             if self.abort.load(Ordering::Relaxed) {
-                (looks.violation, looks.error) = (None, Some("the run was interrupted".to_owned()));
+                looks.violation = None;
+                looks.error = Some("the run was interrupted".to_owned());
                 return;
             }
             sleep(3 * PAUSE);
         }
     }
 
+    /// Runs the command once, and records the result in `looks`.
     fn look(&self, looks: &mut Looks, history: Option<&Path>) {
-        let time = |instant: Instant| self.clock.1 + instant.duration_since(self.clock.0);
-        let begin = time(Instant::now());
+        let begin = self.clock.now();
         let look = look(&self.check, &self.variables, history, &self.abort);
-        let end = time(Instant::now());
+        let end = self.clock.now();
 
-        (looks.violation, looks.error, looks.is_hollow) = (None, None, matches!(look, Look::Hollow(_)));
+        looks.violation = None;
+        looks.error = None;
+        looks.is_hollow = matches!(look, Look::Hollow(_));
         match look {
             Look::Holds => looks.held += 1,
-            Look::Violated(output) => looks.violation = Some((output, (begin, end))),
-            Look::Blind(why) | Look::Hollow(why) => (looks.blind, looks.error) = (looks.blind + 1, Some(why)),
+            Look::Violated(output) => {
+                looks.violation = Some(Violation { output, period: Period { begin, end } })
+            }
+            Look::Blind(why) | Look::Hollow(why) => {
+                looks.blind += 1;
+                looks.error = Some(why);
+            }
         }
     }
 }

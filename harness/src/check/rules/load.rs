@@ -13,10 +13,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 const OPERATIONS_PER_NODE: u64 = 10;
 /// So many runs of each suite must have passed from beginning to end.
 const SUITE_RUNS: u64 = 3;
-/// The largest accepted chance that a node has got no work by luck.
+/// The largest accepted probability that a node has got no work by luck.
 const CHANCE: f64 = 0.001;
 
-/// Counts the runs of a suite, for other threads than its own.
+/// Counts the runs of a suite, so that other threads can read the counts.
 #[derive(Default)]
 pub struct SuiteRuns {
     begun: AtomicU64,
@@ -31,8 +31,18 @@ impl SuiteRuns {
 
     /// Records the end of a run.
     pub fn end(&self, has_passed: bool) {
-        self.passed.fetch_add(has_passed.into(), Ordering::Relaxed);
+        if has_passed {
+            self.passed.fetch_add(1, Ordering::Relaxed);
+        }
         self.has_failed.store(!has_passed, Ordering::Relaxed);
+    }
+
+    fn read(&self) -> Runs {
+        Runs {
+            begun: self.begun.load(Ordering::Relaxed),
+            passed: self.passed.load(Ordering::Relaxed),
+            has_failed: self.has_failed.load(Ordering::Relaxed),
+        }
     }
 }
 
@@ -45,12 +55,10 @@ pub struct LoadMeter {
 
 impl LoadMeter {
     pub fn read(&self) -> Load {
-        let count = |runs: &Arc<SuiteRuns>| Runs {
-            begun: runs.begun.load(Ordering::Relaxed),
-            passed: runs.passed.load(Ordering::Relaxed),
-            has_failed: runs.has_failed.load(Ordering::Relaxed),
-        };
-        Load { successes: self.successes.clone(), suites: self.suites.iter().map(count).collect() }
+        Load {
+            successes: self.successes.clone(),
+            suites: self.suites.iter().map(|runs| runs.read()).collect(),
+        }
     }
 }
 
@@ -61,6 +69,13 @@ pub struct Load {
     suites: Vec<Runs>,
 }
 
+impl Load {
+    fn successes_of(&self, name: &CallName) -> u64 {
+        self.successes.get(name).copied().unwrap_or(0)
+    }
+}
+
+/// The counts of [`SuiteRuns`] at some moment.
 #[derive(Clone, Copy)]
 struct Runs {
     begun: u64,
@@ -70,8 +85,9 @@ struct Runs {
 
 /// A time in which a node has logged no work.
 pub struct Silence<'l> {
-    /// The number of its earlier lines, and the load when the last of them was found.
+    /// The number of lines of work that the node has logged before the silence.
     pub lines: u64,
+    /// The load when the last of these lines was found.
     pub before: &'l Load,
     /// The load at the beginning and at the end of this time.
     pub begin: &'l Load,
@@ -81,17 +97,16 @@ pub struct Silence<'l> {
 }
 
 impl Silence<'_> {
-    /// Returns how many operations have succeeded in it.
+    /// Returns how many operations have succeeded during the silence.
     pub fn successes(&self) -> u64 {
         self.end.successes.keys().map(|name| self.successes_of(name)).sum()
     }
 
     fn successes_of(&self, name: &CallName) -> u64 {
-        let count = |load: &Load| load.successes.get(name).copied().unwrap_or(0);
-        count(self.end) - count(self.begin)
+        self.end.successes_of(name) - self.begin.successes_of(name)
     }
 
-    /// Returns how many runs of each suite have begun and passed in it.
+    /// Returns how many runs of each suite have begun and passed during the silence.
     pub fn suite_runs(&self) -> impl Iterator<Item = u64> {
         self.begin
             .suites
@@ -100,7 +115,7 @@ impl Silence<'_> {
             .map(|(begin, end)| end.passed.saturating_sub(begin.begun))
     }
 
-    /// Returns whether so few operations have succeeded in it that a longer wait is pointless.
+    /// Returns whether so few operations have succeeded that a longer wait is pointless.
     pub fn is_starved(&self) -> bool {
         self.end.suites.is_empty() && self.successes() < OPERATIONS_PER_NODE * self.nodes as u64
     }
@@ -111,14 +126,11 @@ impl Silence<'_> {
         let which = if self.is_starved() {
             format!("{} operations", self.successes())
         } else {
-            let is_rare = |(name, before): &(&CallName, &u64)| {
-                self.may_be_luck(**before, factor * self.successes_of(name) as f64)
-            };
             let (name, _) = self
                 .before
                 .successes
                 .iter()
-                .filter(is_rare)
+                .filter(|(name, before)| self.may_be_luck(**before, factor * self.successes_of(name) as f64))
                 .min_by_key(|(name, _)| self.successes_of(name))?;
             format!("{} {name} operations", self.successes_of(name))
         };
@@ -127,13 +139,16 @@ impl Silence<'_> {
 
     /// Returns why the suites may have given the node no work.
     pub fn doubt_of_suites(&self) -> Option<String> {
-        let is_rare = |(before, runs): &(&Runs, u64)| {
+        for (before, runs) in self.before.suites.iter().zip(self.suite_runs()) {
             // A suite does the same in each run. But of several nodes, any may get that work.
             let is_regular = self.nodes == 1 && self.lines >= before.begun;
-            *runs < SUITE_RUNS || !is_regular && self.may_be_luck(before.begun, *runs as f64)
-        };
-        let (_, runs) = self.before.suites.iter().zip(self.suite_runs()).find(is_rare)?;
-        Some(format!("only {runs} runs of the suite passed after the last repair; raise `within`"))
+            if runs < SUITE_RUNS || !is_regular && self.may_be_luck(before.begun, runs as f64) {
+                return Some(format!(
+                    "only {runs} runs of the suite passed after the last repair; raise `within`"
+                ));
+            }
+        }
+        None
     }
 
     /// Returns whether the suites go on, and have either time left or not yet passed often enough for any
@@ -143,8 +158,8 @@ impl Silence<'_> {
         go_on && (has_time || self.suite_runs().any(|runs| runs < SUITE_RUNS))
     }
 
-    /// Returns whether all lines may by luck have come from the load `before` it, and none from that `during`
-    /// it.
+    /// Returns whether all lines may by luck have come from the load `before` the silence, and none from the
+    /// load `during` it.
     fn may_be_luck(&self, before: u64, during: f64) -> bool {
         (before as f64 / (before as f64 + during)).powf(self.lines as f64) > CHANCE
     }

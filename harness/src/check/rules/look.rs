@@ -15,6 +15,12 @@ use systems::{NodeVariables, Variables};
 const SUITE_LINES: usize = 24;
 /// Outputs by which a command probably reports success.
 const AGREEMENTS: [&str; 9] = ["ok", "true", "t", "yes", "pass", "passed", "valid", "success", "0"];
+/// The exit codes by which a shell reports that it found no program, or that a signal has ended the program.
+const ABORTED: std::ops::RangeInclusive<i32> = 126..=192;
+/// The exit code of pytest if it finds no test.
+const PYTEST_NO_TESTS: i32 = 5;
+/// What is added to the reason if a command has used up its time.
+pub const RAISE_TIMEOUT: &str = "; if it only needs more time, raise the `timeout` of its [[check]]";
 
 /// What one run of a check has shown.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,16 +39,31 @@ pub enum Look {
 pub fn look(check: &Check, variables: &Variables, history: Option<&Path>, stop: &AtomicBool) -> Look {
     let begin = Instant::now();
     let look = match &check.method {
-        Method::Output(_, expected) => prepare(check, variables, history)
-            .and_then(|command| query(command, expected, check.timeout, stop))
-            .map(|look| empty_data(check, variables).map_or(look, Look::Hollow)),
+        Method::Output(_, expected) => look_at_output(check, variables, history, expected, stop),
         _ => run_suite(check, variables, check.timeout, stop).map(of_suite),
     };
 
     let is_late = begin.elapsed() >= check.timeout;
-    let remedy =
-        if is_late { "; if it only needs more time, raise the `timeout` of its [[check]]" } else { "" };
-    look.unwrap_or_else(|why| Look::Blind(why + remedy))
+    match look {
+        Ok(look) => look,
+        Err(why) if is_late => Look::Blind(why + RAISE_TIMEOUT),
+        Err(why) => Look::Blind(why),
+    }
+}
+
+fn look_at_output(
+    check: &Check,
+    variables: &Variables,
+    history: Option<&Path>,
+    expected: &str,
+    stop: &AtomicBool,
+) -> Result<Look, String> {
+    let command = prepare(check, variables, history)?;
+    let look = query(command, expected, check.timeout, stop)?;
+    match empty_data(check, variables) {
+        Some(why) => Ok(Look::Hollow(why)),
+        None => Ok(look),
+    }
 }
 
 /// Runs a command that must print `expected`.
@@ -83,12 +104,15 @@ pub fn data_owners<'v>(check: &Check, variables: &'v Variables) -> Vec<&'v NodeV
 
 /// Returns why a check has nothing to read, if it names the data directory of a node that has no files.
 pub fn empty_data(check: &Check, variables: &Variables) -> Option<String> {
-    let has_files =
-        |node| fs::read_dir(variables.data_of(node)).is_ok_and(|mut files| files.next().is_some());
-    let name = &data_owners(check, variables).into_iter().find(|node| !has_files(node))?.name;
+    let owners = data_owners(check, variables);
+    let name = &owners.into_iter().find(|node| !has_files(&variables.data_of(node)))?.name;
     Some(format!(
         "the data directory of {name} has no files on this machine; query the node, or read another one"
     ))
+}
+
+fn has_files(directory: &Path) -> bool {
+    fs::read_dir(directory).is_ok_and(|mut files| files.next().is_some())
 }
 
 /// Runs a suite once, for at most `limit`.
@@ -108,30 +132,27 @@ pub fn run_suite(
 /// output.
 pub fn of_suite(finished: Finished) -> Look {
     let Finished { status, output, errors, .. } = &finished;
-    // A signal, or a shell that found no program.
-    if status.code().is_none_or(|code| (126..=192).contains(&code)) {
+    if status.code().is_none_or(|code| ABORTED.contains(&code)) {
         let why = finished.success().err().unwrap_or_default();
         return Look::Blind(format!(
             "it was aborted with {why}; let it report a failure by an exit code from 1 to 125"
         ));
     }
 
-    // pytest has the exit code 5 if it finds no test.
-    let may_be_idle = matches!(status.code(), Some(0 | 5));
-    if let Some(why) = may_be_idle.then(|| suite::ran_no_test(&format!("{output}\n{errors}"))).flatten() {
+    let may_be_idle = matches!(status.code(), Some(0 | PYTEST_NO_TESTS));
+    if may_be_idle && let Some(why) = suite::ran_no_test(&format!("{output}\n{errors}")) {
         return Look::Blind(why);
     }
 
     if status.success() {
-        return suite::hides_failure(output)
-            .or_else(|| suite::hides_failure(errors))
-            .map_or(Look::Holds, Look::Blind);
+        return match suite::hides_failure(output).or_else(|| suite::hides_failure(errors)) {
+            Some(why) => Look::Blind(why),
+            None => Look::Holds,
+        };
     }
-    Look::Violated(
-        suite::failures::as_shown(&format!("{status}\n{}\n{errors}", output.trim_end()))
-            .trim_end()
-            .to_owned(),
-    )
+
+    let shown = suite::failures::as_shown(&format!("{status}\n{}\n{errors}", output.trim_end()));
+    Look::Violated(shown.trim_end().to_owned())
 }
 
 /// Returns the last lines of a stream. Of a line that was written over, such as a progress bar, only its last
@@ -165,7 +186,10 @@ pub fn prepare(check: &Check, variables: &Variables, history: Option<&Path>) -> 
         }
         _ => command::prepare(&variables.render_check(&check.command, history)?, &variables.home)?,
     };
-    command.envs(environment(variables).into_iter().filter(|_| check.is_live()));
+
+    if check.is_live() {
+        command.envs(environment(variables));
+    }
     command.envs(check.environment.iter().cloned());
     if check.is_load() {
         let variable = systems::assertions::of_client(&variables.dir);
@@ -176,33 +200,48 @@ pub fn prepare(check: &Check, variables: &Variables, history: Option<&Path>) -> 
 
 /// Returns the environment variables with the addresses of nodes and roles.
 pub fn environment(variables: &Variables) -> Vec<(String, String)> {
-    let plain = |name: &str| name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-    let name = |what: &str, name: &str| format!("TRIBUNAL_{what}_{}", plain(name));
     let mut all = Vec::new();
     for (role, nodes) in variables.roles() {
         let hosts: Vec<String> = nodes.iter().map(|node| node.ip.to_string()).collect();
-        all.extend([(name("HOST", role), hosts[0].clone()), (name("HOSTS", role), hosts.join(","))]);
-        all.extend(nodes.iter().map(|node| name("HOST", &node.name)).zip(hosts));
+        all.push((variable_name("HOST", role), hosts[0].clone()));
+        all.push((variable_name("HOSTS", role), hosts.join(",")));
+        for (node, host) in nodes.iter().zip(hosts) {
+            all.push((variable_name("HOST", &node.name), host));
+        }
     }
     all
 }
 
+/// Returns a name such as `TRIBUNAL_HOST_DB_1` for the kind `HOST` and the node `db-1`.
+fn variable_name(kind: &str, name: &str) -> String {
+    let name = name.to_ascii_uppercase().replace(|character: char| !character.is_ascii_alphanumeric(), "_");
+    format!("TRIBUNAL_{kind}_{name}")
+}
+
 /// Returns why an output shows no violation, if the command printed the same, apart from numbers, when
-/// nothing had happened. It may be a header, or a sentence of success.
+/// nothing had happened. Such an output may be a header, or a sentence of success.
 pub fn is_usual(output: &str, at_first: &str) -> Option<String> {
-    let words = |text: &str| {
-        let letters: String = text.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).collect();
-        let mut letters: Vec<char> = letters.split_whitespace().flat_map(str::chars).collect();
-        letters.dedup();
-        letters
-    };
-    let shown = |text: &str| text.chars().take(200).collect::<String>();
-    let first = at_first.trim();
-    if words(output) != words(first) {
+    const SHOWN_CHARACTERS: usize = 200;
+    let at_first = at_first.trim();
+    if shape(output) != shape(at_first) {
         return None;
     }
+
+    let output: String = output.chars().take(SHOWN_CHARACTERS).collect();
+    let at_first: String = at_first.chars().take(SHOWN_CHARACTERS).collect();
     let remedy = "print only violations, or set `output` to what it prints if the rule holds";
-    Some(format!("it printed {:?}, and {:?} without any operation; {remedy}", shown(output), shown(first)))
+    Some(format!("it printed {output:?}, and {at_first:?} without any operation; {remedy}"))
+}
+
+/// Returns the characters of a text without whitespace and repetitions, and with `0` for each number.
+fn shape(text: &str) -> Vec<char> {
+    let mut characters: Vec<char> = text
+        .chars()
+        .filter(|character| !character.is_whitespace())
+        .map(|character| if character.is_ascii_digit() { '0' } else { character })
+        .collect();
+    characters.dedup();
+    characters
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use history::{History, Op};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Debug, Formatter};
-use std::io::{BufRead, BufReader, Read, Seek, Write};
-use std::process::Stdio;
+use std::io::{self, BufRead, BufReader, Read, Seek, Write};
+use std::process::{ChildStdin, ChildStdout, Stdio};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
@@ -23,9 +23,9 @@ const MAX_REMEMBERED: usize = 256 << 20;
 
 /// The operations that a model gets.
 pub struct Selection<'s> {
-    /// Their names; empty for all.
+    /// The names of the operations; empty for all.
     pub operations: &'s [String],
-    /// The names of the others, as far as the user has said that they do not change the state.
+    /// The names of other operations that, according to the user, do not change the state.
     pub ignore: &'s [String],
     /// The argument whose values are independent objects.
     pub partition_by: Option<&'s str>,
@@ -41,13 +41,18 @@ impl Debug for Text {
     }
 }
 
-/// A call: its text in explanations, and its fields for the model.
+/// A call of an operation.
 #[derive(PartialEq, Eq, Hash)]
-struct Input(String, String);
+struct Input {
+    /// How explanations show it.
+    text: String,
+    /// Its members in the JSON object that the model gets.
+    fields: String,
+}
 
 impl Debug for Input {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }
 
@@ -56,28 +61,42 @@ struct Model {
     requests: mpsc::Sender<String>,
     responses: mpsc::Receiver<String>,
     timeout: Duration,
+    /// The next states for each request that the model has answered.
     remembered: HashMap<String, Vec<Text>>,
+    /// The size of `remembered`, in bytes.
     size: usize,
     /// After an error, no result of the search means anything.
     error: Option<String>,
 }
 
 impl Model {
+    /// Returns the states that may follow a call with this result. `None` stands for an unknown result.
     fn step(&mut self, state: &Text, input: &Input, result: Option<&Text>) -> Vec<Text> {
-        let outcome = result
-            .map_or_else(|| r#""type":"info""#.to_owned(), |it| format!(r#""type":"ok","result":{}"#, it.0));
-        let request = format!("{{\"state\":{},{},{outcome}}}\n", state.0, input.1);
+        let outcome = match result {
+            Some(Text(result)) => format!(r#""type":"ok","result":{result}"#),
+            None => r#""type":"info""#.to_owned(),
+        };
+        let request = format!("{{\"state\":{},{},{outcome}}}\n", state.0, input.fields);
         if let Some(states) = self.remembered.get(&request) {
             return states.clone();
         }
-        let Some(states) = self.error.is_none().then(|| self.ask(&request)) else { return Vec::new() };
-        let states = states.unwrap_or_else(|why| {
-            self.error = Some(format!("{why} for {}", request.trim().chars().take(300).collect::<String>()));
-            Vec::new()
-        });
+        if self.error.is_some() {
+            return Vec::new();
+        }
+
+        let states = match self.ask(&request) {
+            Ok(states) => states,
+            Err(why) => {
+                self.error =
+                    Some(format!("{why} for {}", request.trim().chars().take(300).collect::<String>()));
+                Vec::new()
+            }
+        };
+
         self.size += request.len() + states.iter().map(|state| state.0.len()).sum::<usize>();
         if self.size > MAX_REMEMBERED {
-            (self.remembered, self.size) = (HashMap::new(), 0);
+            self.remembered = HashMap::new();
+            self.size = 0;
         }
         self.remembered.insert(request, states.clone());
         states
@@ -113,25 +132,20 @@ pub fn check(
     budget: &Budget,
 ) -> Result<Report, String> {
     let parts = selection.parts(history)?;
-    let failed = |error: std::io::Error| format!("{}: {error}", check.command[0]);
+
+    let failed = |error: io::Error| format!("{}: {error}", check.command[0]);
     let mut command = look::prepare(check, variables, None)?;
     let mut errors = tempfile::tempfile().map_err(failed)?;
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone().map_err(failed)?);
     let (mut child, tether) = linux::tether::Tether::spawn(&mut command).map_err(failed)?;
-    let (mut input, output) =
-        child.stdin.take().zip(child.stdout.take()).ok_or("the model has no standard input")?;
-    let (requests, to_write) = mpsc::channel::<String>();
-    let (written, responses) = mpsc::channel();
-    // The model may block either pipe.
-    thread::spawn(move || {
-        let mut output = BufReader::new(output);
-        to_write.into_iter().try_for_each(|request| {
-            let mut line = String::new();
-            input.write_all(request.as_bytes()).ok()?;
-            (&mut output).take(MAX_LINE).read_line(&mut line).ok().filter(|length| *length > 0)?;
-            written.send(line).ok()
-        })
-    });
+    let (Some(input), Some(output)) = (child.stdin.take(), child.stdout.take()) else {
+        return Err("the model has no standard input".to_owned());
+    };
+
+    // The model may block either pipe, so another thread uses them.
+    let (requests, to_model) = mpsc::channel();
+    let (from_model, responses) = mpsc::channel();
+    thread::spawn(move || relay(to_model, input, output, &from_model));
     let model = Model {
         requests,
         responses,
@@ -142,26 +156,72 @@ pub fn check(
     };
     let model = Arc::new(Mutex::new(model));
     let report = search(Arc::clone(&model), &parts, history, budget);
-    let _ended = (child.kill(), drop(tether), child.wait());
-    let Some(why) = model.lock().unwrap_or_else(PoisonError::into_inner).error.take() else {
-        let doubt = if report.verdict == Verdict::Invalid { selection.unlisted(history) } else { None };
-        return doubt.map_or(Ok(report), |name| {
-            Err(format!("the model rejects the history, but did not get {name}; add that to `operations`, or to `ignore` if it cannot change the state"))
-        });
-    };
-    let mut text = String::new();
-    let _unreadable = errors.rewind().and_then(|()| errors.take(MAX_LINE).read_to_string(&mut text));
-    Err(if text.trim().is_empty() { why } else { format!("{why}: {}", command::cause(&text)) })
+    let _ended = child.kill();
+    drop(tether);
+    let _reaped = child.wait();
+
+    let error = model.lock().unwrap_or_else(PoisonError::into_inner).error.take();
+    if let Some(why) = error {
+        let mut text = String::new();
+        let _unreadable = errors.rewind().and_then(|()| errors.take(MAX_LINE).read_to_string(&mut text));
+        return Err(if text.trim().is_empty() { why } else { format!("{why}: {}", command::cause(&text)) });
+    }
+    if report.verdict == Verdict::Invalid
+        && let Some(name) = selection.unlisted(history)
+    {
+        let remedy = "add that to `operations`, or to `ignore` if it cannot change the state";
+        return Err(format!("the model rejects the history, but did not get {name}; {remedy}"));
+    }
+    Ok(report)
+}
+
+/// Writes each request to the model, and passes on the line with which it responds, until either side ends.
+fn relay(
+    requests: mpsc::Receiver<String>,
+    mut input: ChildStdin,
+    output: ChildStdout,
+    responses: &mpsc::Sender<String>,
+) {
+    let mut output = BufReader::new(output);
+    for request in requests {
+        if input.write_all(request.as_bytes()).is_err() {
+            return;
+        }
+        let mut line = String::new();
+        let length = (&mut output).take(MAX_LINE).read_line(&mut line).unwrap_or(0);
+        if length == 0 || responses.send(line).is_err() {
+            return;
+        }
+    }
 }
 
 impl Selection<'_> {
-    /// Returns the name of an operation that may have taken effect, and is left out without the user's word.
+    /// Returns whether `operations` selects the operations with this name.
+    fn is_listed(&self, name: &Value) -> bool {
+        self.operations.is_empty() || self.operations.iter().any(|listed| name == listed)
+    }
+
+    fn is_ignored(&self, name: &Value) -> bool {
+        self.ignore.iter().any(|ignored| name == ignored)
+    }
+
+    /// Returns the name of an operation that may have taken effect, and is neither selected nor ignored.
     fn unlisted(&self, history: &History) -> Option<Value> {
         let mut names =
             history.ops().filter(|op| !op.outcome.is_fail()).map(|op| as_json(&op, history)["f"].take());
-        names.find(|name| {
-            !self.operations.is_empty() && !self.operations.iter().chain(self.ignore).any(|it| name == it)
-        })
+        names.find(|name| !self.is_listed(name) && !self.is_ignored(name))
+    }
+
+    /// Returns the object to which an operation belongs. Without `partition_by`, there is only one.
+    fn object_of(&self, operation: &Value) -> Result<String, String> {
+        let Some(name) = self.partition_by else { return Ok(String::new()) };
+        match argument(operation, name) {
+            Some(value) => Ok(value.to_string()),
+            None => Err(format!(
+                "{} has no argument {name}; correct `partition_by`, or list the operation in `ignore`",
+                operation["f"]
+            )),
+        }
     }
 
     /// Returns the operations of each object that may have taken effect.
@@ -171,25 +231,12 @@ impl Selection<'_> {
         for op in history.ops() {
             let json = as_json(&op, history);
             unseen.retain(|name| json["f"] != **name);
-            if op.outcome.is_fail()
-                || self.ignore.iter().any(|name| json["f"] == **name)
-                || !(self.operations.is_empty() || self.operations.iter().any(|name| json["f"] == **name))
-            {
-                continue;
+            if !op.outcome.is_fail() && self.is_listed(&json["f"]) && !self.is_ignored(&json["f"]) {
+                parts.entry(self.object_of(&json)?).or_default().push(op);
             }
-            let missing = |name| {
-                format!(
-                    "{} has no argument {name}; correct `partition_by`, or list the operation in `ignore`",
-                    json["f"]
-                )
-            };
-            let part = self
-                .partition_by
-                .map(|name| argument(&json, name).ok_or_else(|| missing(name)))
-                .transpose()?;
-            parts.entry(part.map(Value::to_string).unwrap_or_default()).or_default().push(op);
         }
-        // Without it, the model would miss changes and find anomalies.
+
+        // A misspelt name would keep changes from the model, which would then find anomalies.
         if let Some(name) = unseen.first() {
             return Err(format!("the history has no operation {name:?}, which `operations` names"));
         }
@@ -202,29 +249,42 @@ impl Selection<'_> {
     }
 }
 
+/// Returns the operations of one object as the search needs them.
+fn operation_log(ops: &[Op<'_>], history: &History) -> OperationLog<Input, Text> {
+    let log = OperationLog::new();
+    for op in ops {
+        let json = as_json(op, history);
+        let key = json.get("key").map(|key| format!(",\"key\":{key}")).unwrap_or_default();
+        let fields = format!("\"f\":{},\"value\":{}{key}", json["f"], json["value"]);
+        let input = Input { text: op.call.to_string(), fields };
+        match op.completed {
+            Some(end) if op.outcome.is_ok() => {
+                log.add(input, Text(json["result"].to_string()), (op.invoked as u64, end as u64))
+            }
+            _ => log.add_unknown(input, op.invoked as u64),
+        }
+    }
+    log
+}
+
+/// Searches for a linearization of the operations of each object.
 fn search(model: Arc<Mutex<Model>>, parts: &[Vec<Op<'_>>], history: &History, budget: &Budget) -> Report {
-    let step = move |state: &Text, input: &Input, result: Option<&Text>| {
-        model.lock().unwrap_or_else(PoisonError::into_inner).step(state, input, result)
-    };
-    let specification = Specification::nondeterministic(Text("null".to_owned()), step);
+    let initial = Text("null".to_owned());
+    let specification = Specification::nondeterministic(
+        initial,
+        move |state: &Text, input: &Input, result: Option<&Text>| {
+            model.lock().unwrap_or_else(PoisonError::into_inner).step(state, input, result)
+        },
+    );
+
     let mut anomalies = Vec::new();
     let mut undecided = None;
     for ops in parts {
-        let log = OperationLog::new();
-        for op in ops {
-            let json = as_json(op, history);
-            let key = json.get("key").map(|key| format!(",\"key\":{key}")).unwrap_or_default();
-            let input =
-                Input(op.call.to_string(), format!("\"f\":{},\"value\":{}{key}", json["f"], json["value"]));
-            match op.completed.filter(|_| op.outcome.is_ok()) {
-                Some(end) => {
-                    log.add(input, Text(json["result"].to_string()), (op.invoked as u64, end as u64))
-                }
-                None => log.add_unknown(input, op.invoked as u64),
-            }
+        let report = specification.check(&operation_log(ops, history), budget);
+        if report.verdict == Verdict::Unknown && undecided.is_none() {
+            undecided = Some(report.summary);
         }
-        let report = specification.check(&log, budget);
-        undecided = undecided.or((report.verdict == Verdict::Unknown).then_some(report.summary));
+        // The search refers to operations by their indexes in `ops`, and a report to events of the history.
         for mut anomaly in report.anomalies {
             let events = anomaly.events.iter().flat_map(|at| [Some(ops[*at].invoked), ops[*at].completed]);
             anomaly.events = events.flatten().collect();
@@ -232,6 +292,7 @@ fn search(model: Arc<Mutex<Model>>, parts: &[Vec<Op<'_>>], history: &History, bu
             anomalies.push(anomaly);
         }
     }
+
     let count: usize = parts.iter().map(Vec::len).sum();
     match (anomalies.len(), undecided) {
         (0, None) => {

@@ -11,13 +11,13 @@ use tempfile::TempDir;
 
 /// Returns an operation with its number, client, node and times.
 pub fn as_json(op: &Op<'_>, history: &History) -> Value {
-    let time = |event: usize| history.entries()[event].time.0;
+    let entries = history.entries();
     let mut line = systems::operation_as_json(op.call, op.outcome);
     line["op"] = op.invoked.into();
     line["process"] = op.process.0.into();
     line["node"] = op.node.to_string().into();
-    line["start"] = time(op.invoked).into();
-    line["end"] = op.completed.map(time).into();
+    line["start"] = entries[op.invoked].time.0.into();
+    line["end"] = op.completed.map(|event| entries[event].time.0).into();
     line
 }
 
@@ -25,7 +25,7 @@ pub fn as_json(op: &Op<'_>, history: &History) -> Value {
 pub struct Files(TempDir);
 
 impl Files {
-    /// Returns the path of the one with the operations.
+    /// Returns the path of the file with the operations.
     pub fn path(&self) -> PathBuf {
         self.0.path().join("history.jsonl")
     }
@@ -34,12 +34,14 @@ impl Files {
 /// Writes all operations, and all faults that were not skipped, into temporary files.
 pub fn write(history: &History) -> io::Result<Files> {
     let files = Files(TempDir::with_prefix("tribunal-history-")?);
+
     let mut file = BufWriter::new(File::create(files.path())?);
     for op in history.ops() {
         serde_json::to_writer(&mut file, &as_json(&op, history))?;
         file.write_all(b"\n")?;
     }
     file.flush()?;
+
     let mut faults = File::create(files.0.path().join(Variables::FAULTS_FILE))?;
     for attempt in fault_attempts(history).iter().filter(|attempt| attempt.result != "skipped") {
         let FaultAttempt { at, seen, until, victims, result, .. } = attempt;
@@ -52,5 +54,9 @@ pub fn write(history: &History) -> io::Result<Files> {
 
 /// Returns the argument with this name. The key of a built-in operation counts as one.
 pub fn argument<'j>(operation: &'j Value, name: &str) -> Option<&'j Value> {
-    operation["value"].get(name).or_else(|| ["key", "value"].contains(&name).then(|| operation.get(name))?)
+    match operation["value"].get(name) {
+        Some(argument) => Some(argument),
+        None if name == "key" || name == "value" => operation.get(name),
+        None => None,
+    }
 }

@@ -6,7 +6,7 @@
 use super::load::{Load, LoadMeter, Silence, SuiteRuns};
 use super::{finding, undecided};
 use crate::spec::rules::{Check, Method};
-use checkers::{Report, fault_spans};
+use checkers::Report;
 use history::internal::CallName;
 use history::{History, NodeId, Time};
 use regex::bytes::{Regex, RegexBuilder};
@@ -21,16 +21,35 @@ const PATIENCE: u32 = 4;
 /// The pause between two readings of the logs while given operations are sent.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// All such checks of a run.
+/// All progress checks of a run.
 #[derive(Default)]
 pub struct ProgressChecks {
-    rules: Vec<(Check, Regex, Vec<Log>)>,
+    rules: Vec<Rule>,
     load: LoadMeter,
     /// Whether the operations are given, so that none is left for a wait after the time limit.
     has_given_operations: bool,
     has_had_fault: bool,
     /// The wait since the last fault, if it has begun.
     wait: Option<Wait>,
+}
+
+/// One progress check, with the logs of the nodes that it concerns.
+struct Rule {
+    check: Check,
+    /// Matches the lines that show work.
+    pattern: Regex,
+    logs: Vec<Log>,
+}
+
+impl Rule {
+    /// Returns `None` for another kind of check.
+    fn of(check: &Check, run: &Path) -> Option<Rule> {
+        let Method::Progress(pattern, nodes) = &check.method else { return None };
+        // `LogPattern` has built the pattern in the same way when the definition was read, so it is valid.
+        let pattern = RegexBuilder::new(pattern).unicode(false).build().ok()?;
+        let logs = nodes.iter().map(|node| Log::new(*node, run)).collect();
+        Some(Rule { check: check.clone(), pattern, logs })
+    }
 }
 
 /// A time without faults, in which each node must show its work.
@@ -63,11 +82,16 @@ enum State {
     Worked,
     /// It has logged no work, but may have had none, for this reason.
     Idle(String),
-    /// It has logged no work under this load, which is in words.
+    /// It has logged no work under the load that this text describes.
     Stuck(String),
 }
 
 impl Log {
+    fn new(node: NodeId, run: &Path) -> Log {
+        let path = run.join("nodes").join(node.to_string()).join("node.log");
+        Log { node, path, offset: 0, lines: 0, load: Load::default(), state: State::Waiting }
+    }
+
     /// Returns the number of matching lines since the last call.
     fn read(&mut self, pattern: &Regex) -> u64 {
         let Ok(mut file) = File::open(&self.path).map(BufReader::new) else { return 0 };
@@ -79,7 +103,9 @@ impl Log {
         let mut count = 0;
         while file.read_until(b'\n', &mut line).is_ok() && line.ends_with(b"\n") {
             self.offset += line.len() as u64;
-            count += u64::from(pattern.is_match(line.trim_ascii_end()));
+            if pattern.is_match(line.trim_ascii_end()) {
+                count += 1;
+            }
             line.clear();
         }
         count
@@ -89,26 +115,18 @@ impl Log {
     fn update(&mut self, pattern: &Regex, load: &Load) -> bool {
         let count = self.read(pattern);
         if count > 0 {
-            (self.lines, self.load) = (self.lines + count, load.clone());
+            self.lines += count;
+            self.load = load.clone();
         }
         count > 0
     }
 }
 
 impl ProgressChecks {
-    /// Prepares those of the checks that are of this kind, for the run in this directory.
+    /// Prepares the progress checks among `checks`, for the run in this directory.
     pub fn new(checks: &[Check], run: &Path) -> ProgressChecks {
-        let log = |node: &NodeId| {
-            let path = run.join("nodes").join(node.to_string()).join("node.log");
-            Log { node: *node, path, offset: 0, lines: 0, load: Load::default(), state: State::Waiting }
-        };
-        let rule = |check: &Check| {
-            let Method::Progress(pattern, nodes) = &check.method else { return None };
-            // As `LogPattern` has built it when the definition was read.
-            let pattern = RegexBuilder::new(pattern).unicode(false).build().ok()?;
-            Some((check.clone(), pattern, nodes.iter().map(log).collect()))
-        };
-        ProgressChecks { rules: checks.iter().filter_map(rule).collect(), ..ProgressChecks::default() }
+        let rules = checks.iter().filter_map(|check| Rule::of(check, run)).collect();
+        ProgressChecks { rules, ..ProgressChecks::default() }
     }
 
     /// Sets whether the operations of the run are given, as in a replay or a shrunk run.
@@ -136,13 +154,14 @@ impl ProgressChecks {
     /// Records that a fault begins. After its repair, each node must show its work anew.
     pub fn record_fault(&mut self) {
         self.reset();
-        (self.wait, self.has_had_fault) = (None, true);
+        self.wait = None;
+        self.has_had_fault = true;
     }
 
     /// Reads the logs up to now, and forgets what they have shown in a wait. Returns the load so far.
     fn reset(&mut self) -> Load {
         let load = self.load.read();
-        for (_, pattern, logs) in &mut self.rules {
+        for Rule { pattern, logs, .. } in &mut self.rules {
             for log in logs {
                 log.update(pattern, &load);
                 log.state = State::Waiting;
@@ -169,16 +188,14 @@ impl ProgressChecks {
     /// Reads the logs, and returns whether a node still has time to show its work. The first call must come
     /// when all faults are repaired.
     pub fn is_waiting(&mut self, now: Time) -> bool {
-        let mut wait = self.wait.take().unwrap_or_else(|| Wait {
-            begin: now,
-            load: self.reset(),
-            end: now,
-            is_repeated: false,
-        });
+        let mut wait = match self.wait.take() {
+            Some(wait) => wait,
+            None => Wait { begin: now, load: self.reset(), end: now, is_repeated: false },
+        };
         wait.end = now;
 
         let load = self.load.read();
-        for (check, pattern, logs) in &mut self.rules {
+        for Rule { check, pattern, logs } in &mut self.rules {
             let nodes = logs.len();
             for log in logs.iter_mut().filter(|log| log.state != State::Worked) {
                 log.state = if log.update(pattern, &load) {
@@ -186,7 +203,7 @@ impl ProgressChecks {
                 } else {
                     let silence =
                         Silence { lines: log.lines, before: &log.load, begin: &wait.load, end: &load, nodes };
-                    judge(log.node, &silence, (now.since(wait.begin), check.within), self.has_had_fault)
+                    assess(log.node, &silence, now.since(wait.begin), check.within, self.has_had_fault)
                 };
             }
         }
@@ -197,51 +214,47 @@ impl ProgressChecks {
 
     /// Returns whether the wait is over, and a node that has worked before has let it pass without any work.
     pub fn is_stuck(&self) -> bool {
-        let has_stopped = |log: &Log| match log.state {
+        let has_any_stopped = self.logs().any(|log| match log.state {
             State::Stuck(_) => true,
             // Given operations may go on after a pause.
             State::Idle(_) => log.lines > 0 && !self.has_given_operations,
             State::Waiting | State::Worked => false,
-        };
-        self.logs().any(has_stopped) && self.logs().all(|log| log.state != State::Waiting)
+        });
+        has_any_stopped && self.logs().all(|log| log.state != State::Waiting)
     }
 
     fn logs(&self) -> impl Iterator<Item = &Log> {
-        self.rules.iter().flat_map(|(.., logs)| logs)
+        self.rules.iter().flat_map(|rule| &rule.logs)
     }
 
     /// Returns the report of each check. `serving` are the nodes that run now.
     pub fn finish(self, history: &History, serving: &[NodeId]) -> Vec<Report> {
-        let report = |(check, _, logs): &(Check, Regex, Vec<Log>)| {
-            self.report(check, logs, history, serving).unwrap_or_else(|why| undecided(check, &why))
-        };
-        self.rules.iter().map(report).collect()
+        let mut reports = Vec::new();
+        for rule in &self.rules {
+            let report = self.report(rule, history, serving);
+            reports.push(report.unwrap_or_else(|why| undecided(&rule.check, &why)));
+        }
+        reports
     }
 
-    fn report(
-        &self,
-        check: &Check,
-        logs: &[Log],
-        history: &History,
-        serving: &[NodeId],
-    ) -> Result<Report, String> {
+    /// Returns the report of one check, or why it could not look.
+    fn report(&self, rule: &Rule, history: &History, serving: &[NodeId]) -> Result<Report, String> {
+        let Rule { check, logs, .. } = rule;
         let wait = self.wait.as_ref().ok_or("the faults were not repaired while the load went on")?;
-        let stuck: Vec<_> = logs
-            .iter()
-            .filter_map(|log| match &log.state {
-                State::Stuck(load) if serving.contains(&log.node) => Some((log, load)),
-                _ => None,
-            })
-            .collect();
+
+        let mut stuck = Vec::new();
+        let mut anomalies = Vec::new();
+        for log in logs {
+            if let State::Stuck(load) = &log.state
+                && serving.contains(&log.node)
+            {
+                stuck.push(log.node.to_string());
+                anomalies.push(anomaly(check, log, wait, load, history));
+            }
+        }
         if !stuck.is_empty() {
-            let anomalies =
-                stuck.iter().map(|(log, load)| anomaly(check, log, wait, load, history)).collect();
-            let names = stuck.iter().map(|(log, _)| log.node.to_string()).collect::<Vec<_>>().join(", ");
-            return Ok(Report::invalid(
-                &check.name,
-                format!("no work after the last repair: {names}"),
-                anomalies,
-            ));
+            let summary = format!("no work after the last repair: {}", stuck.join(", "));
+            return Ok(Report::invalid(&check.name, summary, anomalies));
         }
 
         for log in logs {
@@ -252,19 +265,21 @@ impl ProgressChecks {
                 State::Idle(_) | State::Worked => {}
             }
         }
-        let when = match wait.is_repeated {
-            true => "after".to_owned(),
-            false => format!("within {:.1} s of", wait.end.since(wait.begin).as_secs_f64()),
+        let when = if wait.is_repeated {
+            "after".to_owned()
+        } else {
+            format!("within {:.1} s of", wait.end.since(wait.begin).as_secs_f64())
         };
         Ok(Report::valid(&check.name, format!("each node worked {when} the last repair")))
     }
 }
 
 /// Returns what the silence of a node shows, when it has `waited` so long and must work `within` this time.
-fn judge(
+fn assess(
     node: NodeId,
     silence: &Silence<'_>,
-    (waited, within): (Duration, Duration),
+    waited: Duration,
+    within: Duration,
     has_had_fault: bool,
 ) -> State {
     if waited < within {
@@ -277,10 +292,11 @@ fn judge(
     let limit = within.saturating_mul(PATIENCE);
     let of_operations = silence.doubt_of_operations(1.0);
     let of_suites = silence.doubt_of_suites();
-    let would_suffice = || silence.doubt_of_operations(limit.div_duration_f64(waited)).is_none();
-    if of_operations.is_some() && waited < limit && would_suffice()
-        || of_suites.is_some() && silence.awaits_suites(waited < limit)
-    {
+    let operations_may_help = of_operations.is_some()
+        && waited < limit
+        && silence.doubt_of_operations(limit.div_duration_f64(waited)).is_none();
+    let suites_may_help = of_suites.is_some() && silence.awaits_suites(waited < limit);
+    if operations_may_help || suites_may_help {
         return State::Waiting;
     }
 
@@ -304,8 +320,7 @@ fn anomaly(check: &Check, log: &Log, wait: &Wait, load: &str, history: &History)
         wait.begin,
         wait.end.since(wait.begin).as_secs_f64()
     );
-    let faults = fault_spans(history).into_iter().filter(|fault| !fault.is_skipped());
-    finding::anomaly(&check.name, story, faults.map(|fault| fault.requested_at))
+    finding::anomaly(&check.name, story, finding::fault_requests(history))
 }
 
 #[cfg(test)]

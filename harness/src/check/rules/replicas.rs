@@ -23,11 +23,12 @@ use systems::internal::Description;
 const PAUSE: Duration = Duration::from_millis(500);
 /// How long the command is repeated before the first operation, if it fails.
 const TRIAL: Duration = Duration::from_secs(10);
-/// How many lines of a difference are shown, and how many characters of each.
+/// How many lines of a difference are shown.
 const MAX_LINES: usize = 5;
+/// How many characters of each line are shown.
 const MAX_CHARACTERS: usize = 200;
 
-/// One such check of a run.
+/// A check that compares the replicas of a run.
 pub struct ReplicaCheck {
     check: Check,
     definition: Description,
@@ -45,6 +46,12 @@ struct Reading {
     error: Option<String>,
 }
 
+impl Reading {
+    fn is_agreement(&self) -> bool {
+        self.states.len() <= 1 && self.absent.is_empty() && self.error.is_none()
+    }
+}
+
 impl ReplicaCheck {
     /// Tries a check on the nodes of the run in this directory.
     ///
@@ -52,7 +59,8 @@ impl ReplicaCheck {
     /// If its command fails, or the nodes differ although nothing has happened yet.
     pub fn start(
         check: &Check,
-        (definition, directory): (&Description, &Path),
+        definition: &Description,
+        directory: &Path,
         cluster: &dyn Cluster,
         stop: &AtomicBool,
     ) -> Result<ReplicaCheck, HarnessError> {
@@ -63,14 +71,14 @@ impl ReplicaCheck {
         };
         let reading = started.await_agreement(cluster, &BTreeSet::new(), TRIAL.min(check.within), stop);
 
-        let differs = || {
-            Some(format!("the nodes differ before any fault. {}", differences(&reading.states).first()?.1))
+        let why = match (reading.error, differences(&reading.states).first()) {
+            (Some(why), _) => why,
+            (None, Some((_, difference))) => format!("the nodes differ before any fault. {difference}"),
+            (None, None) => return Ok(started),
         };
-        match reading.error.clone().or_else(differs) {
-            Some(why) => Err(HarnessError::new(format!("use the check {:?} in {}", check.name, check.place), why)
-                .advise("Its command must exit with 0, and print only what all replicas share (docs/reference/checks.md).")),
-            None => Ok(started),
-        }
+        let doing = format!("use the check {:?} in {}", check.name, check.place);
+        let advice = "Its command must exit with 0, and print only what all replicas share (docs/reference/checks.md).";
+        Err(HarnessError::new(doing, why).advise(advice))
     }
 
     /// Compares the replicas, and returns the report. `obstacle` is why not all faults were repaired.
@@ -87,49 +95,50 @@ impl ReplicaCheck {
         }
 
         // A node may refuse to work with damaged files.
-        let damage =
-            fault_spans(history).into_iter().filter(|it| !it.is_skipped() && it.fault.as_damage().is_some());
-        let damaged: BTreeSet<_> = damage.flat_map(|it| it.fault.victims()).collect();
-        let Reading { states, absent, error } = self.await_agreement(cluster, &damaged, check.within, stop);
+        let mut damaged = BTreeSet::new();
+        for span in fault_spans(history) {
+            if !span.is_skipped() && span.fault.as_damage().is_some() {
+                damaged.extend(span.fault.victims());
+            }
+        }
 
-        let seconds = check.within.as_secs();
-        let mut found = differences(&states);
-        found.extend(absent.iter().map(|node| (*node, format!("{node} is not ready again."))));
+        let reading = self.await_agreement(cluster, &damaged, check.within, stop);
         if stop.load(Ordering::Relaxed) {
             return undecided(check, "the run was interrupted");
         }
+
+        let mut found = differences(&reading.states);
+        found.extend(reading.absent.iter().map(|node| (*node, format!("{node} is not ready again."))));
         if found.is_empty() {
-            let count = states.values().flatten().count();
-            let left_out: String =
-                damaged.iter().map(|it| format!("; not compared: the damaged {it}")).collect();
-            let agree = || {
-                Report::valid(
-                    &check.name,
-                    format!("nodes with the same state after the repairs: {count}{left_out}"),
-                )
-            };
-            let error =
-                error.or_else(|| (count == 0).then(|| "the files of every node were damaged".to_owned()));
-            return error.map_or_else(agree, |why| undecided(check, &why));
+            return self.report_without_differences(&reading, &damaged);
         }
 
-        let faults: Vec<_> = fault_spans(history)
-            .into_iter()
-            .filter(|fault| !fault.is_skipped())
-            .map(|fault| fault.requested_at)
-            .collect();
-        let anomaly = |(_, story): &(NodeId, String)| {
-            finding::anomaly(
-                &check.name,
-                format!("{seconds} s after the final reads, {story}"),
-                faults.clone(),
-            )
-        };
-        let names = found.iter().map(|(node, _)| node.to_string()).collect::<Vec<_>>().join(", ");
-        Report::invalid(
-            &check.name,
-            format!("not like the others: {names}"),
-            found.iter().map(anomaly).collect(),
+        let seconds = check.within.as_secs();
+        let faults = finding::fault_requests(history);
+        let mut names = Vec::new();
+        let mut anomalies = Vec::new();
+        for (node, difference) in found {
+            names.push(node.to_string());
+            let story = format!("{seconds} s after the final reads, {difference}");
+            anomalies.push(finding::anomaly(&check.name, story, faults.clone()));
+        }
+        Report::invalid(&check.name, format!("not like the others: {}", names.join(", ")), anomalies)
+    }
+
+    fn report_without_differences(&self, reading: &Reading, damaged: &BTreeSet<NodeId>) -> Report {
+        if let Some(why) = &reading.error {
+            return undecided(&self.check, why);
+        }
+        let count = reading.states.values().flatten().count();
+        if count == 0 {
+            return undecided(&self.check, "the files of every node were damaged");
+        }
+
+        let left_out: String =
+            damaged.iter().map(|node| format!("; not compared: the damaged {node}")).collect();
+        Report::valid(
+            &self.check.name,
+            format!("nodes with the same state after the repairs: {count}{left_out}"),
         )
     }
 
@@ -146,7 +155,7 @@ impl ReplicaCheck {
         loop {
             let is_last = begin.elapsed() >= limit || stop.load(Ordering::Relaxed);
             let reading = self.read(cluster, excused);
-            if is_last || reading.states.len() <= 1 && reading.absent.is_empty() && reading.error.is_none() {
+            if is_last || reading.is_agreement() {
                 return reading;
             }
             sleep(pause.min(limit.saturating_sub(begin.elapsed())));
@@ -154,12 +163,23 @@ impl ReplicaCheck {
         }
     }
 
+    /// Returns whether a node has the role whose replicas are compared. Without a role, all nodes are
+    /// compared.
+    fn is_replica(&self, node: NodeId) -> bool {
+        match &self.check.method {
+            Method::Replicas(Some(role)) => role.contains(&node),
+            _ => true,
+        }
+    }
+
+    /// Runs the command once for each replica.
     fn read(&self, cluster: &dyn Cluster, excused: &BTreeSet<NodeId>) -> Reading {
-        let is_in_role = |node: &NodeId| !matches!(&self.check.method, Method::Replicas(Some(role)) if !role.contains(node));
         let all = self.definition.cluster_variables(&cluster.addresses(), &self.directory);
         let mut reading = Reading::default();
 
-        for node in cluster.nodes().into_iter().filter(|node| is_in_role(node) && !excused.contains(node)) {
+        for node in
+            cluster.nodes().into_iter().filter(|node| self.is_replica(*node) && !excused.contains(node))
+        {
             let Some(variables) = all.iter().find(|variables| variables.node.id == node.0) else {
                 reading.absent.push(node);
                 continue;
@@ -169,8 +189,8 @@ impl ReplicaCheck {
             let timeout = self.check.timeout;
             let (report, result) = mpsc::channel();
             cluster.spawn_beside_clients(Box::new(move || {
-                let _unwanted =
-                    report.send(command.and_then(|command| command::run(command, timeout, None)?.success()));
+                let output = command.and_then(|command| command::run(command, timeout, None)?.success());
+                let _unwanted = report.send(output);
             }));
             match result.recv().unwrap_or_else(|_| Err("the cluster has stopped".to_owned())) {
                 Ok(output) => reading.states.entry(output).or_default().push(node),
@@ -181,38 +201,45 @@ impl ReplicaCheck {
     }
 }
 
-/// Describes how each node differs from those with the most common output.
+/// Describes how each node differs from the nodes with the most common output.
 fn differences(states: &BTreeMap<String, Vec<NodeId>>) -> Vec<(NodeId, String)> {
     let Some((usual, majority)) = states.iter().max_by_key(|(_, nodes)| nodes.len()) else {
         return Vec::new();
     };
     let others = majority.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
 
-    let only_in = |one: &str, other: &str, verb: &str| {
-        let known: BTreeSet<_> = other.lines().collect();
-        let lines: Vec<_> = one.lines().filter(|line| !known.contains(line)).collect();
-        let shown = lines
-            .iter()
-            .take(MAX_LINES)
-            .map(|line| format!("\n  {}", String::from_iter(line.chars().take(MAX_CHARACTERS))));
-        if !lines.is_empty() {
-            Some(format!("\nLines that it {verb} ({}):{}", lines.len(), String::from_iter(shown)))
-        } else {
-            None
+    let mut found = Vec::new();
+    for (output, nodes) in states {
+        if output == usual {
+            continue;
         }
-    };
-    let story = |node: &NodeId, output: &str| {
-        let parts: String = [only_in(usual, output, "lacks"), only_in(output, usual, "has instead")]
-            .into_iter()
-            .flatten()
-            .collect();
-        let parts =
-            if parts.is_empty() { " It has the same lines, in another order or number." } else { &parts };
-        (*node, format!("{node} differs from {others}.{parts}"))
-    };
+        let mut details =
+            lines_only_in(usual, output, "lacks") + &lines_only_in(output, usual, "has instead");
+        if details.is_empty() {
+            details = " It has the same lines, in another order or number.".to_owned();
+        }
+        for node in nodes {
+            found.push((*node, format!("{node} differs from {others}.{details}")));
+        }
+    }
+    found
+}
 
-    let unusual = states.iter().filter(|(output, _)| *output != usual);
-    unusual.flat_map(|(output, nodes)| nodes.iter().map(|node| story(node, output))).collect()
+/// Lists the lines of `output` that `other` lacks, under a heading with this verb. The text is empty if there
+/// are none.
+fn lines_only_in(output: &str, other: &str, verb: &str) -> String {
+    let known: BTreeSet<_> = other.lines().collect();
+    let lines: Vec<_> = output.lines().filter(|line| !known.contains(line)).collect();
+    if lines.is_empty() {
+        return String::new();
+    }
+
+    let mut text = format!("\nLines that it {verb} ({}):", lines.len());
+    for line in lines.iter().take(MAX_LINES) {
+        text.push_str("\n  ");
+        text.extend(line.chars().take(MAX_CHARACTERS));
+    }
+    text
 }
 
 #[cfg(test)]

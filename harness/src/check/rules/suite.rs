@@ -10,7 +10,7 @@ mod names;
 use super::answers::Answer;
 use crate::check::fault_results::FaultAttempt;
 use history::{FaultKind, NodeId, Time};
-use regex::Regex;
+use regex::{Captures, Match, Regex};
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -18,8 +18,14 @@ use std::time::Duration;
 /// faults take no time.
 const AFTERMATH: Duration = Duration::from_secs(1);
 
+/// Returns a pattern that matches any of these, in any line of an output.
 fn any_of(patterns: &[&str]) -> Regex {
     Regex::new(&format!("(?m-u){}", patterns.join("|"))).expect("the patterns are constant")
+}
+
+/// Returns the first group that has matched, of a pattern whose alternatives have a group each.
+pub(crate) fn first_group<'t>(captures: Captures<'t>) -> Option<Match<'t>> {
+    captures.iter().skip(1).flatten().next()
 }
 
 /// Lines by which test runners report that they ran no test, in all or in one package.
@@ -42,7 +48,7 @@ static NO_TEST: LazyLock<Regex> = LazyLock::new(|| {
     ])
 });
 
-/// Lines by which they report that they ran some.
+/// Lines by which test runners report that they ran some tests.
 static SOME_TEST: LazyLock<Regex> = LazyLock::new(|| {
     any_of(&[
         r"\b[1-9]\d* (passed|failed|xfailed|errors?|passing|failing|examples?)\b",
@@ -79,35 +85,41 @@ pub fn is_of_runner(output: &str) -> bool {
     SOME_TEST.is_match(output) || COUNTS.is_match(output)
 }
 
-/// Returns whether a runner has run other tests than those that have failed.
+/// Returns whether a runner has run any test that has not failed.
 fn has_successes(output: &str) -> bool {
     static PASSED: LazyLock<Regex> = LazyLock::new(|| {
         any_of(&[r"\b[1-9]\d* (passed|passing)\b", r"^ok\s|^ *--- PASS", r"^(#|(?u:ℹ)) pass [1-9]"])
     });
-    let count = COUNTS
+    let total: Option<usize> = COUNTS
         .captures_iter(output)
-        .filter_map(|it| it.iter().skip(1).flatten().next()?.as_str().parse().ok())
+        .filter_map(first_group)
+        .filter_map(|total| total.as_str().parse().ok())
         .max();
-    PASSED.is_match(output) || count > Some(failures::read(output).len())
+    PASSED.is_match(output) || total.is_some_and(|total| total > failures::read(output).len())
 }
 
 /// Returns why a run tested nothing, if its output shows that.
 pub fn ran_no_test(output: &str) -> Option<String> {
     let output = plain(output);
-    let mut none = None;
+    let mut empty_summary = None;
     for counts in COUNTS.captures_iter(&output) {
         let numbers: Vec<&str> = counts.iter().skip(1).flatten().map(|number| number.as_str()).collect();
+        let total = numbers[0];
+        let skipped = numbers.get(1).copied().unwrap_or("0");
         // unittest also counts a skipped class as skipped, although it has not counted its tests.
         let has_success =
             ending::marks_of_executed_tests(&output) > 0 || !ending::passed_tests(&output).is_empty();
-        if numbers[0] != *numbers.get(1).unwrap_or(&"0") || numbers[0] != "0" && has_success {
+        if total != skipped || total != "0" && has_success {
             return None;
         }
-        none = counts.get(0);
+        empty_summary = counts.get(0);
     }
 
-    let shown = none.or_else(|| NO_TEST.find(&output)).filter(|_| !SOME_TEST.is_match(&output))?.as_str();
-    let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+    let evidence = empty_summary.or_else(|| NO_TEST.find(&output))?;
+    if SOME_TEST.is_match(&output) {
+        return None;
+    }
+    let shown = evidence.as_str().split_whitespace().collect::<Vec<_>>().join(" ");
     Some(format!(
         "it ran no test ({shown:?}); select tests that use the system, do not skip them while it is down, and turn off \
          cached results, as with `go test -count=1`"
@@ -137,24 +149,27 @@ pub struct Pass {
 impl Pass {
     /// Returns until when it may have worked with the nodes; `None` if it certainly did not.
     fn last_contact(&self, faults: &[&FaultAttempt], nodes: &[NodeId]) -> Option<Time> {
-        let is_down = |node: &NodeId| {
-            faults.iter().any(|fault| {
-                let stops = matches!(fault.kind, FaultKind::Kill | FaultKind::Crash | FaultKind::Pause);
-                let lasts = fault.seen <= self.begin && fault.until.is_none_or(|until| self.end <= until);
-                stops && lasts && fault.victims.contains(node)
-            })
-        };
         match self.answer {
             Answer::At(time) => Some(time),
             Answer::None => None,
-            Answer::Unobserved => {
-                if !nodes.iter().all(is_down) {
-                    Some(self.end)
-                } else {
-                    None
-                }
-            }
+            Answer::Unobserved if nodes.iter().all(|node| self.was_down_throughout(*node, faults)) => None,
+            Answer::Unobserved => Some(self.end),
         }
+    }
+
+    /// Returns whether one of the faults has stopped a node for the whole pass.
+    fn was_down_throughout(&self, node: NodeId, faults: &[&FaultAttempt]) -> bool {
+        faults.iter().any(|fault| {
+            let stops = matches!(fault.kind, FaultKind::Kill | FaultKind::Crash | FaultKind::Pause);
+            let lasts = fault.seen <= self.begin && fault.until.is_none_or(|until| self.end <= until);
+            stops && lasts && fault.victims.contains(&node)
+        })
+    }
+
+    /// Returns whether the pass was running in the middle of a fault.
+    fn covers_middle_of(&self, fault: &FaultAttempt) -> bool {
+        let middle = fault.until.map_or(self.end, |until| fault.seen + until.since(fault.seen) / 2);
+        self.begin <= middle && middle <= self.end
     }
 }
 
@@ -169,21 +184,20 @@ pub fn missed_the_faults(
     let faults: Vec<&FaultAttempt> = faults.iter().filter(|fault| fault.result == "installed").collect();
     let first = faults.iter().map(|fault| fault.at).min()?;
     let last = faults.iter().map(|fault| fault.until.map_or(Time::NEVER, |until| until + AFTERMATH)).max()?;
-    let contact = |pass: &Pass| pass.last_contact(&faults, nodes);
 
-    // A suite that passes without the system could not fail. Then one answer from before or after a fault
-    // proves too little.
-    let idle = passes.iter().find(|pass| contact(pass).is_none());
-    let works_through = |pass: &Pass, fault: &FaultAttempt| {
-        let middle = fault.until.map_or(pass.end, |until| fault.seen + until.since(fault.seen) / 2);
-        pass.begin <= middle && middle <= pass.end && contact(pass) >= Some(fault.seen)
-    };
-    let counts = |pass: &Pass| match idle {
-        None => pass.begin <= last && contact(pass) >= Some(first),
-        Some(_) => !is_shared && faults.iter().any(|fault| works_through(pass, fault)),
-    };
-    if passes.iter().any(counts) {
-        return None;
+    let idle = passes.iter().find(|pass| pass.last_contact(&faults, nodes).is_none());
+    for pass in passes {
+        let Some(contact) = pass.last_contact(&faults, nodes) else { continue };
+        let has_met_fault = if idle.is_none() {
+            pass.begin <= last && contact >= first
+        } else {
+            // A suite that passes without the system could not fail. Then one answer from before or after a
+            // fault proves too little.
+            !is_shared && faults.iter().any(|fault| pass.covers_middle_of(fault) && contact >= fault.seen)
+        };
+        if has_met_fault {
+            return None;
+        }
     }
 
     Some(match idle {

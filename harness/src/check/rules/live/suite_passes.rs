@@ -1,11 +1,12 @@
 //! Runs a test suite: twice without faults, again and again under them, and after the repair until it passes.
 
 use super::super::answers::{self, Answer};
+use super::super::clock::Period;
 use super::super::look::{self, Look};
 use super::super::suite::failures::{UNNAMED, as_shown};
 use super::super::suite::log::{self, FailedPass, RecoveryPass, SuiteLog};
 use super::super::suite::{self, Pass, ending};
-use super::{Looks, PAUSE, Watch};
+use super::{Looks, PAUSE, Violation, Watch};
 use crate::spec::suite::Ending;
 use crate::store::files;
 use linux::virtual_time::internal::{self as world, is_inside};
@@ -15,19 +16,26 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use systems::command::Finished;
 
 /// The shortest time between two starts of a script in the simulator, where computing takes no time.
 const SCRIPT_INTERVAL: Duration = Duration::from_millis(400);
-/// The same for a test runner in a main phase that is extended.
+/// The pause between two passes of a test runner while the main phase is extended.
 const LATE_INTERVAL: Duration = Duration::from_secs(2);
-/// How often a test runner and a script are tried after the repair. Each stale connection of a pool may fail
-/// one request.
-const TRIES: [u32; 2] = [3, 10];
+/// A pause that only the repair ends.
+const UNTIL_REPAIR: Duration = Duration::from_secs(86_400);
+/// How often a test runner is tried after the repair.
+const TRIES_OF_RUNNER: u32 = 3;
+/// How often a script is tried after the repair. Each stale connection of a pool may fail one request.
+const TRIES_OF_SCRIPT: u32 = 10;
+/// How often a suite is tried at the end of a control run.
+const TRIES_OF_CONTROL: u32 = 2;
 /// With `--expect recovery`, a pass hangs if it takes ten times as long as without faults, and this much
 /// more.
 const PATIENCE: Duration = Duration::from_secs(45);
-/// The number of failed passes under faults whose outputs are kept, and the size of each.
+/// The number of failed passes under faults whose outputs are kept.
 const MAX_OUTPUTS: usize = 20;
+/// The number of bytes that are kept of each output.
 const MAX_OUTPUT: usize = 8 << 20;
 
 impl Watch {
@@ -52,14 +60,16 @@ impl Watch {
             let slowest = if is_inside() { (10 * usual).min(2 * usual + PATIENCE) } else { 10 * usual };
             self.check.timeout = self.check.timeout.min(slowest + PATIENCE);
         }
+
         while !self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed) {
             sleep(Duration::from_millis(1));
         }
         let is_repaired = match &self.check.suite.control {
             Some(control) => {
-                // The other run has begun with whole passes too, and the first one may set something up.
+                // The run that this one controls has also begun with whole passes, and the first pass may set
+                // something up.
                 if self.pass(&mut looks, self.check.timeout).is_some() {
-                    // The damage of the other run has reached this one, for example by a file outside the
+                    // The damage of that run has reached this one, for example through a file outside the
                     // nodes.
                     looks.error = Some("it fails before any interruption".to_owned());
                 } else {
@@ -80,24 +90,30 @@ impl Watch {
         let _ended = report.send(looks);
     }
 
-    /// Learns how the suite behaves without faults. One that cannot run twice on the same data would seem to
-    /// fail because of them.
+    /// Learns how the suite behaves without faults. It runs twice, because a suite that cannot run twice on
+    /// the same data would seem to fail because of the faults.
     fn try_suite(&self, trial: &mut Looks) {
         let mut failing = BTreeSet::new();
         let mut usual: Option<Ending> = None;
         for _ in 0..2 {
             let begin = Instant::now();
             let failed = self.pass(trial, self.check.timeout);
+
             let passed = ending::passed_tests(&trial.output);
-            trial.suite.passed_before =
-                if usual.is_none() { passed } else { &trial.suite.passed_before & &passed };
-            usual = Some(usual.map_or(trial.ending, |first| first.common(trial.ending)));
+            if let Some(first) = usual {
+                trial.suite.passed_before.retain(|test| passed.contains(test));
+                usual = Some(first.common(trial.ending));
+            } else {
+                trial.suite.passed_before = passed;
+                usual = Some(trial.ending);
+            }
             trial.suite.baseline.milliseconds = begin.elapsed().as_millis() as u64;
             if trial.is_runner
                 && is_inside()
                 && let Ok(world::Answer::Moments(moments)) = world::Request::Requests(begin.elapsed()).send()
             {
-                trial.suite.baseline.requests = moments.iter().map(|it| it.as_millis() as u64).collect();
+                trial.suite.baseline.requests =
+                    moments.iter().map(|moment| moment.as_millis() as u64).collect();
             }
 
             match failed {
@@ -106,7 +122,8 @@ impl Watch {
                     self.store(log::USUAL_OUTPUT, trial.output.as_bytes());
                 }
                 Some(FailedPass { status, failures, begin, end, .. }) => {
-                    trial.violation = Some((format!("{status}\n{}", failures[0].traceback), (begin, end)));
+                    let output = format!("{status}\n{}", failures[0].traceback);
+                    trial.violation = Some(Violation { output, period: Period { begin, end } });
                 }
                 None => {}
             }
@@ -125,7 +142,10 @@ impl Watch {
 
     /// Runs the passes of the main phase. Returns whether all faults are then repaired.
     fn repeat_under_faults(&self, looks: &mut Looks, repaired: &Receiver<PathBuf>) -> bool {
-        let interval = self.check.suite.interval.filter(|it| looks.is_runner && !it.is_zero());
+        let interval = match self.check.suite.interval {
+            Some(interval) if looks.is_runner && !interval.is_zero() => Some(interval),
+            _ => None,
+        };
         let begin = Instant::now();
         let mut is_first = true;
         let mut pause = if interval.is_some() { Duration::ZERO } else { PAUSE };
@@ -135,11 +155,17 @@ impl Watch {
                 Err(RecvTimeoutError::Timeout) => {}
                 ended => return ended.is_ok(),
             }
+
             let start = Instant::now();
             let failed = self.pass(looks, self.check.timeout);
             self.violated.fetch_or(failed.is_some() && self.check.fails_fast, Ordering::Relaxed);
-            looks.suite.failed.extend(failed);
-            self.jobs.fetch_sub(std::mem::take(&mut is_first).into(), Ordering::Relaxed);
+            if let Some(pass) = failed {
+                looks.suite.failed.push(pass);
+            }
+            if is_first {
+                is_first = false;
+                self.jobs.fetch_sub(1, Ordering::Relaxed);
+            }
 
             // A suite that was aborted may have left data behind, because of which the next pass would fail.
             if looks.error.is_some() {
@@ -153,21 +179,30 @@ impl Watch {
         }
     }
 
-    /// Returns the time until the next multiple of `interval` in the main phase. Passes after that are only
-    /// for its extension.
+    /// Returns the time until the next multiple of `interval` in the main phase. After the last multiple,
+    /// further passes are needed only if the main phase is extended.
     fn pause_of_runner(&self, elapsed: Duration, interval: Duration) -> Duration {
         let next = interval.saturating_mul((elapsed.as_nanos() / interval.as_nanos()) as u32 + 1);
-        match next < self.check.time_limit {
-            true => next.saturating_sub(elapsed),
-            false if self.check.has_optional_faults => Duration::from_secs(86_400),
-            false => self.check.time_limit.saturating_sub(elapsed) + LATE_INTERVAL,
+        if next < self.check.time_limit {
+            next.saturating_sub(elapsed)
+        } else if self.check.has_optional_faults {
+            UNTIL_REPAIR
+        } else {
+            self.check.time_limit.saturating_sub(elapsed) + LATE_INTERVAL
         }
     }
 
     /// Runs the suite after the repair until it passes, with pauses that add up to the time `within`.
     fn await_recovery(&self, looks: &mut Looks) {
         let is_control = self.check.suite.control.is_some();
-        let tries = if is_control { 2 } else { TRIES[usize::from(!looks.is_runner)] };
+        let tries = if is_control {
+            TRIES_OF_CONTROL
+        } else if looks.is_runner {
+            TRIES_OF_RUNNER
+        } else {
+            TRIES_OF_SCRIPT
+        };
+
         looks.is_repaired = true;
         let repair = Instant::now();
         for number in 0..tries {
@@ -197,9 +232,10 @@ impl Watch {
                 }
                 continue;
             };
+
             // Waiting brings no node back. But the first pass may also have met stale connections.
             let is_repeated = number > 0
-                && looks.suite.failed.last().is_some_and(|it| it.failures.len() == failed.failures.len());
+                && looks.suite.failed.last().is_some_and(|last| last.failures.len() == failed.failures.len());
             let has_hung = failed.end.since(failed.begin) >= self.check.timeout;
             looks.suite.failed.push(failed);
             if (is_repeated || has_hung) && self.has_lost_node.load(Ordering::Relaxed) {
@@ -210,21 +246,13 @@ impl Watch {
 
     /// Runs the suite once. Returns the pass if a test has failed that does not also fail without faults.
     fn pass(&self, looks: &mut Looks, limit: Duration) -> Option<FailedPass> {
-        let time = |instant: Instant| self.clock.1 + instant.duration_since(self.clock.0);
-        let run = || look::run_suite(&self.check, &self.variables, limit, &self.abort);
-        let is_observed = !self.is_relayed
-            && self.check.in_service.as_ref().is_none_or(|it| it.has_own_container && is_inside());
-
-        for runs in self.runs.iter() {
+        if let Some(runs) = &self.runs {
             runs.begin();
         }
-        let begin = time(Instant::now());
-        let (finished, answer) = match &self.pods {
-            Some(pods) => answers::of_pods(pods, run),
-            None if is_observed => answers::during(&self.variables, run),
-            None => (run(), Answer::Unobserved),
-        };
-        let end = time(Instant::now());
+        let begin = self.clock.now();
+        let (finished, answer) = self.run_observed(limit);
+        let end = self.clock.now();
+
         looks.output.clear();
         looks.ending = Ending::default();
         if let Ok(finished) = &finished {
@@ -234,41 +262,64 @@ impl Watch {
         looks.is_runner |= suite::is_of_runner(&looks.output);
 
         let is_late = finished.is_err() && end.since(begin) >= limit;
-        let output = match finished.map_or_else(Look::Blind, look::of_suite) {
+        let look = match finished {
+            Ok(finished) => look::of_suite(finished),
+            Err(why) => Look::Blind(why),
+        };
+        let period = Period { begin, end };
+        let failed = match look {
             Look::Holds => None,
-            Look::Violated(output) => Some(output),
+            Look::Violated(output) => self.failed_pass(looks, &output, period),
             Look::Blind(_) if is_late && self.is_failure(looks, true) => {
-                Some("a timeout\nit hangs".to_owned())
+                self.failed_pass(looks, "a timeout\nit hangs", period)
             }
-            Look::Blind(why) if self.is_failure(looks, false) => Some(format!("an abort\n{why}")),
+            Look::Blind(why) if self.is_failure(looks, false) => {
+                self.failed_pass(looks, &format!("an abort\n{why}"), period)
+            }
             Look::Blind(why) | Look::Hollow(why) => {
-                let remedy = if is_late {
-                    "; if it only needs more time, raise the `timeout` of its [[check]]"
-                } else {
-                    ""
-                };
-                looks.error = Some(why + remedy);
+                looks.error = Some(if is_late { why + look::RAISE_TIMEOUT } else { why });
                 None
             }
         };
 
-        let failed = output.and_then(|output| {
-            let mut pass = FailedPass::new(&output, looks.ending, (begin, end));
-            pass.is_after_repair = looks.is_repaired;
-            pass.set_aside(&looks.suite.baseline, &looks.output);
-            if !pass.failures.is_empty() && (looks.is_repaired || looks.suite.failed.len() < MAX_OUTPUTS) {
-                pass.file = self.store(&format!("{}/failed-at-{end}.log", log::FOLDER), output.as_bytes());
-            }
-            Some(pass).filter(|it| !it.failures.is_empty())
-        });
         let has_passed = failed.is_none() && looks.error.is_none();
-        for runs in self.runs.iter() {
+        if let Some(runs) = &self.runs {
             runs.end(has_passed);
         }
         if has_passed {
-            looks.passes.push(Pass { begin, end, answer: answer.map(time) });
+            let answer = answer.map(|instant| self.clock.time_of(instant));
+            looks.passes.push(Pass { begin, end, answer });
         }
         failed
+    }
+
+    /// Runs the suite for at most `limit`. Also returns when a node last answered, if that can be observed.
+    fn run_observed(&self, limit: Duration) -> (Result<Finished, String>, Answer<Instant>) {
+        let is_observed = !self.is_relayed
+            && self.check.in_service.as_ref().is_none_or(|service| service.has_own_container && is_inside());
+        let run = || look::run_suite(&self.check, &self.variables, limit, &self.abort);
+        match &self.pods {
+            Some(pods) => answers::of_pods(pods, run),
+            None if is_observed => answers::during(&self.variables, run),
+            None => (run(), Answer::Unobserved),
+        }
+    }
+
+    /// Reads the failures in the `output` of a pass, and stores that output. Returns `None` if all of these
+    /// tests also fail without faults.
+    fn failed_pass(&self, looks: &Looks, output: &str, period: Period) -> Option<FailedPass> {
+        let mut pass = FailedPass::new(output, looks.ending, period);
+        pass.is_after_repair = looks.is_repaired;
+        pass.set_aside(&looks.suite.baseline, &looks.output);
+        if pass.failures.is_empty() {
+            return None;
+        }
+
+        if looks.is_repaired || looks.suite.failed.len() < MAX_OUTPUTS {
+            let name = format!("{}/failed-at-{}.log", log::FOLDER, period.end);
+            pass.file = self.store(&name, output.as_bytes());
+        }
+        Some(pass)
     }
 
     /// Returns whether a pass that was aborted, or `is_late`, counts as a failure. Otherwise it leaves the
@@ -293,8 +344,7 @@ impl Watch {
         };
 
         files::create_directory(&self.directory, log::FOLDER).ok()?;
-        files::replace(&self.directory, name, [head, note.as_bytes(), tail].concat())
-            .ok()
-            .map(|()| name.to_owned())
+        files::replace(&self.directory, name, [head, note.as_bytes(), tail].concat()).ok()?;
+        Some(name.to_owned())
     }
 }

@@ -18,19 +18,25 @@ pub fn late_exits(history: &History, cluster: &mut dyn Cluster) -> Option<Report
         return None;
     }
 
-    let before = history.entries().iter().take_while(|it| it.event != Event::Phase(Phase::Done));
-    let end = before.clone().count();
+    // The checker of exits needs a history that has the late exits before its end.
     let mut longer = History::new();
-    for (time, event) in before.map(|it| (it.time, it.event.clone())).chain(exits) {
-        longer.push(time, event).ok()?;
+    for entry in history.entries() {
+        if entry.event == Event::Phase(Phase::Done) {
+            break;
+        }
+        longer.push(entry.time, entry.event.clone()).ok()?;
+    }
+    let end = longer.len();
+    for (time, exit) in exits {
+        longer.push(time, exit).ok()?;
     }
 
     let mut report = UnexpectedExits.check(&longer, &Budget::default());
-    report.anomalies.retain(|it| it.events.iter().all(|event| *event >= end));
+    report.anomalies.retain(|anomaly| anomaly.events.iter().all(|event| *event >= end));
     for anomaly in &mut report.anomalies {
-        // Only the time at which it was noticed is known.
-        (anomaly.story, anomaly.events) =
-            (anomaly.story.replacen(" exited at ", " exited before ", 1), vec![end]);
+        // Only the time at which the exit was noticed is known.
+        anomaly.story = anomaly.story.replacen(" exited at ", " exited before ", 1);
+        anomaly.events = vec![end];
     }
     match report.verdict {
         Verdict::Unknown => Some(Report::unknown(NAME, report.summary)),

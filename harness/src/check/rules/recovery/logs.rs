@@ -6,9 +6,12 @@ use history::{NodeId, Time};
 use std::io::{Seek, SeekFrom};
 use std::path::Path;
 
-/// How many bytes at the end of a log are read, and how many characters of a line.
+/// How many bytes at the end of a log are read.
 const TAIL: u64 = 64 << 10;
+/// How many characters of a line are kept.
 const LONGEST_LINE: usize = 400;
+/// How many words of a line its pattern has.
+const PATTERN_WORDS: usize = 20;
 /// A loop has made two rounds within so many lines.
 const LAST_LINES: usize = 24;
 /// Parts of the words with which programs report a failed attempt.
@@ -22,27 +25,41 @@ pub struct Log<'r> {
     from: u64,
 }
 
+/// The line of a log that says most about a node that is stuck.
+pub enum TellingLine {
+    RepeatedFailure(String),
+    Last(String),
+}
+
 /// Returns what stays the same when a line is logged again: its words without digits.
 pub fn pattern(line: &str) -> String {
-    let words = line.split(|it: char| !it.is_alphanumeric());
-    Vec::from_iter(words.filter(|it| !it.is_empty() && !it.contains(char::is_numeric)).take(20)).join(" ")
+    let words: Vec<&str> = line
+        .split(|character: char| !character.is_alphanumeric())
+        .filter(|word| !word.is_empty() && !word.contains(char::is_numeric))
+        .take(PATTERN_WORDS)
+        .collect();
+    words.join(" ")
 }
 
 /// Returns whether a line reports a failure. Statistics such as `errors=0` and `0 failed` do not.
 fn is_failure(line: &str) -> bool {
     let line = line.to_lowercase();
     let words: Vec<_> =
-        line.split([' ', '\t', '=', ':', '"', ',', '(', ')', '}']).filter(|it| !it.is_empty()).collect();
-    let is_count = |at: usize| {
-        words
-            .get(at + 1)
-            .is_some_and(|it| it.parse::<u32>().is_ok() || ["null", "false", "none", "<nil>"].contains(it))
-            || at > 0 && ["0", "no"].contains(&words[at - 1])
-            || words[at].ends_with('s')
-    };
-    let others =
-        (0..words.len()).filter(|at| !is_count(*at)).map(|at| words[at]).collect::<Vec<_>>().join(" ");
-    OF_FAILURES.iter().any(|it| others.contains(it))
+        line.split([' ', '\t', '=', ':', '"', ',', '(', ')', '}']).filter(|word| !word.is_empty()).collect();
+    let others: Vec<_> =
+        (0..words.len()).filter(|at| !names_count(&words, *at)).map(|at| words[at]).collect();
+    let others = others.join(" ");
+    OF_FAILURES.iter().any(|sign| others.contains(sign))
+}
+
+/// Returns whether the word at this index names a statistic: it has a value or a zero beside it, or is a
+/// plural.
+fn names_count(words: &[&str], at: usize) -> bool {
+    let has_value = words
+        .get(at + 1)
+        .is_some_and(|next| next.parse::<u32>().is_ok() || ["null", "false", "none", "<nil>"].contains(next));
+    let follows_zero = at > 0 && ["0", "no"].contains(&words[at - 1]);
+    has_value || follows_zero || words[at].ends_with('s')
 }
 
 impl<'r> Log<'r> {
@@ -60,6 +77,7 @@ impl<'r> Log<'r> {
         Log { from: LogSizes::read(self.run, &folder(self.node)).at(time), ..self }
     }
 
+    /// Returns the file and its size.
     fn open(&self) -> Option<(std::fs::File, u64)> {
         let mut file = files::optional(files::open(self.run, folder(self.node).join("node.log")))?;
         let size = file.seek(SeekFrom::End(0)).ok()?;
@@ -70,25 +88,27 @@ impl<'r> Log<'r> {
     fn lines(&self) -> Vec<String> {
         let Some((mut file, size)) = self.open() else { return Vec::new() };
         let _stays_at_end = file.seek(SeekFrom::Start(self.from.max(size.saturating_sub(TAIL))));
-        let text = |line: Vec<u8>| {
-            String::from_utf8_lossy(&line).trim().chars().take(LONGEST_LINE).collect::<String>()
-        };
-        let mut lines =
-            Vec::from_iter(files::lines(file).map_while(Result::ok).map(text).filter(|it| !it.is_empty()));
-        // The supervisor of the node writes these.
-        lines.retain(|it| !it.contains(" is not ready: "));
+
+        let mut lines = Vec::new();
+        for bytes in files::lines(file).map_while(Result::ok) {
+            let line: String = String::from_utf8_lossy(&bytes).trim().chars().take(LONGEST_LINE).collect();
+            let is_of_supervisor = line.contains(" is not ready: ");
+            if !line.is_empty() && !is_of_supervisor {
+                lines.push(line);
+            }
+        }
         lines.reverse();
         lines
     }
 
     pub fn patterns(&self) -> Vec<String> {
-        self.lines().iter().map(|it| pattern(it)).collect()
+        self.lines().iter().map(|line| pattern(line)).collect()
     }
 
-    /// Returns those of its last lines that repeat an earlier one of them.
+    /// Returns each of the last lines that repeats an earlier one among them.
     fn repeated(&self) -> Vec<String> {
         let lines: Vec<_> = self.lines().into_iter().take(LAST_LINES).collect();
-        let patterns: Vec<_> = lines.iter().map(|it| pattern(it)).collect();
+        let patterns: Vec<_> = lines.iter().map(|line| pattern(line)).collect();
         let repeated =
             lines.into_iter().enumerate().filter(|(at, _)| patterns[at + 1..].contains(&patterns[*at]));
         repeated.map(|(_, line)| line).collect()
@@ -96,16 +116,19 @@ impl<'r> Log<'r> {
 
     /// Returns the patterns of the failures that its last lines repeat.
     pub fn last_retries(&self) -> Vec<String> {
-        self.repeated().iter().filter(|it| is_failure(it)).map(|it| pattern(it)).collect()
+        self.repeated().iter().filter(|line| is_failure(line)).map(|line| pattern(line)).collect()
     }
 
-    /// Returns the line that says most about a node that is stuck, and whether it is a repeated failure.
-    pub fn telling_line(&self, preferred: &[String]) -> Option<(String, bool)> {
-        let failure = self.lines().into_iter().find(|it| preferred.contains(&pattern(it)));
-        match failure.or_else(|| self.repeated().into_iter().find(|it| is_failure(it))) {
-            Some(line) => Some((line, true)),
-            None => Some((self.lines().into_iter().next()?, false)),
+    /// Returns the line that says most about a node that is stuck. Lines with a `preferred` pattern come
+    /// first.
+    pub fn telling_line(&self, preferred: &[String]) -> Option<TellingLine> {
+        if let Some(line) = self.lines().into_iter().find(|line| preferred.contains(&pattern(line))) {
+            return Some(TellingLine::RepeatedFailure(line));
         }
+        if let Some(line) = self.repeated().into_iter().find(|line| is_failure(line)) {
+            return Some(TellingLine::RepeatedFailure(line));
+        }
+        self.lines().into_iter().next().map(TellingLine::Last)
     }
 }
 

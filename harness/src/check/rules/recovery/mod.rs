@@ -12,11 +12,11 @@ pub use exits::late_exits;
 pub use probes::{FreshValues, is_simple_write};
 
 use super::finding;
-use checkers::{Anomaly, Report, fault_spans};
+use checkers::{Anomaly, Report};
 use cluster::Cluster;
 use history::{Event, History, NodeId, Phase};
 use linux::virtual_time::internal::{Answer, Request, is_inside};
-use logs::Log;
+use logs::{Log, TellingLine};
 use probes::{Prober, Service};
 use std::fmt::Write;
 use std::path::Path;
@@ -33,6 +33,7 @@ const SHORT_PATIENCE: Duration = Duration::from_secs(30);
 const FIRST_PERIOD: Duration = Duration::from_secs(5);
 
 const ENDLESS_RETRIES: &str = "endless retries";
+/// What precedes the repeated line of a log in an explanation.
 const BEFORE_LINE: &str = " keeps logging:\n    ";
 /// The number of nodes whose logs and threads an anomaly shows.
 const SHOWN_NODES: usize = 3;
@@ -59,7 +60,7 @@ impl RecoveryCheck<'_> {
     /// Returns a report if the system does not work.
     pub fn run(&self, cluster: &mut dyn Cluster, stop: &AtomicBool) -> Option<Report> {
         // An exit has its own checker, and explains all that follows.
-        if self.history.entries().iter().any(|it| matches!(it.event, Event::Died { .. })) {
+        if self.history.entries().iter().any(|entry| matches!(entry.event, Event::Died { .. })) {
             return None;
         }
         let mut prober = Prober::new(self.history);
@@ -103,13 +104,17 @@ impl RecoveryCheck<'_> {
         }
     }
 
+    /// Returns the stalls that are possible, of which most may already be over.
     fn suspects(&self, cluster: &dyn Cluster) -> Vec<Stall> {
-        let retrying = |node| Stall::Retrying(node, Log::of(self.run, node).last_retries());
-        let failing = probes::suspects(self.history, &cluster.client_nodes(), self.may_write)
-            .into_iter()
-            .map(Stall::Failing);
-        let nodes = cluster.nodes().into_iter();
-        nodes.clone().map(Stall::NotReady).chain(failing).chain(nodes.map(retrying)).collect()
+        let failing = probes::suspects(self.history, &cluster.client_nodes(), self.may_write);
+        let nodes = cluster.nodes();
+
+        let mut stalls: Vec<Stall> = nodes.iter().copied().map(Stall::NotReady).collect();
+        stalls.extend(failing.into_iter().map(Stall::Failing));
+        for node in nodes {
+            stalls.push(Stall::Retrying(node, Log::of(self.run, node).last_retries()));
+        }
+        stalls
     }
 
     /// Lets time pass, and keeps only the retries that are logged meanwhile.
@@ -121,18 +126,22 @@ impl RecoveryCheck<'_> {
                 _ => None,
             })
             .collect();
+
         let end = cluster.now() + period;
-        while cluster.now() < end && !stop.load(Ordering::Relaxed) && cluster.next(end).is_ok() {}
+        while cluster.now() < end && !stop.load(Ordering::Relaxed) {
+            if cluster.next(end).is_err() {
+                break;
+            }
+        }
 
         for (log, patterns) in retries {
             let logged = log.patterns();
-            patterns.retain(|it| logged.contains(it));
+            patterns.retain(|pattern| logged.contains(pattern));
         }
     }
 
     fn anomaly(&self, stall: &Stall, waited: Duration) -> Anomaly {
-        let faults = fault_spans(self.history).into_iter().filter(|it| !it.is_skipped());
-        let mut events = Vec::from_iter(faults.map(|it| it.requested_at));
+        let mut events = finding::fault_requests(self.history);
         let (name, what, nodes) = match stall {
             Stall::NotReady(node) => {
                 ("never ready again".to_owned(), format!("{node} is still not ready"), vec![*node])
@@ -157,8 +166,8 @@ impl RecoveryCheck<'_> {
     /// Describes what a node logs, and where its threads wait.
     fn evidence(&self, node: NodeId, preferred: &[String]) -> String {
         let mut text = match Log::of(self.run, node).telling_line(preferred) {
-            Some((line, true)) => format!("\n{node}{BEFORE_LINE}{line}"),
-            Some((line, false)) => format!("\nThe log of {node} ends with:\n    {line}"),
+            Some(TellingLine::RepeatedFailure(line)) => format!("\n{node}{BEFORE_LINE}{line}"),
+            Some(TellingLine::Last(line)) => format!("\nThe log of {node} ends with:\n    {line}"),
             None => String::new(),
         };
         if is_inside()
@@ -173,10 +182,12 @@ impl RecoveryCheck<'_> {
     /// Returns the evidence for a run that is unknown anyway, because none of its final reads has succeeded.
     fn without_final_reads(&self, why: &str) -> Option<Report> {
         let begin = self.history.began(Phase::Final)?;
-        let reads =
-            Vec::from_iter(self.history.ops().filter(|op| self.history.entries()[op.invoked].time >= begin));
-        let last =
-            reads.last().filter(|_| reads.iter().all(|op| !op.outcome.is_ok() && !op.call.is_own()))?;
+        let reads: Vec<_> =
+            self.history.ops().filter(|op| self.history.entries()[op.invoked].time >= begin).collect();
+        if reads.iter().any(|op| op.outcome.is_ok() || op.call.is_own()) {
+            return None;
+        }
+        let last = reads.last()?;
 
         let evidence = self.evidence(last.node, &[]).replace("\n    ", " ").replace('\n', ". ");
         let summary = format!(
@@ -186,7 +197,7 @@ impl RecoveryCheck<'_> {
         Some(Report::unknown(NAME, summary))
     }
 
-    /// Returns that the recovery is unknown, if some writes have failed to the end and no node accepts one
+    /// Reports that the recovery is unknown, if some writes have failed to the end and no node accepts one
     /// soon.
     fn without_writes(
         &self,
@@ -196,13 +207,15 @@ impl RecoveryCheck<'_> {
     ) -> Option<Report> {
         let clients = cluster.client_nodes();
         let mut failing = Vec::new();
-        // Otherwise these have just been tried.
+        // With patience, `await_recovery` has just tried these writes.
         if self.patience.is_err() {
             failing = probes::suspects(self.history, &clients, self.may_write);
             failing.retain(|service| service.is_of_writes() && service.nodes == clients);
         }
-        if self.may_write {
-            failing.extend(probes::unwritten_key(self.history, &clients));
+        if self.may_write
+            && let Some(service) = probes::unwritten_key(self.history, &clients)
+        {
+            failing.push(service);
         }
 
         let begin = cluster.now();
@@ -210,11 +223,10 @@ impl RecoveryCheck<'_> {
             while !prober.works(service, cluster) && !stop.load(Ordering::Relaxed) {
                 let waited = cluster.now().since(begin);
                 if waited >= SHORT_PATIENCE {
-                    let why = self
-                        .patience
-                        .as_ref()
-                        .err()
-                        .map_or("such a write has never succeeded", String::as_str);
+                    let why = match &self.patience {
+                        Ok(_) => "such a write has never succeeded",
+                        Err(why) => why,
+                    };
                     let summary =
                         format!("{} s after the final reads, {service}, but {why}", waited.as_secs());
                     return Some(Report::unknown(NAME, summary));
@@ -226,11 +238,14 @@ impl RecoveryCheck<'_> {
     }
 }
 
-/// Returns the line of a log on which alone a report rests.
+/// Returns the repeated line of a log, if that is the only evidence of a report.
 pub fn retried_line(report: &Report) -> Option<&str> {
-    let anomaly =
-        report.anomalies.first().filter(|it| report.checker == NAME && it.name == ENDLESS_RETRIES)?;
-    anomaly.story.split_once(BEFORE_LINE)?.1.lines().next()
+    let anomaly = report.anomalies.first()?;
+    if report.checker != NAME || anomaly.name != ENDLESS_RETRIES {
+        return None;
+    }
+    let (_, rest) = anomaly.story.split_once(BEFORE_LINE)?;
+    rest.lines().next()
 }
 
 /// Returns whether one of so many nodes has logged such a line in the second half of a run, when its start

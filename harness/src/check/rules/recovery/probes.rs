@@ -12,8 +12,8 @@ const READS: &str = "reads";
 const WRITES: &str = "writes";
 const SWAPS: &str = "compare-and-sets";
 const REMOVALS: &str = "removals";
-/// Those of the user, whose meaning is unknown. Any answer shows that they work.
-const OWN: &str = "operations";
+/// Custom operations, whose meaning is unknown. Any answer shows that they work.
+const CUSTOM: &str = "operations";
 
 /// A system that is only slow answers within this time.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -21,16 +21,34 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// A class of operations that has worked, but whose last one has failed.
 pub struct Service {
     pub class: &'static str,
-    /// It works if it does so through one of these.
+    /// The service works if it works through one of these nodes.
     pub nodes: Vec<NodeId>,
     /// The events of its last success and its last failure.
     pub events: Vec<usize>,
-    /// The last call that has succeeded, and the last outcome.
+    /// The last call that has succeeded.
     call: Call,
+    /// The outcome of the last call.
     outcome: Outcome,
 }
 
 impl Service {
+    /// Returns the service if the last of `ops` through these nodes has not worked. `success` is the last of
+    /// `ops` that has succeeded.
+    fn failing(class: &'static str, nodes: Vec<NodeId>, ops: &[Op<'_>], success: &Op<'_>) -> Option<Service> {
+        let last = ops.iter().rfind(|op| nodes.contains(&op.node))?;
+        if has_worked(class, last.outcome) {
+            return None;
+        }
+        let events = [Some(success.invoked), success.completed, Some(last.invoked), last.completed];
+        Some(Service {
+            class,
+            nodes,
+            events: events.into_iter().flatten().collect(),
+            call: success.call.clone(),
+            outcome: last.outcome.clone(),
+        })
+    }
+
     pub fn is_of_writes(&self) -> bool {
         [WRITES, SWAPS, REMOVALS].contains(&self.class)
     }
@@ -45,18 +63,22 @@ impl Display for Service {
     }
 }
 
-/// Returns `None` for a call that a working system may refuse or let wait, such as one for a lock.
+/// Returns the class of a call; `None` for a call that a working system may refuse or let wait, such as one
+/// for a lock.
 fn class(call: &Call) -> Option<&'static str> {
-    let is_write = |mop: &Mop| matches!(mop, Mop::Write { .. } | Mop::Append { .. });
     match call {
-        _ if call.is_own() => Some(OWN),
+        _ if call.is_own() => Some(CUSTOM),
         Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances => Some(READS),
         Call::Write { .. }
         | Call::Add { .. }
         | Call::Append { .. }
         | Call::Enqueue { .. }
         | Call::Increment { .. } => Some(WRITES),
-        Call::Txn { mops } if mops.iter().any(is_write) => Some(WRITES),
+        Call::Txn { mops }
+            if mops.iter().any(|mop| matches!(mop, Mop::Write { .. } | Mop::Append { .. })) =>
+        {
+            Some(WRITES)
+        }
         Call::Cas { .. } => Some(SWAPS),
         Call::Remove { .. } => Some(REMOVALS),
         _ => None,
@@ -72,7 +94,7 @@ fn has_worked(class: &str, outcome: &Outcome) -> bool {
     let is_silence =
         matches!(outcome, Outcome::Unknown(UnknownReason::Timeout) | Outcome::Fail(FailReason::Unreachable));
     match class {
-        OWN => !is_silence,
+        CUSTOM => !is_silence,
         // A working system refuses these if it has other data, and a client may report that in its own words.
         SWAPS | REMOVALS => !is_silence && !outcome.is_unknown(),
         _ => outcome.is_ok(),
@@ -82,32 +104,27 @@ fn has_worked(class: &str, outcome: &Outcome) -> bool {
 /// Returns the services that have not worked at the end of a history. `clients` are the nodes that serve
 /// clients.
 pub fn suspects(history: &History, clients: &[NodeId], may_write: bool) -> Vec<Service> {
-    let first_fault = history.entries().iter().position(|it| matches!(it.event, Event::Inject(_)));
+    let first_fault = history.entries().iter().position(|entry| matches!(entry.event, Event::Inject(_)));
+    let classes: &[&'static str] =
+        if may_write { &[READS, WRITES, SWAPS, REMOVALS, CUSTOM] } else { &[READS] };
+
     let mut found = Vec::new();
-    for name in [READS, WRITES, SWAPS, REMOVALS, OWN].into_iter().filter(|it| may_write || *it == READS) {
-        let ops = Vec::from_iter(history.ops().filter(|op| class(op.call) == Some(name)));
+    for &name in classes {
+        let ops: Vec<_> = history.ops().filter(|op| class(op.call) == Some(name)).collect();
         let Some(success) = ops.iter().rfind(|op| op.outcome.is_ok()) else { continue };
-        let service = |nodes: Vec<NodeId>| {
-            let last =
-                ops.iter().rfind(|op| nodes.contains(&op.node)).filter(|op| !has_worked(name, op.outcome))?;
-            let events =
-                [success, last].into_iter().flat_map(|op| [Some(op.invoked), op.completed]).flatten();
-            Some(Service {
-                class: name,
-                nodes,
-                events: events.collect(),
-                call: success.call.clone(),
-                outcome: last.outcome.clone(),
-            })
-        };
-        let nodes = |ops: &[Op<'_>]| Vec::from_iter(ops.iter().map(|op| op.node).collect::<BTreeSet<_>>());
-        found.extend(service(clients.to_vec()));
+        if let Some(service) = Service::failing(name, clients.to_vec(), &ops, success) {
+            found.push(service);
+        }
 
         // A single node need not serve, unless all did so before the faults.
-        let calm: Vec<_> =
-            ops.iter().filter(|op| op.completed.is_some_and(|it| Some(it) < first_fault)).copied().collect();
-        if nodes(&calm).len() > 1 && calm.iter().all(|op| has_worked(name, op.outcome)) {
-            found.extend(nodes(&calm).into_iter().filter_map(|node| service(vec![node])));
+        let Some(first_fault) = first_fault else { continue };
+        let before_faults: Vec<_> =
+            ops.iter().filter(|op| op.completed.is_some_and(|end| end < first_fault)).collect();
+        let nodes: BTreeSet<NodeId> = before_faults.iter().map(|op| op.node).collect();
+        if nodes.len() > 1 && before_faults.iter().all(|op| has_worked(name, op.outcome)) {
+            found.extend(
+                nodes.into_iter().filter_map(|node| Service::failing(name, vec![node], &ops, success)),
+            );
         }
     }
     found
@@ -128,7 +145,8 @@ pub fn unwritten_key(history: &History, clients: &[NodeId]) -> Option<Service> {
     }
 
     let mut unwritten = failures.into_iter().filter(|(key, ops)| !written.contains(key) && ops.len() >= 2);
-    let last = unwritten.next_back()?.1.pop()?;
+    let (_, mut attempts) = unwritten.next_back()?;
+    let last = attempts.pop()?;
     let call = last.call.clone();
     Some(Service {
         class: WRITES,
@@ -139,7 +157,7 @@ pub fn unwritten_key(history: &History, clients: &[NodeId]) -> Option<Service> {
     })
 }
 
-/// The values that follow all that a history has written.
+/// A source of values that are larger than all that a history has written.
 pub struct FreshValues(i64);
 
 impl FreshValues {
@@ -172,7 +190,7 @@ impl Prober {
         Prober { process, values: FreshValues::after(history) }
     }
 
-    /// Returns whether a service works, or whether that cannot be tried.
+    /// Returns whether a service works. One that cannot be tried counts as working.
     pub fn works(&mut self, service: &mut Service, cluster: &mut dyn Cluster) -> bool {
         let may_refer = service.nodes.len() < cluster.client_nodes().len();
         for node in service.nodes.clone() {

@@ -1,8 +1,8 @@
 //! Reads how many tests a runner has executed, and what else a pass has printed. Both show failures that have
 //! no name.
 
-use super::any_of;
 use super::failures::{self, last_line};
+use super::{any_of, first_group};
 use crate::check::signs::masked;
 use crate::spec::suite::Ending;
 use regex::Regex;
@@ -60,6 +60,7 @@ pub fn read(code: u32, output: &str) -> Ending {
     for summary in SUMMARY.find_iter(output) {
         end_of_summary = Some(summary.end());
         let line = summary.as_str();
+        // Go has one such line for each package, and no count of its tests.
         if line.contains('\t') {
             ending.executed = ending.executed.saturating_add(1);
             continue;
@@ -121,6 +122,7 @@ pub fn marks_of_executed_tests(output: &str) -> u32 {
     u32::try_from(executed.count()).unwrap_or(u32::MAX)
 }
 
+/// Returns the number of executed tests that Go or TAP have named one by one.
 fn single_results(output: &str) -> u32 {
     let of_go = if output.contains("=== RUN") { GO_RESULT.find_iter(output).count() } else { 0 };
     let has_summary = output.contains("\n# pass ");
@@ -138,7 +140,7 @@ fn hash_of_lines(text: &str) -> u32 {
 
 /// Returns the tests that an output names as passed. Many runners do that only with `-v`.
 pub fn passed_tests(output: &str) -> BTreeSet<String> {
-    let names = PASSED.captures_iter(output).filter_map(|captures| captures.iter().skip(1).flatten().next());
+    let names = PASSED.captures_iter(output).filter_map(first_group);
     names.map(|name| name.as_str().trim().to_owned()).collect()
 }
 
@@ -168,8 +170,10 @@ impl Ending {
     /// Returns whether other lines than usual surround the runner's report. Another step of a script may have
     /// failed.
     pub fn has_other_lines(self, usual: Ending) -> bool {
-        let hashes = [(self.leading, usual.leading), (self.trailing, usual.trailing)];
-        hashes.into_iter().any(|(own, usual)| usual != 0 && own != usual)
+        // A usual hash of 0 means that these lines vary even without faults.
+        let has_other_leading = usual.leading != 0 && self.leading != usual.leading;
+        let has_other_trailing = usual.trailing != 0 && self.trailing != usual.trailing;
+        has_other_leading || has_other_trailing
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads from the output of a test runner which tests have failed, how, and where.
 
 use super::names::{self, FullNames, Reported};
-use super::plain;
+use super::{first_group, plain};
 use crate::check::signs::masked;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
@@ -12,8 +12,10 @@ use std::sync::LazyLock;
 pub const UNNAMED: &str = "the command fails";
 /// What all errors of connections are called. Which of them a fault causes, and where, is chance.
 pub const CONNECTION_ERROR: &str = "a connection error";
-/// How many lines of the beginning and of the end of a traceback are shown, and how many characters of each.
-const SHOWN: [usize; 2] = [14, 22];
+/// How many lines of the beginning and of the end of a traceback are shown.
+const FIRST_LINES: usize = 14;
+const LAST_LINES: usize = 22;
+/// How many characters of a line are shown.
 const LONGEST_LINE: usize = 300;
 const MAX_FAILURES: usize = 500;
 
@@ -39,8 +41,13 @@ impl Failure {
             full_names: BTreeSet::new(),
             // None, one and many are different mistakes.
             kind: masked(last_line(output), &["0", "1"]).chars().take(LONGEST_LINE).collect(),
-            traceback: excerpt(output, [0, SHOWN[0] + SHOWN[1]]),
+            traceback: excerpt(output, 0, FIRST_LINES + LAST_LINES),
         }
+    }
+
+    /// Returns whether another failure is of the same test, and of the same kind.
+    pub fn is_like(&self, other: &Failure) -> bool {
+        self.test == other.test && self.kind == other.kind
     }
 
     /// Returns whether these full names include all of this failure. One without a name is never among them.
@@ -72,6 +79,12 @@ struct Runner {
     /// A line after which the output of one test follows. Without the group, it only ends such an output.
     heading: Regex,
     full_names: FullNames,
+}
+
+/// The part of an output that belongs to one test.
+struct Section<'o> {
+    test: &'o str,
+    text: &'o str,
 }
 
 pub(super) fn pattern(text: &str) -> Regex {
@@ -132,10 +145,11 @@ static RUNNERS: LazyLock<Vec<Runner>> = LazyLock::new(|| {
 /// last state.
 pub fn as_shown(output: &str) -> String {
     let output = plain(output);
-    let lines = output
+    let lines: Vec<&str> = output
         .lines()
-        .map(|line| line.rsplit('\r').find(|state| !state.trim().is_empty()).unwrap_or_default());
-    Vec::from_iter(lines).join("\n")
+        .map(|line| line.rsplit('\r').find(|state| !state.trim().is_empty()).unwrap_or_default())
+        .collect();
+    lines.join("\n")
 }
 
 pub fn last_line(output: &str) -> &str {
@@ -151,7 +165,7 @@ pub fn read(output: &str) -> Vec<Failure> {
             continue;
         }
         let sections = runner.sections(output);
-        for (place, reported) in reports.iter().enumerate() {
+        for (index, reported) in reports.iter().enumerate() {
             let full_names = (runner.full_names)(reported);
             if let Some(same) = failures.iter_mut().find(|failure| failure.test == reported.test) {
                 same.full_names.extend(full_names);
@@ -165,13 +179,13 @@ pub fn read(output: &str) -> Vec<Failure> {
             };
             let traceback = match traceback(&sections, reported, file, &short) {
                 Some(traceback) => traceback,
-                None => without_section(output, reported.line, place, reports.len()),
+                None => without_section(output, reported.line, index, reports.len()),
             };
             failures.push(Failure {
                 test: reported.test.to_owned(),
                 full_names: full_names.into_iter().collect(),
                 kind: kind(&traceback, file),
-                traceback: excerpt(&traceback, SHOWN),
+                traceback: excerpt(&traceback, FIRST_LINES, LAST_LINES),
             });
         }
     }
@@ -187,35 +201,40 @@ pub fn start_of_first(output: &str) -> Option<usize> {
     let runner = RUNNERS.iter().find(|runner| runner.failed.is_match(output))?;
     let reported = runner.failed.find(output)?.start();
     let heading = runner.heading.captures_iter(output).find(|heading| heading.get(1).is_some());
-    Some(heading.and_then(|heading| heading.get(0)).map_or(reported, |heading| heading.start().min(reported)))
+    match heading.and_then(|heading| heading.get(0)) {
+        Some(heading) => Some(heading.start().min(reported)),
+        None => Some(reported),
+    }
 }
 
 /// Returns the sections of a test and of its subtests; `None` if it has none.
-fn traceback(sections: &[(&str, &str)], reported: &Reported<'_>, file: &str, short: &str) -> Option<String> {
+fn traceback(sections: &[Section<'_>], reported: &Reported<'_>, file: &str, short: &str) -> Option<String> {
     let has_subtests = reported.line.starts_with("SUBFAILED");
-    let mut own = Vec::new();
-    for (name, text) in sections {
+    let mut texts = Vec::new();
+    for &Section { test, text } in sections {
         let is_of_subtest =
-            has_subtests && name.strip_prefix(short).is_some_and(|rest| rest.starts_with(' '));
-        if *name == reported.test || *name == short || is_of_subtest {
-            own.push(*text);
+            has_subtests && test.strip_prefix(short).is_some_and(|rest| rest.starts_with(' '));
+        if test == reported.test || test == short || is_of_subtest {
+            texts.push(text);
         }
     }
-    if own.iter().any(|text| text.contains(file)) {
-        own.retain(|text| text.contains(file));
+
+    // Tests in different files may have the same name.
+    if texts.iter().any(|text| text.contains(file)) {
+        texts.retain(|text| text.contains(file));
     }
-    if own.is_empty() { None } else { Some(own.concat()) }
+    if texts.is_empty() { None } else { Some(texts.concat()) }
 }
 
-/// Returns what an output without sections has about the failure that this `line` reports, at this `place`
-/// among `count` failures.
-fn without_section(output: &str, line: &str, place: usize, count: usize) -> String {
+/// Returns what an output without sections has about the failure that this `line` reports, which has this
+/// `index` among `count` failures.
+fn without_section(output: &str, line: &str, index: usize, count: usize) -> String {
     // `pytest --tb=line` has one such line for each failure, in their order.
     static ONE_LINE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^[^ \n]+\.py:[0-9]+: .*$"));
     let places: Vec<&str> = ONE_LINE.find_iter(output).map(|found| found.as_str()).collect();
     let mut lines: Vec<&str> = output.lines().filter(|line| line.starts_with("E   ")).collect();
     if places.len() == count {
-        lines.push(places[place]);
+        lines.push(places[index]);
     }
     lines.push(line);
     lines.join("\n")
@@ -242,15 +261,17 @@ impl Runner {
         reports
     }
 
-    /// Returns the name and the output of each test that has a heading.
-    fn sections<'o>(&self, output: &'o str) -> Vec<(&'o str, &'o str)> {
-        let headings: Vec<_> =
-            self.heading.captures_iter(output).filter_map(|it| Some((it.get(0)?, it.get(1)))).collect();
-        let ends = headings.iter().skip(1).map(|(line, _)| line.start()).chain([output.len()]);
-        let sections = headings.iter().zip(ends);
+    /// Returns the output of each test that has a heading. It ends at the next heading.
+    fn sections<'o>(&self, output: &'o str) -> Vec<Section<'o>> {
+        let mut sections = Vec::new();
+        let mut headings = self.heading.captures_iter(output).peekable();
+        while let Some(heading) = headings.next() {
+            let (Some(line), Some(test)) = (heading.get(0), heading.get(1)) else { continue };
+            let next_line = headings.peek().and_then(|next| next.get(0));
+            let end = next_line.map_or(output.len(), |next| next.start());
+            sections.push(Section { test: test.as_str(), text: &output[line.end()..end] });
+        }
         sections
-            .filter_map(|((line, name), end)| Some((name.as_ref()?.as_str(), &output[line.end()..end])))
-            .collect()
     }
 }
 
@@ -288,7 +309,7 @@ fn exception(traceback: &str) -> Option<(&str, &str)> {
         ))
     });
     // The databases of Python add lines such as `DETAIL:` to their messages.
-    let names = EXCEPTION.captures_iter(traceback).filter_map(|it| it.iter().skip(1).flatten().next());
+    let names = EXCEPTION.captures_iter(traceback).filter_map(first_group);
     let last = names.filter(|name| name.as_str().contains(char::is_lowercase)).last()?;
     let name = if last.as_str() == "assert" { "AssertionError" } else { last.as_str() };
     Some((name, traceback[last.start()..].lines().next().unwrap_or_default()))
@@ -304,30 +325,56 @@ fn kind(traceback: &str, file_of_test: &str) -> String {
         return CONNECTION_ERROR.to_owned();
     }
 
-    let is_library = |path: &str| {
-        ["-packages/", "node_modules/", "/lib/", "/rustc/", "Assert"].iter().any(|it| path.contains(it))
-    };
-    let places = PLACE.captures_iter(traceback).map(|it| it.extract::<2>().1);
-    let mut places = Vec::from_iter(places.filter(|[path, _]| !is_library(path)));
-    let is_of_tests = |path: &str| {
-        !file_of_test.is_empty() && path.ends_with(file_of_test) || path.to_lowercase().contains("test")
-    };
-    if places.iter().any(|[path, _]| is_of_tests(path)) {
-        places.retain(|[path, _]| is_of_tests(path));
+    let mut locations = Vec::new();
+    for captures in PLACE.captures_iter(traceback) {
+        let (_, [path, line]) = captures.extract();
+        let location = Location { path, line };
+        if !location.is_in_library() {
+            locations.push(location);
+        }
+    }
+    if locations.iter().any(|location| location.is_in_tests(file_of_test)) {
+        locations.retain(|location| location.is_in_tests(file_of_test));
     }
 
-    // An assertion in a helper is another one for each line of the test that calls it.
-    let short = |[path, line]: &[&str; 2]| format!("{}:{line}", path.rsplit('/').next().unwrap_or(path));
-    let mut ends: Vec<_> = places.first().into_iter().chain(places.last()).map(short).collect();
-    ends.dedup();
-    if ends.is_empty() { name.to_owned() } else { format!("{name} at {}", ends.join(", ")) }
+    // Both ends count, because an assertion in a helper is another failure for each line of the test that
+    // calls it.
+    let (Some(first), Some(last)) = (locations.first(), locations.last()) else { return name.to_owned() };
+    let first = first.short();
+    let last = last.short();
+    if first == last { format!("{name} at {first}") } else { format!("{name} at {first}, {last}") }
+}
+
+/// A line of source code that a traceback names.
+struct Location<'t> {
+    path: &'t str,
+    line: &'t str,
+}
+
+impl Location<'_> {
+    fn is_in_library(&self) -> bool {
+        ["-packages/", "node_modules/", "/lib/", "/rustc/", "Assert"]
+            .iter()
+            .any(|part| self.path.contains(part))
+    }
+
+    fn is_in_tests(&self, file_of_test: &str) -> bool {
+        !file_of_test.is_empty() && self.path.ends_with(file_of_test)
+            || self.path.to_lowercase().contains("test")
+    }
+
+    /// Returns `FILE:LINE` without the directory.
+    fn short(&self) -> String {
+        let file = self.path.rsplit('/').next().unwrap_or(self.path);
+        format!("{file}:{}", self.line)
+    }
 }
 
 /// Returns so many of the first and of the last lines of a text that are not empty.
-fn excerpt(text: &str, [first, last]: [usize; 2]) -> String {
+fn excerpt(text: &str, first: usize, last: usize) -> String {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
-    let mut lines =
-        Vec::from_iter(lines.map(|line| line.trim_end().chars().take(LONGEST_LINE).collect::<String>()));
+    let mut lines: Vec<String> =
+        lines.map(|line| line.trim_end().chars().take(LONGEST_LINE).collect()).collect();
     if lines.len() > first + last + 1 {
         let gap = first..lines.len() - last;
         lines.splice(gap.clone(), [format!("… {} more lines …", gap.len())]);

@@ -13,9 +13,9 @@ use systems::command::{self, Finished};
 use systems::supervisor::test_commands::{FOLDER, SHORT_INTERVAL};
 
 impl InService {
-    /// Runs it for at most `limit`, or until `stop` becomes true.
+    /// Runs the suite for at most `limit`, or until `stop` becomes true.
     pub fn run(&self, variables: &Variables, limit: Duration, stop: &AtomicBool) -> Result<Finished, String> {
-        // That is the directory of a node.
+        // `variables.dir` is the directory of a node: `RUN/nodes/NODE`.
         let run = variables.dir.ancestors().nth(2).unwrap_or(Path::new("."));
         if linux::virtual_time::internal::is_inside() {
             return self.run_simulated(run, &self.directory(variables).join(FOLDER), limit, stop);
@@ -25,29 +25,30 @@ impl InService {
         let file = format!("--file={}", run.join("nodes/services").join(FILE_FOR_SUITES).display());
         let verb: &[&str] =
             if self.has_own_container { &["run", "--rm", "--no-deps", "-T"] } else { &["exec", "-T"] };
-        let words = [
-            self.program.clone(),
-            vec![file],
-            verb.iter().map(|it| (*it).to_owned()).collect(),
-            self.arguments.clone(),
-        ];
-        command::run(command::prepare(&words.concat(), Path::new("."))?, limit, Some(stop))
+        let mut words = self.program.clone();
+        words.push(file);
+        words.extend(verb.iter().map(|word| (*word).to_owned()));
+        words.extend(self.arguments.iter().cloned());
+        command::run(command::prepare(&words, Path::new("."))?, limit, Some(stop))
     }
 
     /// Returns the directory of its container in the simulator.
     fn directory(&self, variables: &Variables) -> PathBuf {
-        let node = variables
-            .roles()
-            .into_iter()
-            .find(|(role, _)| *role == self.service)
-            .map(|(_, nodes)| nodes[0].id);
-        match node {
-            _ if self.has_own_container => SUITE_DIRECTORY.into(),
-            Some(id) => format!("nodes/n{id}").into(),
+        if self.has_own_container {
+            return SUITE_DIRECTORY.into();
+        }
+        match variables.roles().into_iter().find(|(role, _)| *role == self.service) {
+            Some((_, nodes)) => format!("nodes/n{}", nodes[0].id).into(),
             None => format!("nodes/service-{}-1", self.service).into(),
         }
     }
 
+    fn cannot_start(&self, why: &std::io::Error) -> String {
+        format!("cannot start it in {}: {why}", self.service)
+    }
+
+    /// Lets the supervisor of a simulated container run the suite. It takes commands as files `N.start` in
+    /// `folder`, and answers with `N.log` and `N.exit`.
     fn run_simulated(
         &self,
         run: &Path,
@@ -55,28 +56,29 @@ impl InService {
         limit: Duration,
         stop: &AtomicBool,
     ) -> Result<Finished, String> {
-        let failed = |why: std::io::Error| format!("cannot start it in {}: {why}", self.service);
         let mut names = (1..u32::MAX).map(|number| folder.join(format!("{number}.start")));
-        let start = names.find(|it| !run.join(it).exists()).unwrap_or_default();
-        let read = |ending| {
-            String::from_utf8_lossy(&files::read(run, start.with_extension(ending)).unwrap_or_default())
-                .into_owned()
-        };
-        files::create_directory(run, folder).map_err(failed)?;
-        files::replace(run, &start, serde_json::to_string(&self.command).unwrap_or_default())
-            .map_err(failed)?;
+        let start = names.find(|name| !run.join(name).exists()).unwrap_or_default();
+        let command = serde_json::to_string(&self.command).unwrap_or_default();
+        files::create_directory(run, folder).map_err(|why| self.cannot_start(&why))?;
+        files::replace(run, &start, command).map_err(|why| self.cannot_start(&why))?;
 
         let begin = Instant::now();
-        let exit = run.join(start.with_extension("exit"));
+        let exit = start.with_extension("exit");
         while begin.elapsed() < limit && !stop.load(Ordering::Relaxed) {
-            if exit.exists()
-                && let Ok(code) = read("exit").parse::<u8>()
+            if run.join(&exit).exists()
+                && let Ok(code) = read_or_empty(run, &exit).parse::<u8>()
             {
-                return Ok(Finished::new(ExitStatus::from_raw(i32::from(code) << 8), read("log")));
+                // A wait status has the exit code in its second byte.
+                let status = ExitStatus::from_raw(i32::from(code) << 8);
+                return Ok(Finished::new(status, read_or_empty(run, &start.with_extension("log"))));
             }
             std::thread::sleep(SHORT_INTERVAL);
         }
-        files::replace(run, start.with_extension("kill"), "").map_err(failed)?;
+        files::replace(run, start.with_extension("kill"), "").map_err(|why| self.cannot_start(&why))?;
         Err(format!("it did not exit within {} s", begin.elapsed().as_secs()))
     }
+}
+
+fn read_or_empty(run: &Path, name: &Path) -> String {
+    String::from_utf8_lossy(&files::read(run, name).unwrap_or_default()).into_owned()
 }

@@ -25,8 +25,7 @@ impl SuiteLog {
     /// Returns whether data of an interrupted pass could explain a lasting failure. It cannot make a server
     /// unreachable.
     pub fn may_have_leftovers(&self) -> bool {
-        let mut unexplained = self.unexplained();
-        unexplained.any(|(_, failure)| !failure.is_of_connection())
+        self.unexplained().any(|(_, failure)| !failure.is_of_connection())
     }
 
     /// Returns the times after which the passes of each control run are killed. `is_exact` is whether the
@@ -43,7 +42,9 @@ impl SuiteLog {
         let mut exact = Vec::new();
         for pass in interrupted {
             let during = faults.iter().map(|fault| fault.at).filter(|at| (pass.begin..pass.end).contains(at));
-            exact.extend(during.min().map(|at| at.since(pass.begin)));
+            if let Some(first) = during.min() {
+                exact.push(first.since(pass.begin));
+            }
         }
         exact.truncate(MAX_INTERRUPTIONS);
 
@@ -74,20 +75,17 @@ impl SuiteLog {
 
     /// Sets aside the tests that go on failing in the same way in a control run.
     pub fn set_aside_like(&mut self, control: &SuiteLog) {
-        let (Some(own), Some(of_control)) = (self.last_if_failing(), control.last_if_failing()) else {
+        let (Some(last), Some(of_control)) = (self.last_if_failing(), control.last_if_failing()) else {
             return;
         };
         // Another step of a script may fail too.
         let has_same_ending =
-            own.ending.code == of_control.ending.code && own.ending.trailing == of_control.ending.trailing;
+            last.ending.code == of_control.ending.code && last.ending.trailing == of_control.ending.trailing;
 
         let mut leftovers = Vec::new();
         let mut doubtful = Vec::new();
-        for failure in &own.failures {
-            let mut others = of_control.failures.iter();
-            let Some(same) =
-                others.find(|other| (&other.test, &other.kind) == (&failure.test, &failure.kind))
-            else {
+        for failure in &last.failures {
+            let Some(same) = of_control.failures.iter().find(|other| other.is_like(failure)) else {
                 continue;
             };
             if has_same_ending
@@ -103,9 +101,9 @@ impl SuiteLog {
         self.doubtful.extend(doubtful);
     }
 
-    /// Withdraws the accusation of the tests that a fault has interrupted, and that now say that their data
-    /// exists already. That is no excuse. It is for targets on which a control run is impossible, or can miss
-    /// the moment.
+    /// Marks the tests as doubtful that a fault has interrupted, and that now report that their data exists
+    /// already. They are then no anomaly, but the run is no pass either. This is for targets on which a
+    /// control run is impossible, or can miss the moment.
     pub fn doubt_duplicates(&mut self) {
         let mut doubtful = Vec::new();
         for (_, failure) in self.unexplained() {

@@ -1,9 +1,10 @@
 //! The failed passes of a suite in one run, and the verdict that follows from them.
 //!
 //! A failure either came during a fault, and the system then recovered, or it is still there after the
-//! repair. The name of its anomaly has all that tells it from others: `TEST [KIND; WHEN]`. Users' known
-//! findings contain these names.
+//! repair. The name of its anomaly has all that distinguishes it from other failures: `TEST [KIND; WHEN]`.
+//! Users' known findings contain these names.
 
+use super::super::clock::Period;
 use super::super::finding::{anomaly, faults_between};
 use super::failures::{self, CONNECTION_ERROR, Failure, UNNAMED};
 use crate::check::signs::masked;
@@ -23,10 +24,13 @@ pub const FOLDER: &str = "suite";
 pub const USUAL_OUTPUT: &str = "suite/without-faults.log";
 /// The name of the measure with the number of tests that the suite executes without faults.
 pub const EXECUTED: &str = "tests";
-/// How the explanation of each failure of a command begins, and what precedes the last line of its output
-/// there.
+/// How the explanation of each failure of a command begins.
 pub const OF_SUITE: &str = "The command ran from";
+/// What precedes the last line of the command's output in such an explanation.
 const LAST_LINE: &str = "Its last line: ";
+/// The largest number of characters that are kept of that line.
+const LONGEST_LAST_LINE: usize = 1_000;
+/// The two values of `WHEN` in the name of an anomaly.
 const DURING: &str = "during a fault";
 const AFTER: &str = "after the repair";
 
@@ -34,11 +38,11 @@ const AFTER: &str = "after the repair";
 pub struct SuiteLog {
     pub baseline: Baseline,
     pub failed: Vec<FailedPass>,
-    /// Whether the last pass of the run is the last of these.
+    /// Whether the last pass of the run has failed. It is then the last of `failed`.
     pub is_still_failing: bool,
     /// The full names of the tests that fail because of what an interrupted pass has left behind.
     pub leftovers: BTreeSet<String>,
-    /// The tests that may do so, although no control run has shown it.
+    /// The tests that may fail for that reason too, although no control run has shown it.
     #[serde(default)]
     pub doubtful: BTreeSet<String>,
     /// The tests that the runner has named as passed in both passes without faults.
@@ -49,15 +53,23 @@ pub struct SuiteLog {
     pub recovery: Option<RecoveryPass>,
 }
 
+/// A pass after the repair that has no failure that counts.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct RecoveryPass {
-    /// How long after the first pass after the repair it has begun, and its number among these passes.
+    /// How long after the first pass after the repair it has begun.
     pub delay_ms: u64,
+    /// Its number among the passes after the repair, from 1.
     pub number: u32,
     pub ending: Ending,
     /// The tests that it names as passed.
     pub passed: BTreeSet<String>,
     pub hides_skipped_tests: bool,
+}
+
+impl RecoveryPass {
+    fn delay_in_seconds(&self) -> f64 {
+        self.delay_ms as f64 / 1e3
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -79,14 +91,14 @@ pub struct FailedPass {
 
 impl FailedPass {
     /// Reads the status of a command in the first line of a text, and its output in the others.
-    pub fn new(text: &str, ending: Ending, (begin, end): (Time, Time)) -> FailedPass {
+    pub fn new(text: &str, ending: Ending, Period { begin, end }: Period) -> FailedPass {
         let (status, output) = text.split_once('\n').unwrap_or((text, ""));
         FailedPass {
             begin,
             end,
             is_after_repair: false,
             status: status.to_owned(),
-            last_line: failures::last_line(output).chars().take(1_000).collect(),
+            last_line: failures::last_line(output).chars().take(LONGEST_LAST_LINE).collect(),
             has_successes: super::has_successes(output),
             file: None,
             failures: failures::read(output),
@@ -97,7 +109,9 @@ impl FailedPass {
     /// Leaves out the tests that also fail without faults. `output` is that of this pass.
     pub fn set_aside(&mut self, baseline: &Baseline, output: &str) {
         let Some(usual) = baseline.ending else {
-            return self.failures.retain(|failure| !baseline.failing.contains(&failure.test));
+            // A baseline that an earlier version has recorded has no ending, and only short names.
+            self.failures.retain(|failure| !baseline.failing.contains(&failure.test));
+            return;
         };
         self.failures.retain(|failure| !failure.is_among(&baseline.failing));
         if self.failures.is_empty() && self.ending.has_more_failures(usual) {
@@ -105,9 +119,11 @@ impl FailedPass {
         }
     }
 
+    /// Returns the anomaly for one of its failures. `sequel` is the second sentence of the explanation.
     fn anomaly(&self, failure: &Failure, when: &str, sequel: &str, faults: Vec<usize>) -> Anomaly {
         let FailedPass { begin, end, status, last_line, .. } = self;
-        let file = self.file.as_ref().map(|it| format!(" Its whole output is in {it} in the run directory."));
+        let file =
+            self.file.as_ref().map(|file| format!(" Its whole output is in {file} in the run directory."));
         let story = format!(
             "{OF_SUITE} {begin} to {end}, and ended with {status}. {sequel}{}\n{}\n{LAST_LINE}{last_line}",
             file.unwrap_or_default(),
@@ -121,7 +137,7 @@ impl FailedPass {
 /// Returns the test and the rest of the name of an anomaly, if it is the failure of a suite.
 fn parts(name: &str) -> Option<(&str, &str)> {
     let is_failure = [DURING, AFTER].iter().any(|when| name.ends_with(&format!("; {when}]")));
-    name.split_once(" [").filter(|_| is_failure)
+    if is_failure { name.split_once(" [") } else { None }
 }
 
 /// Returns the test that the name of an anomaly reports as failed, unless that has no name.
@@ -142,9 +158,32 @@ pub fn is_lasting(name: &str) -> bool {
 /// Returns the messages by which version 417a6f0d may have known the failure of a suite: its test, or else
 /// its last line. Returns `None` for other anomalies.
 pub fn earlier_messages(Anomaly { name, story, .. }: &Anomaly) -> Option<[String; 2]> {
-    let test = parts(name)?.0;
-    let last_line = story.rsplit_once(LAST_LINE)?.1;
-    Some([test.split([' ', '(']).next().unwrap_or(test).to_owned(), masked(last_line, &["0", "1"])])
+    let (test, _) = parts(name)?;
+    let (_, last_line) = story.rsplit_once(LAST_LINE)?;
+    let first_word = test.split([' ', '(']).next().unwrap_or(test);
+    Some([first_word.to_owned(), masked(last_line, &["0", "1"])])
+}
+
+/// Returns whether a text contains a name that is not just a part of a longer identifier.
+fn contains_name(text: &str, name: &str) -> bool {
+    text.match_indices(name).any(|(start, _)| {
+        !text[..start].ends_with(is_of_identifier)
+            && !text[start + name.len()..].starts_with(is_of_identifier)
+    })
+}
+
+fn is_of_identifier(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
+}
+
+/// Returns how a summary names an excused failure.
+fn name_of_excused(Failure { test, kind, .. }: &Failure) -> String {
+    match (test.as_str(), kind.as_str()) {
+        (UNNAMED, "") => "a failure without output".to_owned(),
+        (UNNAMED, _) => format!("the failure {kind:?}"),
+        (_, "") => test.clone(),
+        _ => format!("{test} [{kind}]"),
+    }
 }
 
 impl SuiteLog {
@@ -158,7 +197,7 @@ impl SuiteLog {
     }
 
     pub fn read(run: &Path, check: &str) -> Option<SuiteLog> {
-        serde_json::from_slice(&files::optional(files::read(run, &SuiteLog::file(check)))?).ok()
+        serde_json::from_slice(&files::optional(files::read(run, SuiteLog::file(check)))?).ok()
     }
 
     /// Returns the last pass of the run, if it has failed.
@@ -173,20 +212,14 @@ impl SuiteLog {
         failures.filter(|(_, failure)| !failure.is_among(&self.leftovers))
     }
 
-    /// Returns those of them for which the system is to blame.
+    /// Returns the unexplained failures for which the system is to blame.
     fn lasting(&self) -> impl Iterator<Item = (&FailedPass, &Failure)> {
         self.unexplained().filter(|(_, failure)| !self.doubtful.contains(&failure.test))
     }
 
     /// Returns whether the test with this short name is set aside, or one of its namesakes or subtests.
     pub fn has_set_aside(&self, test: &str) -> bool {
-        self.baseline.failing.iter().chain(&self.leftovers).any(|full_name| {
-            full_name.match_indices(test).any(|(start, _)| {
-                let is_part = |character: char| character.is_alphanumeric() || character == '_';
-                !full_name[..start].ends_with(is_part)
-                    && !full_name[start + test.len()..].starts_with(is_part)
-            })
-        })
+        self.baseline.failing.iter().chain(&self.leftovers).any(|full_name| contains_name(full_name, test))
     }
 
     /// Returns why a pass with this ending does not show that all tests pass again, although it names no
@@ -225,22 +258,19 @@ impl SuiteLog {
         const REMEDY: &str = "let tests use new ids, or clean up first";
         if let Some((pass, failure)) = self.unexplained().next() {
             let file = pass.file.as_deref().unwrap_or(FOLDER);
+            let what = if failure.test == UNNAMED { "it" } else { &failure.test };
             return Err(format!(
-                "{} after the repair, and an interrupted pass may be to blame or not; see {file}, and {REMEDY}",
-                if failure.test == UNNAMED {
-                    "it fails".to_owned()
-                } else {
-                    format!("{} fails", failure.test)
-                }
+                "{what} fails after the repair, and an interrupted pass may be to blame or not; see {file}, and {REMEDY}"
             ));
         }
         if let Some(last) = self.last_if_failing() {
             if !last.has_successes {
                 return Err(format!("no test is left to show a recovery; {REMEDY}"));
             }
-            return self
-                .shortfall(last.ending)
-                .map_or(Ok("all but those that are set aside".to_owned()), Err);
+            return match self.shortfall(last.ending) {
+                Some(why) => Err(why),
+                None => Ok("all but those that are set aside".to_owned()),
+            };
         }
 
         let pass = self.recovery.as_ref().ok_or("no pass has ended after the repair")?;
@@ -250,7 +280,7 @@ impl SuiteLog {
         let mut evidence = match pass.number {
             1 => "in the first pass after the repair".to_owned(),
             number => {
-                format!("only after {:.1} s, in pass {number} after the repair", pass.delay_ms as f64 / 1e3)
+                format!("only after {:.1} s, in pass {number} after the repair", pass.delay_in_seconds())
             }
         };
         if pass.hides_skipped_tests {
@@ -265,7 +295,9 @@ impl SuiteLog {
 
     /// Adds to the report of the suite whether it has shown a recovery. Without that, it is not valid.
     pub fn with_recovery(&self, mut report: Report) -> Report {
-        if let Some(usual) = self.baseline.ending.filter(|usual| usual.executed > 0) {
+        if let Some(usual) = self.baseline.ending
+            && usual.executed > 0
+        {
             report = report.measure(EXECUTED, usual.executed);
         }
         if self.lasting().next().is_some() {
@@ -298,20 +330,17 @@ impl SuiteLog {
 
     /// Returns the failures that `--expect recovery` excuses although they could be wrong results.
     pub fn excused(&self) -> BTreeSet<String> {
-        let is_lasting =
-            |own: &Failure| self.unexplained().any(|(_, it)| (&it.test, &it.kind) == (&own.test, &own.kind));
-        let name = |it: &Failure| match (it.test == UNNAMED, it.kind.is_empty()) {
-            (true, true) => "a failure without output".to_owned(),
-            (true, false) => format!("the failure {:?}", it.kind),
-            (false, true) => it.test.clone(),
-            (false, false) => format!("{} [{}]", it.test, it.kind),
-        };
-
-        let failures = self.failed.iter().flat_map(|pass| &pass.failures);
-        failures
-            .filter(|it| !it.is_of_connection() && !it.is_among(&self.leftovers) && !is_lasting(it))
-            .map(name)
-            .collect()
+        let mut names = BTreeSet::new();
+        for failure in self.failed.iter().flat_map(|pass| &pass.failures) {
+            if failure.is_of_connection() || failure.is_among(&self.leftovers) {
+                continue;
+            }
+            let is_lasting = self.unexplained().any(|(_, last)| last.is_like(failure));
+            if !is_lasting {
+                names.insert(name_of_excused(failure));
+            }
+        }
+        names
     }
 
     /// Names an excused failure, as the end of a summary.
@@ -323,6 +352,26 @@ impl SuiteLog {
         format!("; --expect recovery excuses {first}{others}, so look for wrong results in {FOLDER}/")
     }
 
+    /// Returns an anomaly for each failure that is gone in the last pass, unless an earlier one is like it.
+    fn anomalies_during_faults(&self, history: &History) -> Vec<Anomaly> {
+        let mut named = BTreeSet::new();
+        if let Some(last) = self.last_if_failing() {
+            named.extend(last.failures.iter().map(|failure| (&failure.test, &failure.kind)));
+        }
+
+        let sequel = "If the suite need not pass during faults, use --expect recovery.";
+        let mut anomalies = Vec::new();
+        for pass in &self.failed {
+            for failure in &pass.failures {
+                if named.insert((&failure.test, &failure.kind)) {
+                    let faults = faults_between(history, pass.begin, pass.end);
+                    anomalies.push(pass.anomaly(failure, DURING, sequel, faults));
+                }
+            }
+        }
+        anomalies
+    }
+
     /// Returns the report of the suite; `None` if no pass has failed.
     pub fn report(&self, check: &Check, history: &History) -> Option<Report> {
         let last = self.failed.last()?;
@@ -331,23 +380,14 @@ impl SuiteLog {
         let sequel =
             format!("All faults were repaired by then, and {tries} of {tries} passes have failed since.");
         let all_faults = faults_between(history, Time::ZERO, last.end);
-        let mut anomalies = Vec::from_iter(
-            self.lasting().map(|(pass, it)| pass.anomaly(it, AFTER, &sequel, all_faults.clone())),
-        );
-        let is_broken = !anomalies.is_empty();
 
-        let of_last = last.failures.iter().filter(|_| self.is_still_failing);
-        let mut named = BTreeSet::from_iter(of_last.map(|it| (&it.test, &it.kind)));
-        for pass in self.failed.iter().filter(|_| !check.expects_recovery) {
-            for failure in pass.failures.iter().filter(|it| named.insert((&it.test, &it.kind))) {
-                let sequel = "If the suite need not pass during faults, use --expect recovery.";
-                anomalies.push(pass.anomaly(
-                    failure,
-                    DURING,
-                    sequel,
-                    faults_between(history, pass.begin, pass.end),
-                ));
-            }
+        let mut anomalies = Vec::new();
+        for (pass, failure) in self.lasting() {
+            anomalies.push(pass.anomaly(failure, AFTER, &sequel, all_faults.clone()));
+        }
+        let is_broken = !anomalies.is_empty();
+        if !check.expects_recovery {
+            anomalies.extend(self.anomalies_during_faults(history));
         }
 
         let first = self.failed[0].end;
@@ -356,12 +396,13 @@ impl SuiteLog {
         } else if self.recovery_evidence().is_err() {
             format!("first failed at {first} during a fault, and its recovery is unknown{remarks}")
         } else {
-            let delay = self.recovery.as_ref().filter(|pass| pass.number > 1);
-            let delay = delay.map(|pass| format!(" {:.1} s after the repair", pass.delay_ms as f64 / 1e3));
-            format!(
-                "first failed at {first} during a fault, then recovered{}{remarks}",
-                delay.unwrap_or_default()
-            )
+            let delay = match &self.recovery {
+                Some(pass) if pass.number > 1 => {
+                    format!(" {:.1} s after the repair", pass.delay_in_seconds())
+                }
+                _ => String::new(),
+            };
+            format!("first failed at {first} during a fault, then recovered{delay}{remarks}")
         };
         if anomalies.is_empty() {
             Some(Report::valid(&check.name, summary + &self.remark_on_excused()))

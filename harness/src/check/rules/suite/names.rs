@@ -14,7 +14,16 @@ pub struct Reported<'o> {
     pub after: &'o str,
 }
 
+/// Returns the full names of a failed test and of its failed subtests, in the format of one runner.
 pub type FullNames = fn(&Reported<'_>) -> Vec<String>;
+
+/// Returns the name of a test, after its file or location if that is known.
+fn qualified(place: Option<&str>, test: &str) -> String {
+    match place {
+        Some(place) => format!("{place}: {test}"),
+        None => test.to_owned(),
+    }
+}
 
 pub fn as_reported(reported: &Reported<'_>) -> Vec<String> {
     vec![reported.test.to_owned()]
@@ -49,8 +58,8 @@ pub fn of_go(Reported { test, after, .. }: &Reported<'_>) -> Vec<String> {
     names.map(|name| package.map_or(name.to_owned(), |package| format!("{package}.{name}"))).collect()
 }
 
-/// Cargo names each program of tests on the other stream. So these are counted: `running 3 tests` begins the
-/// output of one.
+/// Cargo names each test program on the other stream, so the programs are counted instead. The output of each
+/// begins with a line such as `running 3 tests`.
 pub fn of_cargo(Reported { test, before, .. }: &Reported<'_>) -> Vec<String> {
     static RUNNING: LazyLock<Regex> = LazyLock::new(|| pattern(r"^running [0-9]+ tests?$"));
     match RUNNING.find_iter(before).count() {
@@ -65,7 +74,7 @@ pub fn of_jest(Reported { test, before, .. }: &Reported<'_>) -> Vec<String> {
         .lines()
         .rev()
         .find_map(|line| line.trim_start().strip_prefix("FAIL ")?.split_whitespace().next());
-    vec![file.map_or((*test).to_owned(), |file| format!("{file}: {test}"))]
+    vec![qualified(file, test)]
 }
 
 /// TAP has the subtests before their test, further indented.
@@ -74,7 +83,7 @@ pub fn of_tap(Reported { test, before, after, .. }: &Reported<'_>) -> Vec<String
     let mut details = after.lines().skip(1).take_while(|line| line.starts_with(' '));
     let location = details.find_map(|line| line.trim_start().strip_prefix("location: '"));
     let file = location.and_then(|location| location.rsplit('/').next()?.split(':').next());
-    let top = file.map_or((*test).to_owned(), |file| format!("{file}: {test}"));
+    let top = qualified(file, test);
 
     let mut names = BTreeSet::from([top.clone()]);
     // Read backwards, each test comes before its subtests.
@@ -94,5 +103,5 @@ pub fn of_tap(Reported { test, before, after, .. }: &Reported<'_>) -> Vec<String
 /// Node's own format has the place of a test in the line before its name.
 pub fn of_node(Reported { test, before, .. }: &Reported<'_>) -> Vec<String> {
     let place = before.lines().next_back().and_then(|line| line.strip_prefix("test at "));
-    vec![place.map_or((*test).to_owned(), |place| format!("{place}: {test}"))]
+    vec![qualified(place, test)]
 }

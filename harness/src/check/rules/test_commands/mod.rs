@@ -3,6 +3,7 @@
 
 mod template;
 
+use super::clock::{Clock, Period};
 use super::look::last_lines;
 use super::{assertions, finding, undecided};
 use crate::spec::rules::{Check, Method};
@@ -18,37 +19,52 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use systems::internal::Description;
-use systems::supervisor::test_commands::{FOLDER, INTERVAL, KILLED, LIST, NOT_STARTED};
+use systems::supervisor::test_commands::{FOLDER, INTERVAL, KILLED, LIST, NOT_STARTED, is_working_job};
 use template::{Command, Kind, Template};
 
-/// How likely commands begin after each interval.
+/// The exit code of a shell that has found no program.
+const NOT_FOUND: u8 = 127;
+/// The probability that commands begin after an interval.
 const CHANCE_TO_BEGIN: f64 = 0.12;
 
 /// The commands under faults. No further one begins when this is dropped.
 pub struct TestCommands {
     check: Check,
+    /// The thread drives the commands until this is dropped.
     alive: Sender<()>,
     thread: JoinHandle<(Runs, Option<Failure>)>,
 }
 
+/// The runs of the commands of one template.
 struct Runs {
+    /// The run directory.
     run: PathBuf,
     template: Template,
-    /// An instant, and its time in the history.
-    clock: (Instant, Time),
+    clock: Clock,
     /// How many commands each container has got.
     counts: BTreeMap<PathBuf, u32>,
-    /// Each with its files and its beginning.
-    running: Vec<(Command, PathBuf, Time)>,
+    running: Vec<Started>,
     /// When the commands ran that have passed.
-    passed: Vec<(Time, Time)>,
+    passed: Vec<Period>,
     /// Whether a fault has killed a command. A `finally_` command may assume that none was.
     has_killed: bool,
 }
 
+/// A command that has not ended yet.
+struct Started {
+    command: Command,
+    /// The file that has started it. Those with its output and its exit code differ only in the extension.
+    file: PathBuf,
+    begin: Time,
+}
+
 enum Failure {
-    /// The name of a command, its last output, and when it ran.
-    Violated(String, String, (Time, Time)),
+    /// The command with this name has failed, with this end of its output.
+    Violated {
+        name: String,
+        output: String,
+        period: Period,
+    },
     Undecided(String),
 }
 
@@ -57,18 +73,16 @@ impl TestCommands {
     /// kind. They set `violated` at a failure.
     pub fn start(
         check: &Check,
-        (definition, run): (&Description, &Path),
+        definition: &Description,
+        run: &Path,
         now: Time,
-        (violated, stop): (&Arc<AtomicBool>, &AtomicBool),
+        violated: &Arc<AtomicBool>,
+        stop: &AtomicBool,
     ) -> Result<Option<TestCommands>, HarnessError> {
         let Method::TestCommands { seed } = check.method else { return Ok(None) };
-        let clock = (Instant::now(), now);
-        let failed = |why| HarnessError::new("run the test commands", why);
-        let found =
-            await_setup(run, Duration::from_secs(definition.cluster.start_seconds.unwrap_or(120)), stop);
-        let template = found
-            .and_then(|files| Template::choose(files, Rng::new(seed).split("test commands")))
-            .map_err(failed)?;
+        let clock = Clock { instant: Instant::now(), time: now };
+        let files = await_setup(run, setup_limit(definition), stop).map_err(cannot_run)?;
+        let template = Template::choose(files, Rng::new(seed).split("test commands")).map_err(cannot_run)?;
         let mut runs = Runs {
             run: run.to_owned(),
             template,
@@ -81,18 +95,20 @@ impl TestCommands {
 
         let first = runs.template.draw(&[Kind::First]);
         runs.run_alone(first, check.timeout, stop).map_err(|failure| match failure {
-            Failure::Violated(name, output, _) => failed(format!("{name} fails before any fault: {output}")),
-            Failure::Undecided(why) => failed(why),
+            Failure::Violated { name, output, .. } => {
+                cannot_run(format!("{name} fails before any fault: {output}"))
+            }
+            Failure::Undecided(why) => cannot_run(why),
         })?;
         runs.passed.clear();
 
         let (alive, ended) = mpsc::channel();
         let violated = Arc::clone(violated);
         let thread = thread::spawn(move || {
-            let mut ticks = std::iter::from_fn(|| {
-                if ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) { Some(()) } else { None }
-            });
-            let failure = ticks.find_map(|()| runs.drive().err());
+            let mut failure = None;
+            while failure.is_none() && ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                failure = runs.drive().err();
+            }
             violated.fetch_or(failure.is_some(), Ordering::Relaxed);
             (runs, failure)
         });
@@ -106,10 +122,14 @@ impl TestCommands {
         let Ok((mut runs, failure)) = self.thread.join() else {
             return undecided(check, "its thread has ended; please report this bug");
         };
-        let failure = failure.or(obstacle.map(|why| Failure::Undecided(why.to_owned())));
+        let ended = match (failure, obstacle) {
+            (Some(failure), _) => Err(failure),
+            (None, Some(why)) => Err(Failure::Undecided(why.to_owned())),
+            (None, None) => runs.end(check, stop),
+        };
 
-        match failure.map_or_else(|| runs.end(check, stop), Err) {
-            Err(Failure::Violated(name, output, period)) => {
+        match ended {
+            Err(Failure::Violated { name, output, period }) => {
                 let report =
                     finding::report(&Check { name, ..check.clone() }, &output, Some(period), history);
                 Report { checker: check.name.clone(), ..report }
@@ -123,7 +143,7 @@ impl TestCommands {
                 let met = runs
                     .passed
                     .iter()
-                    .filter(|(begin, end)| !finding::faults_between(history, *begin, *end).is_empty())
+                    .filter(|period| !finding::faults_between(history, period.begin, period.end).is_empty())
                     .count();
                 let last = last.map(|name| format!("; the last was {name}")).unwrap_or_default();
                 Report::valid(
@@ -133,6 +153,16 @@ impl TestCommands {
             }
         }
     }
+}
+
+fn cannot_run(why: String) -> HarnessError {
+    HarnessError::new("run the test commands", why)
+}
+
+/// Returns how long the services may take to report that they are set up.
+fn setup_limit(definition: &Description) -> Duration {
+    const DEFAULT_SECONDS: u64 = 120;
+    Duration::from_secs(definition.cluster.start_seconds.unwrap_or(DEFAULT_SECONDS))
 }
 
 /// Waits in the simulator until the jobs of a Compose file have ended, and until a service that is the
@@ -150,7 +180,7 @@ pub fn await_services(
     const LONGEST_JOB: Duration = Duration::from_secs(60);
     let begin = Instant::now();
     let directories = files::list(run, "nodes").unwrap_or_default();
-    while directories.iter().any(|it| systems::supervisor::test_commands::is_working_job(&run.join(it)))
+    while directories.iter().any(|directory| is_working_job(&run.join(directory)))
         && begin.elapsed() < LONGEST_JOB
         && !stop.load(Ordering::Relaxed)
     {
@@ -158,9 +188,11 @@ pub fn await_services(
     }
 
     if checks.iter().any(Check::awaits_setup) {
-        await_setup(run, Duration::from_secs(definition.cluster.start_seconds.unwrap_or(120)), stop).map_err(|why| {
+        await_setup(run, setup_limit(definition), stop).map_err(|why| {
+            let advice =
+                "Or give a command after --, or add [client] or a [[check]] with `suite` to the definition.";
             HarnessError::new("begin the test", format!("nothing would work with the system: {why}"))
-                .advise("Or give a command after --, or add [client] or a [[check]] with `suite` to the definition.")
+                .advise(advice)
         })?;
     }
     Ok(())
@@ -171,17 +203,11 @@ pub fn await_services(
 fn await_setup(run: &Path, limit: Duration, stop: &AtomicBool) -> Result<Vec<(String, PathBuf)>, String> {
     let mut directories = files::list(run, "nodes").map_err(|why| why.to_string())?;
     let begin = Instant::now();
-    directories.retain(|it| !it.ends_with("volumes") && run.join(it).is_dir());
-    let list = |directory: &PathBuf| {
-        let folder = directory.join(FOLDER);
-        let text = files::read_text(run, folder.join(LIST))
-            .map_err(|_| format!("{} has not started", directory.display()))?;
-        Ok(text.lines().map(|name| (name.to_owned(), folder.clone())).collect::<Vec<_>>())
-    };
+    directories.retain(|directory| !directory.ends_with("volumes") && run.join(directory).is_dir());
 
     loop {
-        let why = match directories.iter().map(list).collect::<Result<Vec<_>, String>>() {
-            Ok(lists) if assertions::is_set_up(run, &directories) => return Ok(lists.concat()),
+        let why = match listed_files(run, &directories) {
+            Ok(files) if assertions::is_set_up(run, &directories) => return Ok(files),
             Ok(_) => "no service has reported `setup_complete`; call that in an entry point".to_owned(),
             Err(why) => why,
         };
@@ -192,9 +218,24 @@ fn await_setup(run: &Path, limit: Duration, stop: &AtomicBool) -> Result<Vec<(St
     }
 }
 
+/// Returns the names of the files that the containers in these directories have listed, each with the folder
+/// through which its container takes commands.
+fn listed_files(run: &Path, directories: &[PathBuf]) -> Result<Vec<(String, PathBuf)>, String> {
+    let mut listed = Vec::new();
+    for directory in directories {
+        let folder = directory.join(FOLDER);
+        let Ok(text) = files::read_text(run, folder.join(LIST)) else {
+            return Err(format!("{} has not started", directory.display()));
+        };
+        listed.extend(text.lines().map(|name| (name.to_owned(), folder.clone())));
+    }
+    Ok(listed)
+}
+
 impl Runs {
-    fn now(&self) -> Time {
-        self.clock.1 + self.clock.0.elapsed()
+    /// Reads a file of the run. It counts as empty if it does not exist yet.
+    fn read(&self, file: &Path) -> String {
+        String::from_utf8_lossy(&files::read(&self.run, file).unwrap_or_default()).into_owned()
     }
 
     fn write(&self, file: &Path, text: &str) -> Result<(), Failure> {
@@ -203,57 +244,58 @@ impl Runs {
     }
 
     fn begin(&mut self, command: Command) -> Result<(), Failure> {
-        let number = self.counts.entry(command.folder.clone()).and_modify(|it| *it += 1).or_insert(1);
+        let number = self.counts.entry(command.folder.clone()).or_default();
+        *number += 1;
         let file = command.folder.join(format!("{number}.start"));
         self.write(&file, &command.name)?;
-        self.running.push((command, file, self.now()));
+        self.running.push(Started { command, file, begin: self.clock.now() });
         Ok(())
     }
 
+    /// Collects the results of commands, and sometimes begins further ones.
     fn drive(&mut self) -> Result<(), Failure> {
         self.collect()?;
         if !self.template.rng.coin(CHANCE_TO_BEGIN) {
             return Ok(());
         }
-        for it in self.template.due(self.running.iter().map(|it| it.0.kind).collect()) {
-            self.begin(it)?;
+        let running = self.running.iter().map(|started| started.command.kind).collect();
+        for command in self.template.due(running) {
+            self.begin(command)?;
         }
         Ok(())
     }
 
     /// Takes the results of the commands that have ended.
     fn collect(&mut self) -> Result<(), Failure> {
-        for (command, file, begin) in std::mem::take(&mut self.running) {
-            let read = |ending| {
-                String::from_utf8_lossy(
-                    &files::read(&self.run, file.with_extension(ending)).unwrap_or_default(),
-                )
-                .into_owned()
+        for started in std::mem::take(&mut self.running) {
+            let Ok(code) = self.read(&started.file.with_extension("exit")).parse() else {
+                self.running.push(started);
+                continue;
             };
-            let output = |code| {
-                format!(
-                    "exit status {code} ({})\n{}",
-                    file.with_extension("log").display(),
-                    last_lines(&read("log")).join("\n")
-                )
-            };
-            match read("exit").parse() {
-                Err(_) => self.running.push((command, file, begin)),
-                Ok(0) => self.passed.push((begin, self.now())),
-                Ok(KILLED) if ![Kind::First, Kind::Eventually, Kind::Finally].contains(&command.kind) => {
-                    self.has_killed = true
+
+            let Started { command, file, begin } = started;
+            let runs_under_faults = ![Kind::First, Kind::Eventually, Kind::Finally].contains(&command.kind);
+            match code {
+                0 => self.passed.push(Period { begin, end: self.clock.now() }),
+                KILLED if runs_under_faults => self.has_killed = true,
+                KILLED | NOT_STARTED | NOT_FOUND => {
+                    let output = self.describe_exit(&file, code);
+                    return Err(Failure::Undecided(format!("{} was aborted with {output}", command.name)));
                 }
-                Ok(code @ (KILLED | NOT_STARTED | 127)) => {
-                    return Err(Failure::Undecided(format!(
-                        "{} was aborted with {}",
-                        command.name,
-                        output(code)
-                    )));
+                _ => {
+                    let output = self.describe_exit(&file, code);
+                    let period = Period { begin, end: self.clock.now() };
+                    return Err(Failure::Violated { name: command.name, output, period });
                 }
-                Ok(code) => return Err(Failure::Violated(command.name, output(code), (begin, self.now()))),
             }
         }
         Ok(())
+    }
+
+    /// Returns the exit code and the last output of the command that this file has started.
+    fn describe_exit(&self, file: &Path, code: u8) -> String {
+        let log = file.with_extension("log");
+        format!("exit status {code} ({})\n{}", log.display(), last_lines(&self.read(&log)).join("\n"))
     }
 
     /// Waits for at most this time until no command runs.
@@ -266,14 +308,14 @@ impl Runs {
         Ok(())
     }
 
+    /// Like [`Runs::wait`], but fails if a command still runs then.
     fn await_all(&mut self, limit: Duration, stop: &AtomicBool) -> Result<(), Failure> {
         self.wait(limit, stop)?;
-        let late = |name| {
-            Failure::Undecided(format!(
-                "{name} has not ended; keep its container running, or raise `timeout`"
-            ))
-        };
-        self.running.first().map_or(Ok(()), |it| Err(late(&it.0.name)))
+        let Some(late) = self.running.first() else { return Ok(()) };
+        let name = &late.command.name;
+        Err(Failure::Undecided(format!(
+            "{name} has not ended; keep its container running, or raise `timeout`"
+        )))
     }
 
     fn run_alone(
@@ -283,14 +325,16 @@ impl Runs {
         stop: &AtomicBool,
     ) -> Result<(), Failure> {
         self.await_all(limit, stop)?;
-        command.map_or(Ok(()), |it| self.begin(it))?;
+        if let Some(command) = command {
+            self.begin(command)?;
+        }
         self.await_all(limit, stop)
     }
 
     /// Ends the drivers, and runs a last command. Returns its name.
     fn end(&mut self, check: &Check, stop: &AtomicBool) -> Result<Option<String>, Failure> {
         let mut last = self.template.draw(&[Kind::Eventually, Kind::Finally]);
-        if last.as_ref().is_some_and(|it| it.kind == Kind::Finally) {
+        if last.as_ref().is_some_and(|command| command.kind == Kind::Finally) {
             self.await_all(check.timeout, stop)?;
             if self.has_killed {
                 last = self.template.draw(&[Kind::Eventually]);
@@ -299,11 +343,13 @@ impl Runs {
         if last.is_none() {
             self.wait(check.within, stop)?;
         }
-        if last.as_ref().is_none_or(|it| it.kind == Kind::Eventually) {
-            for it in self.running.iter() {
-                self.write(&it.1.with_extension("kill"), "")?;
+        if last.as_ref().is_none_or(|command| command.kind == Kind::Eventually) {
+            for started in &self.running {
+                self.write(&started.file.with_extension("kill"), "")?;
             }
         }
-        self.run_alone(last.clone(), check.timeout, stop).map(|()| last.map(|it| it.name))
+
+        self.run_alone(last.clone(), check.timeout, stop)?;
+        Ok(last.map(|command| command.name))
     }
 }

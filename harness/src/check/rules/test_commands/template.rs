@@ -6,6 +6,8 @@ use std::path::PathBuf;
 
 /// How many drivers run at a time, at most.
 const MAX_PARALLEL: usize = 4;
+/// The probability that an `anytime_` command begins together with the drivers.
+const CHANCE_OF_ANYTIME: f64 = 0.3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -38,6 +40,13 @@ pub struct Command {
     pub folder: PathBuf,
 }
 
+impl Command {
+    /// Returns whether it runs under faults.
+    fn is_work(&self) -> bool {
+        DRIVERS.contains(&self.kind) || self.kind == Kind::Anytime
+    }
+}
+
 /// The commands of one run.
 pub struct Template {
     commands: Vec<Command>,
@@ -53,8 +62,10 @@ impl Template {
         files.sort();
         for (name, folder) in files {
             let (template, file) = name.split_once('/').unwrap_or_default();
+            if template.starts_with("helper_") || file.starts_with("helper_") {
+                continue;
+            }
             match PREFIXES.into_iter().find(|(prefix, _)| file.starts_with(prefix)) {
-                _ if template.starts_with("helper_") || file.starts_with("helper_") => {}
                 Some((_, kind)) => {
                     templates.entry(template.to_owned()).or_default().push(Command { kind, name, folder })
                 }
@@ -62,8 +73,8 @@ impl Template {
             }
         }
 
-        let is_work = |it: &Command| DRIVERS.contains(&it.kind) || it.kind == Kind::Anytime;
-        if let Some((name, _)) = templates.iter().find(|(_, commands)| !commands.iter().any(is_work)) {
+        if let Some((name, _)) = templates.iter().find(|(_, commands)| !commands.iter().any(Command::is_work))
+        {
             return Err(format!("the template {name} has no driver; add one, such as parallel_driver_NAME"));
         }
         let commands = rng.pick(&templates.into_values().collect::<Vec<_>>()).cloned();
@@ -74,32 +85,44 @@ impl Template {
         Ok(template)
     }
 
+    /// Returns a random command of one of these kinds.
     pub fn draw(&mut self, kinds: &[Kind]) -> Option<Command> {
-        self.rng
-            .pick(&self.commands.iter().filter(|it| kinds.contains(&it.kind)).collect::<Vec<_>>())
-            .copied()
-            .cloned()
+        let candidates: Vec<&Command> =
+            self.commands.iter().filter(|command| kinds.contains(&command.kind)).collect();
+        self.rng.pick(&candidates).copied().cloned()
     }
 
-    /// Returns some commands that may begin while those of these kinds run.
+    /// Returns some commands that may begin while commands of the `running` kinds run.
     pub fn due(&mut self, mut running: Vec<Kind>) -> Vec<Command> {
-        let is_watched = running.extract_if(.., |kind| *kind == Kind::Anytime).count() > 1;
-        let mut due =
-            Vec::from_iter(self.draw(&[Kind::Anytime]).filter(|_| !is_watched && self.rng.coin(0.3)));
+        let anytime_commands = running.iter().filter(|kind| **kind == Kind::Anytime).count();
+        running.retain(|kind| *kind != Kind::Anytime);
+
+        let mut due = Vec::new();
+        if let Some(command) = self.draw(&[Kind::Anytime])
+            && anytime_commands < 2
+            && self.rng.coin(CHANCE_OF_ANYTIME)
+        {
+            due.push(command);
+        }
 
         // A command takes next to no virtual time, so only those that begin together overlap.
         for _ in 0..self.rng.between(1, 3) {
-            let fits = |next: &mut Command| {
-                running.len() < MAX_PARALLEL
-                    && running.iter().all(|it| [*it, next.kind] == [Kind::Parallel; 2])
-            };
-            let Some(driver) = self.next.take_if(fits) else { break };
-            self.next = self.draw(&DRIVERS[..2]).filter(|_| driver.kind != Kind::Singleton);
+            let Some(driver) = self.next.take_if(|next| may_join(next.kind, &running)) else { break };
+            self.next = self.draw(&[Kind::Parallel, Kind::Serial]);
+            if driver.kind == Kind::Singleton {
+                self.next = None;
+            }
             running.push(driver.kind);
             due.push(driver);
         }
         due
     }
+}
+
+/// Returns whether a driver may begin while drivers of the `running` kinds run.
+fn may_join(driver: Kind, running: &[Kind]) -> bool {
+    let are_parallel = driver == Kind::Parallel && running.iter().all(|kind| *kind == Kind::Parallel);
+    running.is_empty() || are_parallel && running.len() < MAX_PARALLEL
 }
 
 #[cfg(test)]
