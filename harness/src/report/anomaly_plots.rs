@@ -1,9 +1,10 @@
 //! Plots each anomaly into an SVG file, and cycles of transactions also into a file for Graphviz.
 
 use crate::store::files;
-use checkers::Report;
+use checkers::{Anomaly, Report};
 use cluster::HarnessError;
 use history::History;
+use std::io;
 use std::path::Path;
 
 /// The maximum number of plots of one check; all anomalies are described in text.
@@ -21,26 +22,33 @@ pub fn draw(
     directory: &Path,
     name: &str,
 ) -> Result<Vec<(usize, usize, String)>, HarnessError> {
-    let anomalies = reports.iter().enumerate().flat_map(|(at, report)| {
-        report.anomalies.iter().enumerate().map(move |(number, anomaly)| (at, number, anomaly))
-    });
-    // An anomaly without events, such as a line of a log, cannot be plotted.
-    let shown = anomalies.filter(|(_, _, anomaly)| !anomaly.events.is_empty());
     let mut drawn = Vec::new();
-    for (place, (report, number, anomaly)) in shown.take(MAX_PLOTS).enumerate() {
-        let kind: String =
-            anomaly.name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
-        let file = format!("{name}{}-{kind}.svg", place + 1);
-        let path = directory.join(&file);
-        files::create_directory(directory, "")
-            .and_then(|_| files::replace(directory, &file, anomaly.svg(history)))
-            .and_then(|()| {
-                anomaly.dot().map_or(Ok(()), |dot| {
-                    files::replace(directory, Path::new(&file).with_extension("dot"), dot)
-                })
-            })
-            .map_err(|error| HarnessError::new(format!("draw {}", path.display()), error))?;
-        drawn.push((report, number, file));
+    for (report_index, report) in reports.iter().enumerate() {
+        for (anomaly_index, anomaly) in report.anomalies.iter().enumerate() {
+            if drawn.len() == MAX_PLOTS {
+                return Ok(drawn);
+            }
+            // An anomaly without events, such as a line of a log, cannot be plotted.
+            if anomaly.events.is_empty() {
+                continue;
+            }
+
+            let kind = anomaly.name.replace(|character: char| !character.is_ascii_alphanumeric(), "-");
+            let file = format!("{name}{}-{kind}.svg", drawn.len() + 1);
+            write_plot(anomaly, history, directory, &file).map_err(|error| {
+                HarnessError::new(format!("draw {}", directory.join(&file).display()), error)
+            })?;
+            drawn.push((report_index, anomaly_index, file));
+        }
     }
     Ok(drawn)
+}
+
+fn write_plot(anomaly: &Anomaly, history: &History, directory: &Path, file: &str) -> io::Result<()> {
+    files::create_directory(directory, "")?;
+    files::replace(directory, file, anomaly.svg(history))?;
+    if let Some(dot) = anomaly.dot() {
+        files::replace(directory, Path::new(file).with_extension("dot"), dot)?;
+    }
+    Ok(())
 }

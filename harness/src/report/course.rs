@@ -1,8 +1,8 @@
 //! The course of an anomaly: its operations in one order with the faults, the hit requests and the changes of
 //! leader around them.
 //!
-//! If runs with fewer faults have shown which of them the anomaly needs, it has these. Otherwise it has the
-//! faults that are nearest to the writes of the anomaly, and says so.
+//! If runs with fewer faults have shown which faults the anomaly needs, the course has these. Otherwise it
+//! has the faults that are nearest to the writes of the anomaly, and says so.
 
 use crate::check::analyze::Analysis;
 use crate::check::fault_results::FaultAttempt;
@@ -14,19 +14,27 @@ use checkers::Anomaly;
 use history::internal::HOLD;
 use history::{Call, Event, History, Mop, NodeId, Op, Outcome, Reply, Time};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::ops::{RangeBounds, RangeInclusive};
 use std::path::Path;
 use std::time::Duration;
 
-/// How many operations, faults and changes of leader are shown of each.
+/// How many operations are shown, and how many faults and changes of leader.
 const SHOWN: usize = 3;
 /// Anomalies whose writes are further apart belong to different spans, and older lines of a log to another
 /// moment.
 const GAP: Duration = Duration::from_secs(2);
+/// A fault that is this close to an operation or a period counts as one during it.
+const NEAR: Duration = Duration::from_millis(200);
+/// How long a hold counts as being in force.
+const LENGTH_OF_HOLD: Duration = Duration::from_millis(400);
 
 /// How long after a hit its evidence may be recorded.
 const DELAY_OF_HITS: Duration = Duration::from_millis(25);
-/// The same for a line of a log that has no time.
+/// How long after it was written a line of a log that has no time may be noticed.
 const DELAY_OF_LOGS: Duration = Duration::from_millis(100);
+/// How long after a power cut an acknowledgement from before it may reach its client.
+const DELAY_OF_ACKNOWLEDGEMENTS: Duration = Duration::from_millis(5);
 
 /// What is known of a run.
 #[derive(Clone, Copy)]
@@ -51,6 +59,7 @@ pub struct Course {
     pub elsewhere: Vec<String>,
 }
 
+/// One step of a course: an operation, a fault, an exit or a change of leader.
 #[derive(Debug, Default, Serialize)]
 pub struct Moment {
     pub time: Time,
@@ -61,10 +70,13 @@ pub struct Moment {
     /// Whether it is a power cut that has lost data.
     #[serde(skip)]
     is_loss: bool,
+    /// Whether it is the successful completion of a write.
     #[serde(skip)]
     is_acknowledgement: bool,
+    /// For a fault, when it ends; otherwise the same as `time`.
     #[serde(skip)]
     until: Time,
+    /// The node whose log is shown.
     #[serde(skip)]
     node: Option<NodeId>,
 }
@@ -79,14 +91,30 @@ struct Hit {
     listed: bool,
 }
 
+/// A fault or a hit request that a course may show.
+struct Candidate {
+    moment: Moment,
+    /// Whether it is a request that an operation of the anomaly has probably caused.
+    is_of_anomaly: bool,
+}
+
 impl Moment {
     fn new(time: Time, text: &str) -> Moment {
         Moment { time, until: time, text: shortened(text), ..Moment::default() }
     }
 
     pub fn line(&self) -> String {
-        let evidence = self.evidence.iter().filter(|it| !it.is_empty()).map(|it| format!(" ({it})"));
-        format!("{} {}{}", self.time, self.text, evidence.collect::<String>())
+        match &self.evidence {
+            Some(evidence) if !evidence.is_empty() => format!("{} {} ({evidence})", self.time, self.text),
+            _ => format!("{} {}", self.time, self.text),
+        }
+    }
+
+    /// Returns the time between this moment and the nearest of these periods.
+    fn distance_to(&self, periods: &[RangeInclusive<Time>]) -> Duration {
+        let distances =
+            periods.iter().map(|period| self.time.since(*period.end()).max(period.start().since(self.until)));
+        distances.min().unwrap_or_default()
     }
 }
 
@@ -97,56 +125,96 @@ impl Course {
 
     /// Returns an acknowledged write, and the power cut that has lost data after it.
     pub fn unsynced_write(&self) -> Option<(&Moment, &Moment)> {
-        let cut = self.moments.iter().find(|it| it.is_loss)?;
-        let is_before =
-            |it: &&Moment| it.is_acknowledgement && it.time <= cut.time + Duration::from_millis(5);
-        Some((self.moments.iter().rfind(is_before)?, cut))
+        let cut = self.moments.iter().find(|moment| moment.is_loss)?;
+        let latest = cut.time + DELAY_OF_ACKNOWLEDGEMENTS;
+        let write = self.moments.iter().rfind(|moment| moment.is_acknowledgement && moment.time <= latest)?;
+        Some((write, cut))
     }
 }
 
 impl<'s> Sources<'s> {
     /// Returns the faults that an anomaly needs, if they are known.
     pub fn needed_faults(self, anomaly: &Anomaly) -> Option<NeededFaults> {
-        self.fewest_faults(anomaly).filter(|it| !it.elsewhere)
+        self.fewest_faults(anomaly).filter(|faults| !faults.elsewhere)
     }
 
     fn fewest_faults(self, anomaly: &Anomaly) -> Option<NeededFaults> {
-        NeededFaults::read(self.run?).filter(|it| it.anomaly == anomaly.name && it.events == anomaly.events)
+        NeededFaults::read(self.run?)
+            .filter(|faults| faults.anomaly == anomaly.name && faults.events == anomaly.events)
     }
 
     pub fn course(self, anomaly: &Anomaly) -> Course {
         let ops = self.ops_of(&anomaly.events);
-        let times = anomaly.events.iter().filter_map(|it| Some(self.history.entries().get(*it)?.time));
-        let end = self.history.entries().last().map_or(Time::ZERO, |it| it.time);
-        let from = times.clone().min().filter(|_| !ops.is_empty()).unwrap_or(Time::ZERO);
-        let to = times.max().unwrap_or(end);
-        let (from, to) = stated_period(&anomaly.story).filter(|_| ops.is_empty()).unwrap_or((from, to));
+        let (from, to) = self.period_of_anomaly(anomaly, &ops).into_inner();
 
         let needed = self.needed_faults(anomaly);
         let (mut moments, others) = match &needed {
             Some(needed) => {
                 let faults = self.analysis.faults.iter().filter_map(of_fault);
-                let (own, others): (Vec<_>, Vec<_>) =
-                    faults.partition(|it| needed.requested.contains(&it.time));
-                (own, others.len())
+                let (shown, others): (Vec<_>, Vec<_>) =
+                    faults.partition(|fault| needed.requested.contains(&fault.time));
+                (shown, others.len())
             }
             None => self.nearby_faults(&ops, from, to),
         };
 
-        let first = moments.iter().map(|it| it.time).min().unwrap_or(from);
-        let last = moments.iter().map(|it| it.until + GAP).max().unwrap_or(to);
-        moments.extend(self.leaders().filter(|it| first <= it.time && it.time <= last.min(to)).take(SHOWN));
+        let first = moments.iter().map(|fault| fault.time).min().unwrap_or(from);
+        let last = moments.iter().map(|fault| fault.until + GAP).max().unwrap_or(to);
+        let around_faults = first..=last.min(to);
+        moments.extend(self.leaders().filter(|change| around_faults.contains(&change.time)).take(SHOWN));
         moments.extend(self.of_events(anomaly, &ops));
-        moments.sort_by_key(|it| it.time);
-        for moment in moments.iter_mut() {
+        moments.sort_by_key(|moment| moment.time);
+        for moment in &mut moments {
             moment.log = self.log(moment).unwrap_or_default();
         }
 
-        let sufficient =
-            self.fewest_faults(anomaly).filter(|it| it.elsewhere).map(|it| it.requested).unwrap_or_default();
-        let elsewhere = self.analysis.faults.iter().filter(|it| sufficient.contains(&it.at));
-        let elsewhere = elsewhere.map(|it| format!("{:.110} (from {})", it.fault, it.at)).collect();
-        Course { spans: self.spans(anomaly), moments, others, elsewhere, runs: needed.map(|it| it.runs) }
+        let elsewhere = self.faults_that_suffice_elsewhere(anomaly);
+        Course {
+            spans: self.spans(anomaly),
+            moments,
+            others,
+            elsewhere,
+            runs: needed.map(|needed| needed.runs),
+        }
+    }
+
+    /// Returns the period in which faults may have caused an anomaly with these operations.
+    fn period_of_anomaly(self, anomaly: &Anomaly, ops: &[Op<'_>]) -> RangeInclusive<Time> {
+        if ops.is_empty()
+            && let Some(period) = stated_period(&anomaly.story)
+        {
+            return period;
+        }
+
+        let entries = self.history.entries();
+        let times = anomaly.events.iter().filter_map(|event| Some(entries.get(*event)?.time));
+        let from = if ops.is_empty() { Time::ZERO } else { times.clone().min().unwrap_or(Time::ZERO) };
+        let end_of_history = entries.last().map_or(Time::ZERO, |entry| entry.time);
+        from..=times.max().unwrap_or(end_of_history)
+    }
+
+    /// Describes the faults that have led to such an anomaly only at another time or on other nodes.
+    fn faults_that_suffice_elsewhere(self, anomaly: &Anomaly) -> Vec<String> {
+        let Some(NeededFaults { elsewhere: true, requested, .. }) = self.fewest_faults(anomaly) else {
+            return Vec::new();
+        };
+        let faults = self.analysis.faults.iter().filter(|attempt| requested.contains(&attempt.at));
+        faults.map(|attempt| format!("{:.110} (from {})", attempt.fault, attempt.at)).collect()
+    }
+
+    /// Returns the faults and the hit requests of a period.
+    fn candidates(self, ops: &[Op<'_>], from: Time, to: Time) -> Vec<Candidate> {
+        let hits = self.hits(ops);
+        let mut candidates = Vec::new();
+        for moment in self.analysis.faults.iter().filter_map(of_fault) {
+            // The hits say more than the faults of requests to which they belong.
+            if hits.is_empty() || !moment.text.starts_with("request") {
+                candidates.push(Candidate { moment, is_of_anomaly: false });
+            }
+        }
+        candidates.extend(hits);
+        candidates.retain(|Candidate { moment, .. }| moment.time <= to && from <= moment.until + NEAR);
+        candidates
     }
 
     /// Returns the faults of a period that are nearest to these operations, and the number of the others.
@@ -154,204 +222,218 @@ impl<'s> Sources<'s> {
         // What loses a write follows it, and what makes a read stale is in force during it.
         let mut focus: Vec<_> = ops.iter().filter(|op| is_write(op)).map(|op| self.period(op)).collect();
         if focus.is_empty() {
-            focus.push((to, to));
+            focus.push(to..=to);
         }
-        let distance = |it: &Moment| {
-            focus.iter().map(|(begin, end)| it.time.since(*end).max(begin.since(it.until))).min()
-        };
-        let mut faults: Vec<_> = self.analysis.faults.iter().filter_map(of_fault).collect();
-        let hits = self.hits(ops);
-        faults.retain(|it| hits.is_empty() || !it.text.starts_with("request"));
+
+        // First come the requests of the anomaly, then the nearest loss of data, then the nearest and
+        // shortest faults.
+        let mut candidates = self.candidates(ops, from, to);
+        let losses =
+            candidates.iter().filter(|Candidate { moment, .. }| moment.is_loss && moment.time >= from);
+        let nearest_loss = losses.map(|loss| loss.moment.distance_to(&focus)).min();
+        candidates.sort_by_cached_key(|Candidate { moment, is_of_anomaly }| {
+            let distance = moment.distance_to(&focus);
+            let is_nearest_loss = moment.is_loss && Some(distance) == nearest_loss;
+            (!is_of_anomaly, !is_nearest_loss, distance, moment.until.since(moment.time))
+        });
+        let total = candidates.len();
+        let of_anomaly = candidates.iter().filter(|candidate| candidate.is_of_anomaly).count();
 
         // Of each kind, only the nearest fault is shown, and those that have met a write.
-        let mut faults: Vec<_> = faults
-            .into_iter()
-            .map(|it| (false, it))
-            .chain(hits)
-            .filter(|(_, it)| it.time <= to && from <= it.until + GAP / 10)
-            .collect();
-        let loss =
-            faults.iter().filter(|(_, it)| it.is_loss && it.time >= from).map(|(_, it)| distance(it)).min();
-        faults.sort_by_cached_key(|(is_its, it)| {
-            (!is_its, !it.is_loss || Some(distance(it)) != loss, distance(it), it.until.since(it.time))
-        });
-        let own = faults.iter().filter(|(is_its, _)| *is_its).count();
-        let all = faults.len();
-        let mut kinds = std::collections::BTreeSet::new();
-        faults.retain(|(_, it)| {
-            kinds.insert(it.text.split(' ').next().map(str::to_owned))
-                || distance(it) < Some(GAP / 10)
-                || ops.is_empty()
-        });
-        faults.truncate(if own > 0 { own.min(SHOWN) } else { SHOWN });
-        let others = all - faults.len();
-
-        (faults.into_iter().map(|(_, it)| it).collect(), others)
+        let mut kinds = BTreeSet::new();
+        let mut shown = Vec::new();
+        for Candidate { moment, .. } in candidates {
+            let kind = moment.text.split(' ').next().map(str::to_owned);
+            let is_first_of_kind = kinds.insert(kind);
+            if is_first_of_kind || moment.distance_to(&focus) < NEAR || ops.is_empty() {
+                shown.push(moment);
+            }
+        }
+        shown.truncate(if of_anomaly > 0 { of_anomaly.min(SHOWN) } else { SHOWN });
+        let others = total - shown.len();
+        (shown, others)
     }
 
     /// Returns the operations that have one of these ascending events.
     pub(super) fn ops_of(self, events: &[usize]) -> Vec<Op<'s>> {
-        self.history
-            .ops()
-            .filter(|op| op.completed.iter().chain([&op.invoked]).any(|it| events.binary_search(it).is_ok()))
-            .collect()
+        let ops = self.history.ops().filter(|op| {
+            events.binary_search(&op.invoked).is_ok()
+                || op.completed.is_some_and(|completed| events.binary_search(&completed).is_ok())
+        });
+        ops.collect()
     }
 
-    pub(super) fn period(self, op: &Op<'_>) -> (Time, Time) {
-        [op.invoked, op.completed.unwrap_or(op.invoked)]
-            .map(|event| self.history.entries()[event].time)
-            .into()
+    /// Returns when an operation was in progress. One that has never completed takes no time.
+    pub(super) fn period(self, op: &Op<'_>) -> RangeInclusive<Time> {
+        let entries = self.history.entries();
+        entries[op.invoked].time..=entries[op.completed.unwrap_or(op.invoked)].time
     }
 
     /// Returns the first operations of an anomaly, its last one, and its exits.
     fn of_events(self, anomaly: &Anomaly, ops: &[Op<'_>]) -> Vec<Moment> {
-        let of_op = |op: &Op<'_>| {
-            let call = op.call.to_string();
-            let outcome = op.outcome.to_string();
-            let text = format!(
-                "{} → {}: {call:.120}: {outcome:.60}{}",
-                op.process,
-                op.node,
-                if outcome.chars().count() > 60 { "…" } else { "" }
-            );
-            // A timeout says nothing about the moment of the effect. What matters is whether a fault came
-            // after the call.
-            let (invoked, completed) = self.period(op);
-            Moment {
-                is_acknowledgement: op.outcome.is_ok() && is_write(op),
-                ..Moment::new(if op.outcome.is_unknown() { invoked } else { completed }, &text)
+        let (first_ops, later_ops) = ops.split_at(ops.len().min(SHOWN - 1));
+        let mut moments: Vec<Moment> = first_ops.iter().map(|op| self.of_op(op)).collect();
+        if let Some(last) = later_ops.last() {
+            moments.push(self.of_op(last));
+        }
+
+        for entry in anomaly.events.iter().filter_map(|event| self.history.entries().get(*event)) {
+            if let Event::Died { node, how } = &entry.event {
+                moments.push(Moment::new(entry.time, &format!("{node} exits: {how}")));
             }
-        };
-        let exits = anomaly.events.iter().filter_map(|event| self.history.entries().get(*event)).filter_map(
-            |entry| {
-                let Event::Died { node, how } = &entry.event else { return None };
-                Some(Moment::new(entry.time, &format!("{node} exits: {how}")))
-            },
-        );
-        ops.iter()
-            .take(SHOWN - 1)
-            .chain(ops.iter().skip(SHOWN - 1).next_back())
-            .map(of_op)
-            .chain(exits)
-            .collect()
+        }
+        moments
     }
 
-    /// Returns the requests that faults have hit, each with whether one of these operations has probably
-    /// caused it.
-    fn hits(self, ops: &[Op<'_>]) -> Vec<(bool, Moment)> {
-        let ids = |text: &str| {
-            text.split(|it: char| !it.is_alphanumeric())
-                .filter(|it| it.contains(char::is_numeric))
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
-        };
-        let of_hit = |Hit { seen_ns, caller, server, what, .. }| {
-            let at = Time(
-                seen_ns.saturating_sub(self.observations.epoch_ns.unwrap_or(seen_ns)).max(0).cast_unsigned(),
-            );
-            let named = ids(what.split(' ').find(|word: &&str| word.starts_with('/')).unwrap_or_default());
-            let is_open = |op: &&Op<'_>| self.period(op).0 <= at && at <= self.period(op).1 + DELAY_OF_HITS;
-            let of_id = ops
-                .iter()
-                .filter(is_open)
-                .find(|op| ids(&op.call.to_string()).iter().any(|it| named.contains(it)));
-            let during =
-                of_id.or(ops.iter().find(is_open)).map(|op| format!("during {} of {}", op.call, op.process));
+    fn of_op(self, op: &Op<'_>) -> Moment {
+        let call = op.call.to_string();
+        let outcome = op.outcome.to_string();
+        let ellipsis = if outcome.chars().count() > 60 { "…" } else { "" };
+        let text = format!("{} → {}: {call:.120}: {outcome:.60}{ellipsis}", op.process, op.node);
 
-            let at = of_id.map_or(at, |op| at.min(self.period(op).1));
-            let text = format!(
-                "{} → {server}: {what}",
-                caller.map_or("clients".to_owned(), |it: NodeId| it.to_string())
-            );
-            (
-                of_id.is_some(),
-                Moment {
-                    evidence: Some(shortened(&during.unwrap_or_default())),
-                    node: Some(server),
-                    ..Moment::new(at, &text)
-                },
-            )
-        };
-        let facts = self.run.map(|run| evidence::read_repairs(run, "hit")).unwrap_or_default();
-        facts
-            .iter()
-            .filter_map(|fact| Hit::deserialize(fact).ok())
-            .filter(|hit| !hit.listed)
-            .map(of_hit)
-            .collect()
+        // A timeout says nothing about the moment of the effect. What matters is whether a fault came after
+        // the call.
+        let (invoked, completed) = self.period(op).into_inner();
+        let time = if op.outcome.is_unknown() { invoked } else { completed };
+        Moment { is_acknowledgement: op.outcome.is_ok() && is_write(op), ..Moment::new(time, &text) }
     }
 
+    /// Returns the requests that faults have hit. `ops` are the operations of the anomaly.
+    fn hits(self, ops: &[Op<'_>]) -> Vec<Candidate> {
+        let Some(run) = self.run else { return Vec::new() };
+        let facts = evidence::read_repairs(run, "hit");
+        let hits = facts.iter().filter_map(|fact| Hit::deserialize(fact).ok());
+        hits.filter(|hit| !hit.listed).map(|hit| self.of_hit(hit, ops)).collect()
+    }
+
+    fn of_hit(self, hit: Hit, ops: &[Op<'_>]) -> Candidate {
+        let Hit { seen_ns, caller, server, what, .. } = hit;
+        let epoch_ns = self.observations.epoch_ns.unwrap_or(seen_ns);
+        let mut time = Time(seen_ns.saturating_sub(epoch_ns).max(0).cast_unsigned());
+
+        let mut open = Vec::new();
+        for op in ops {
+            let (invoked, completed) = self.period(op).into_inner();
+            if invoked <= time && time <= completed + DELAY_OF_HITS {
+                open.push(op);
+            }
+        }
+
+        // An operation has probably caused the request if the path of the request has one of its ids.
+        let path = what.split(' ').find(|word| word.starts_with('/')).unwrap_or_default();
+        let cause =
+            open.iter().find(|op| ids(&op.call.to_string()).any(|id| ids(path).any(|other| other == id)));
+        if let Some(op) = cause {
+            time = time.min(*self.period(op).end());
+        }
+
+        let during = match cause.or(open.first()) {
+            Some(op) => format!("during {} of {}", op.call, op.process),
+            None => String::new(),
+        };
+        let caller = caller.map_or("clients".to_owned(), |node| node.to_string());
+        let moment = Moment {
+            evidence: Some(shortened(&during)),
+            node: Some(server),
+            ..Moment::new(time, &format!("{caller} → {server}: {what}"))
+        };
+        Candidate { moment, is_of_anomaly: cause.is_some() }
+    }
+
+    /// Returns the changes of leader; none if the protocol has no single leader.
     pub(super) fn leaders(self) -> impl Iterator<Item = Moment> {
-        let all = &self.observations.leaders;
         // Where every node coordinates, the first to start is alone only for a moment.
-        let time_with = |counts: std::ops::Range<usize>| {
-            let ends =
-                all.iter().skip(1).map(|it| it.0).chain(self.history.entries().last().map(|it| it.time));
-            let periods = all.iter().zip(ends).filter(|((_, nodes), _)| counts.contains(&nodes.len()));
-            periods.map(|((begin, _), end)| end.since(*begin)).sum::<Duration>()
-        };
         let has_terms = !self.observations.terms.is_empty();
-        let has_one =
-            time_with(1..2) > time_with(2..usize::MAX) || has_terms && time_with(3..usize::MAX).is_zero();
-        all.windows(2).filter(move |_| has_one).filter_map(|pair| {
+        let has_single_leader = self.time_with_leaders(1..=1) > self.time_with_leaders(2..)
+            || has_terms && self.time_with_leaders(3..).is_zero();
+
+        let changes = if has_single_leader { &self.observations.leaders[..] } else { &[] };
+        changes.windows(2).filter_map(|pair| {
             let (_, before) = &pair[0];
             let (time, now) = &pair[1];
-            let (node, text) = match now.iter().find(|it| !before.contains(it)) {
-                Some(new) => (
-                    new,
-                    before.iter().find(|it| now.contains(it)).map_or("becomes leader".to_owned(), |old| {
-                        format!("becomes leader, while {old} still reports to be one")
-                    }),
-                ),
-                None => {
-                    (before.iter().find(|it| !now.contains(it) && !now.is_empty())?, "steps down".to_owned())
-                }
-            };
-            Some(Moment { node: Some(*node), ..Moment::new(*time, &format!("{node} {text}")) })
+            change_of_leader(*time, before, now)
         })
     }
 
+    /// Returns for how long the number of leaders was in this range.
+    fn time_with_leaders(self, counts: impl RangeBounds<usize>) -> Duration {
+        let changes = &self.observations.leaders;
+        let end_of_history = self.history.entries().last().map(|entry| entry.time);
+        let ends = changes.iter().skip(1).map(|(time, _)| *time).chain(end_of_history);
+
+        let mut total = Duration::ZERO;
+        for ((begin, leaders), end) in changes.iter().zip(ends) {
+            if counts.contains(&leaders.len()) {
+                total += end.since(*begin);
+            }
+        }
+        total
+    }
+
+    /// Returns what the node of a moment has logged just before it.
     fn log(self, moment: &Moment) -> Option<Vec<String>> {
-        let lines = node_logs::last_lines(
-            self.run?,
-            self.observations.epoch_ns?,
-            moment.node?,
-            &[moment.time + DELAY_OF_LOGS],
-        )
-        .pop()?;
-        let recent = lines
-            .iter()
-            .skip(lines.len().saturating_sub(2))
-            .filter(|line| moment.time.since(line.time) < GAP);
+        const SHOWN_LINES: usize = 2;
+        let until = moment.time + DELAY_OF_LOGS;
+        let lines =
+            node_logs::last_lines(self.run?, self.observations.epoch_ns?, moment.node?, &[until]).pop()?;
+        let last = &lines[lines.len().saturating_sub(SHOWN_LINES)..];
+        let recent = last.iter().filter(|line| moment.time.since(line.time) < GAP);
         Some(recent.map(|line| format!("{}: {:.160}", line.node, line.text)).collect())
     }
 
+    /// Returns the text for [`Course::spans`].
     fn spans(self, anomaly: &Anomaly) -> String {
-        let same =
-            self.analysis.reports.iter().flat_map(|it| &it.anomalies).filter(|it| it.name == anomaly.name);
-        let first = |it: &Anomaly| {
-            it.events
-                .iter()
-                .filter_map(|event| self.history.entries().get(*event))
-                .find(|it| !matches!(it.event, Event::Inject(_) | Event::Injected { .. }))
-        };
-        let mut times: Vec<_> = same.filter_map(first).map(|entry| entry.time).collect();
-        times.sort();
-
-        let span = |times: &[Time]| {
-            if let [first, .., last] = times {
-                format!("{} from {first} to {last}", times.len())
-            } else {
-                format!("1 at {}", times[0])
-            }
-        };
-        let spans = Vec::from_iter(times.chunk_by(|one, next| next.since(*one) < GAP).map(span));
-        if times.len() > 1 {
-            shortened(&format!("Anomalies of this kind: {}.", spans.join(", ")))
-        } else {
-            String::new()
+        let all = self.analysis.reports.iter().flat_map(|report| &report.anomalies);
+        let mut times: Vec<Time> = all
+            .filter(|other| other.name == anomaly.name)
+            .filter_map(|other| self.beginning(other))
+            .collect();
+        if times.len() < 2 {
+            return String::new();
         }
+
+        times.sort();
+        let mut spans = Vec::new();
+        for span in times.chunk_by(|one, next| next.since(*one) < GAP) {
+            spans.push(match span {
+                [first, .., last] => format!("{} from {first} to {last}", span.len()),
+                _ => format!("1 at {}", span[0]),
+            });
+        }
+        shortened(&format!("Anomalies of this kind: {}.", spans.join(", ")))
     }
+
+    /// Returns the time of the first event of an anomaly that is no fault.
+    fn beginning(self, anomaly: &Anomaly) -> Option<Time> {
+        let mut entries = anomaly.events.iter().filter_map(|event| self.history.entries().get(*event));
+        let first =
+            entries.find(|entry| !matches!(entry.event, Event::Inject(_) | Event::Injected { .. }))?;
+        Some(first.time)
+    }
+}
+
+/// Returns the words of a text that have a digit.
+fn ids(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character: char| !character.is_alphanumeric()).filter(|word| word.contains(char::is_numeric))
+}
+
+/// Describes how the leaders have changed at this time. It is not shown that the last leader is gone.
+fn change_of_leader(time: Time, before: &[NodeId], now: &[NodeId]) -> Option<Moment> {
+    if now.is_empty() {
+        return None;
+    }
+
+    let new = now.iter().find(|node| !before.contains(node));
+    let remaining = before.iter().find(|node| now.contains(node));
+    let (node, text) = match (new, remaining) {
+        (Some(new), Some(old)) => (new, format!("{new} becomes leader, while {old} still reports to be one")),
+        (Some(new), None) => (new, format!("{new} becomes leader")),
+        (None, _) => {
+            let gone = before.iter().find(|node| !now.contains(node))?;
+            (gone, format!("{gone} steps down"))
+        }
+    };
+    Some(Moment { node: Some(*node), ..Moment::new(time, &text) })
 }
 
 /// Returns whether a fault can lose the effect of an operation. A poll, or the call that finds the end of a
@@ -364,36 +446,43 @@ fn is_write(op: &Op<'_>) -> bool {
     }
 }
 
+/// Returns the moment of a fault; `None` if it was skipped.
 fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
-    let is_hold = fault.label() == HOLD;
-    let trigger = fault
-        .moment
-        .as_ref()
-        .filter(|_| !is_hold)
-        .map(|it| format!(", at {}", it.trim_start_matches("received:")))
-        .unwrap_or_default();
-    let end = fault.until.filter(|_| !is_hold).map(|until| format!(", until {until}")).unwrap_or_default();
     if fault.result == "skipped" {
         return None;
     }
+
+    let is_hold = fault.label() == HOLD;
+    let mut text = fault.fault.clone();
+    if !is_hold && let Some(trigger) = &fault.moment {
+        text += &format!(", at {}", trigger.trim_start_matches("received:"));
+    }
+    if !is_hold && let Some(until) = fault.until {
+        text += &format!(", until {until}");
+    }
+
+    let has_lost_data =
+        fault.evidence.matches(" unsynced ").count() > fault.evidence.matches(" 0 unsynced ").count();
     Some(Moment {
         evidence: Some(shortened(&fault.evidence)),
-        is_loss: fault.kind == history::FaultKind::Crash
-            && fault.evidence.matches(" unsynced ").count() > fault.evidence.matches(" 0 unsynced ").count(),
-        until: if is_hold { fault.at + GAP / 5 } else { fault.until.unwrap_or(Time::NEVER) },
-        node: fault.victims.first().copied().filter(|_| fault.victims.len() == 1),
-        ..Moment::new(fault.at, &format!("{}{trigger}{end}", fault.fault))
+        is_loss: fault.kind == history::FaultKind::Crash && has_lost_data,
+        until: if is_hold { fault.at + LENGTH_OF_HOLD } else { fault.until.unwrap_or(Time::NEVER) },
+        node: if let [only] = fault.victims[..] { Some(only) } else { None },
+        ..Moment::new(fault.at, &text)
     })
 }
 
 /// Returns the period that the explanation of a rule names. A command is no event of the history.
-fn stated_period(story: &str) -> Option<(Time, Time)> {
-    let is_time = |word: &&str| word.contains('.') && word.ends_with('s');
-    let words =
-        story.lines().next()?.split(' ').map(|word| word.trim_end_matches([',', '.'])).filter(is_time);
-    let mut times = words.filter_map(|word| Some(Time::ZERO + nemesis::duration(word).ok()?));
+fn stated_period(story: &str) -> Option<RangeInclusive<Time>> {
+    let words = story.lines().next()?.split(' ').map(|word| word.trim_end_matches([',', '.']));
+    let mut times = words
+        .filter(|word| word.contains('.') && word.ends_with('s'))
+        .filter_map(|word| Some(Time::ZERO + nemesis::duration(word).ok()?));
     let first = times.next()?;
-    Some(times.next().filter(|end| *end > first).map_or((Time::ZERO, first), |end| (first, end)))
+    match times.next() {
+        Some(end) if end > first => Some(first..=end),
+        _ => Some(Time::ZERO..=first),
+    }
 }
 
 #[cfg(test)]

@@ -32,9 +32,17 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
         ("; left out: ", names(left_out.keys().chain(missing.keys()))),
     ];
 
-    let none = if tested.is_empty() && untested.is_empty() { " without faults" } else { "" };
-    let parts = parts.iter().filter(|(_, kinds)| !kinds.is_empty());
-    parts.fold(none.to_owned(), |text, (label, kinds)| text + label + kinds)
+    let mut suffix = String::new();
+    if tested.is_empty() && untested.is_empty() {
+        suffix += " without faults";
+    }
+    for (label, kinds) in parts {
+        if !kinds.is_empty() {
+            suffix += label;
+            suffix += &kinds;
+        }
+    }
+    suffix
 }
 
 /// Returns a line for each reason why faults were left out, or why faults that only the seed chose had no
@@ -50,8 +58,11 @@ pub fn reasons(analysis: &Analysis, file: &TestFile) -> String {
         let _ = writeln!(lines, "left out:   {}: {why}", names(kinds.iter()));
     }
 
-    // Otherwise the checker `coverage` has the reason.
-    for kind in without_effect(analysis, file).into_iter().filter(|_| file.nemesis_optional) {
+    // For faults that the user has requested, the checker `coverage` has the reason.
+    if !file.nemesis_optional {
+        return lines;
+    }
+    for kind in without_effect(analysis, file) {
         if let Some(last) = analysis.faults.iter().rfind(|attempt| attempt.label() == kind) {
             let _ = writeln!(lines, "no effect:  {kind}: {}", last.evidence);
         }

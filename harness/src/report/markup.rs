@@ -9,11 +9,12 @@ pub fn page(title: &str, template: &str, values: impl Serialize) -> String {
     framed(title, &filled(template, values))
 }
 
-/// Returns only that body.
+/// Returns only the body of a [`page`].
 pub fn filled(template: &str, values: impl Serialize) -> String {
     let mut templates = Environment::new();
     templates.set_formatter(|page, _, value| {
-        Ok(page.write_str(&if value.is_safe() { value.to_string() } else { escaped(&value.to_string()) })?)
+        let text = if value.is_safe() { value.to_string() } else { escaped(&value.to_string()) };
+        Ok(page.write_str(&text)?)
     });
     templates.render_str(template, values).unwrap_or_else(|error| escaped(&error.to_string()))
 }
@@ -31,9 +32,10 @@ pub fn framed(title: &str, body: &str) -> String {
 
 /// Returns a path as a part of an address.
 pub fn address(path: &str) -> String {
-    let part = |name: &str| form_urlencoded::byte_serialize(name.as_bytes()).collect::<String>();
+    let parts: Vec<String> =
+        path.split('/').map(|name| form_urlencoded::byte_serialize(name.as_bytes()).collect()).collect();
     // Only in forms, `+` is a space.
-    path.split('/').map(part).collect::<Vec<_>>().join("/").replace('+', "%20")
+    parts.join("/").replace('+', "%20")
 }
 
 /// Escapes text for XML and HTML, also for attributes in quotation marks. Control characters, which XML

@@ -4,6 +4,7 @@ use crate::check::analyze::Analysis;
 use crate::check::check_file::CheckedFile;
 use crate::check::claims;
 use crate::check::fault_results::{FaultAttempt, FaultCounts, counts_by_label};
+use crate::report::count::counted;
 use crate::report::fault_coverage;
 use crate::report::results;
 use crate::spec::command;
@@ -39,14 +40,13 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
         list => format!("swarm: this seed injects {list}, about every {interval} ms\n"),
     };
     let names = node_names(file).map(|names| format!("nodes: {names}\n")).unwrap_or_default();
-    let counted = |count: u32, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
 
     format!(
         "{}{bug} on {}{place}{auto_reason}: {}, {}, workload {}, seed {}\n{names}{swarm}run directory: {}\n",
         file.system,
         file.target,
-        counted(file.nodes.into(), "node"),
-        counted(file.concurrency, "client"),
+        counted(file.nodes, "node", "nodes"),
+        counted(file.concurrency, "client", "clients"),
         file.workload,
         file.seed,
         path.display()
@@ -56,11 +56,11 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
 /// Returns the names of the nodes with their numbers, which plans, folders and evidence have; `None` if they
 /// have no roles.
 pub fn node_names(file: &TestFile) -> Option<String> {
-    let named = |(name, id): (&String, u16)| {
-        if *name == format!("n{id}") { name.clone() } else { format!("{name} (n{id})") }
-    };
-    let names: Vec<String> = file.application.nodes.iter().zip(1..).map(named).collect();
-    if !names.is_empty() { Some(names.join(", ")) } else { None }
+    let mut names = Vec::new();
+    for (name, id) in file.application.nodes.iter().zip(1_u16..) {
+        names.push(if *name == format!("n{id}") { name.clone() } else { format!("{name} (n{id})") });
+    }
+    if names.is_empty() { None } else { Some(names.join(", ")) }
 }
 
 /// Returns the result of a run of `tribunal test`, whose run directory is `path`.
@@ -88,10 +88,12 @@ pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
     if analysis.verdict == Verdict::Invalid
         && let Some(spec) = file.spec()
     {
-        let next = match (spec.operations.is_some(), spec.on.properties().replays_exactly) {
-            (false, _) => "shrink",
-            (true, true) => "replay --cause",
-            (true, false) => "replay --times 10",
+        let next = if spec.operations.is_none() {
+            "shrink"
+        } else if spec.on.properties().replays_exactly {
+            "replay --cause"
+        } else {
+            "replay --times 10"
         };
         // The diagram of a shrunk run says more about its cause than a moment does.
         let is_explained = next.ends_with("--cause") && sequence.exists();
@@ -117,7 +119,9 @@ pub fn summary_of_other_check(analysis: &Analysis, file: &TestFile, path: &Path,
 fn result_of_run(analysis: &Analysis, file: &TestFile) -> String {
     let mut page = summary_text(analysis, &fault_coverage::verdict_suffix(analysis, file));
     page += &fault_coverage::reasons(analysis, file);
-    page.extend(extension(analysis, file));
+    if let Some(line) = extension(analysis, file) {
+        page += &line;
+    }
     for (kind, why) in file.missing_faults() {
         let _ = writeln!(page, "missing:    {kind}: {why}");
     }
@@ -128,7 +132,7 @@ fn result_of_run(analysis: &Analysis, file: &TestFile) -> String {
 fn extension(analysis: &Analysis, file: &TestFile) -> Option<String> {
     let took = analysis.numbers.main_seconds;
     let limit = file.time_limit_ms as f64 / 1e3;
-    // No round of an extension is shorter, whereas any real run ends a moment after its limit.
+    // No round of an extension is shorter than a second, whereas any real run ends a moment after its limit.
     if took >= limit + 1.0 {
         Some(format!(
             "extended:   from {limit} s to {took:.1} s, because not everything had been tested at the time limit\n"
@@ -173,7 +177,7 @@ pub fn checked_file(name: &str, checked: &CheckedFile) -> String {
         page.push('\n');
     }
     for report in &analysis.reports {
-        push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &|_| None);
+        push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &[]);
     }
     page
 }
@@ -189,14 +193,21 @@ pub fn explanation(analysis: &Analysis, drawn: &[(usize, usize, String)]) -> Str
         }
     }
     page.push('\n');
-    for (at, report) in analysis.reports.iter().enumerate() {
-        let file = |number: usize| {
-            let shows = |(report, anomaly, _): &&(usize, usize, String)| (*report, *anomaly) == (at, number);
-            drawn.iter().find(shows).map(|(_, _, file)| file.as_str())
-        };
-        push_anomalies(&mut page, report, analysis, usize::MAX, &file);
+    for (index, report) in analysis.reports.iter().enumerate() {
+        let mut plots = Vec::new();
+        for (report_index, anomaly, file) in drawn {
+            if *report_index == index {
+                plots.push(Plot { anomaly: *anomaly, file });
+            }
+        }
+        push_anomalies(&mut page, report, analysis, usize::MAX, &plots);
     }
     page
+}
+
+/// Returns the name of the checker of a report, as a summary shows it.
+fn checker_name(report: &Report) -> String {
+    report.checker.replace(OF_COMMAND, "the command")
 }
 
 fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
@@ -205,7 +216,7 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
     let counts = [(tally.ok, "ok"), (tally.fail, "fail"), (tally.uncertain(), "unknown")];
     let counts: Vec<String> =
         counts.iter().map(|(count, name)| format!("{} {name}", with_separators(*count))).collect();
-    if tally.calls == 0 && analysis.reports.iter().any(|it| it.checker.contains(OF_COMMAND)) {
+    if tally.calls == 0 && analysis.reports.iter().any(|report| report.checker.contains(OF_COMMAND)) {
         page.push_str("\noperations: none of Tribunal's own, because the command is the load\n");
     } else {
         let _ = writeln!(page, "\noperations: {} ({})", with_separators(tally.calls), counts.join(", "));
@@ -220,13 +231,13 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
     if let Some(torn) = &analysis.torn {
         let _ = writeln!(page, "            {torn}");
     }
-    let name = |report: &Report| report.checker.replace(OF_COMMAND, "the command");
     let (of_claims, of_checkers): (Vec<&Report>, Vec<&Report>) =
         analysis.reports.iter().partition(|report| report.checker == claims::NAME);
-    let width = of_checkers.iter().map(|report| name(report).len()).max().unwrap_or(0);
+    let width = of_checkers.iter().map(|report| checker_name(report).len()).max().unwrap_or(0);
     for report in &of_checkers {
         let verdict = report.verdict.to_string();
-        let _ = writeln!(page, "checker:    {:width$}  {verdict:7}  {}", name(report), report.summary);
+        let _ =
+            writeln!(page, "checker:    {:width$}  {verdict:7}  {}", checker_name(report), report.summary);
     }
     // These limit what the verdict means.
     for report in of_checkers.iter().filter(|report| report.checker == own_model::NAME) {
@@ -241,9 +252,10 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
     for report in of_claims {
         push_measures(&mut page, report, labels);
     }
-    let _ = writeln!(page);
+
+    page.push('\n');
     for report in &analysis.reports {
-        push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &|_| None);
+        push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &[]);
     }
     let verdict = analysis.verdict.to_string().to_uppercase();
     let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict, &verdict));
@@ -257,18 +269,23 @@ fn push_measures(page: &mut String, report: &Report, names: &[&str]) {
     }
 }
 
+/// Lists the counts that are not zero, such as `2 installed, 1 skipped`.
+fn counts_text(counts: FaultCounts) -> String {
+    let named = [(counts.installed, "installed"), (counts.skipped, "skipped"), (counts.doubtful, "doubtful")];
+    let named = named.iter().filter(|(count, _)| *count > 0);
+    let parts: Vec<String> = named.map(|(count, what)| format!("{count} {what}")).collect();
+    parts.join(", ")
+}
+
 /// Adds the number of injected faults of each kind, and the doubtful ones with their evidence.
 fn fault_summary(page: &mut String, analysis: &Analysis) {
-    let line = |(kind, counts): (&str, FaultCounts)| {
-        let named =
-            [(counts.installed, "installed"), (counts.skipped, "skipped"), (counts.doubtful, "doubtful")];
-        let named = named.iter().filter(|(count, _)| *count > 0);
-        let parts: Vec<String> = named.map(|(count, what)| format!("{count} {what}")).collect();
-        format!("{kind} {}", parts.join(", "))
-    };
-    let kinds: Vec<String> = counts_by_label(&analysis.faults).into_iter().map(line).collect();
+    let mut kinds = Vec::new();
+    for (kind, counts) in counts_by_label(&analysis.faults) {
+        kinds.push(format!("{kind} {}", counts_text(counts)));
+    }
     let kinds = if kinds.is_empty() { "none".to_owned() } else { kinds.join("; ") };
     let _ = writeln!(page, "faults:     {kinds}");
+
     let doubtful: Vec<&FaultAttempt> =
         analysis.faults.iter().filter(|attempt| attempt.result == "doubtful").collect();
     for FaultAttempt { at, fault, evidence, .. } in doubtful.iter().take(SHOWN_ANOMALIES) {
@@ -283,13 +300,15 @@ fn fault_summary(page: &mut String, analysis: &Analysis) {
     }
 }
 
-fn push_anomalies<'d>(
-    page: &mut String,
-    report: &Report,
-    analysis: &Analysis,
-    limit: usize,
-    drawn: &dyn Fn(usize) -> Option<&'d str>,
-) {
+/// The file with the plot of an anomaly.
+struct Plot<'f> {
+    /// The index of the anomaly in its report.
+    anomaly: usize,
+    file: &'f str,
+}
+
+/// Adds the explanations of the first anomalies of a report, at most `limit`.
+fn push_anomalies(page: &mut String, report: &Report, analysis: &Analysis, limit: usize, plots: &[Plot<'_>]) {
     for (number, anomaly) in report.anomalies.iter().enumerate().take(limit) {
         let key = anomaly.key.map(|key| format!(" on {key}")).unwrap_or_default();
         let _ = writeln!(page, "{}{key}\n", anomaly.name);
@@ -301,27 +320,32 @@ fn push_anomalies<'d>(
                 push_wrapped(page, line);
             }
         }
-        if let Some(file) = drawn(number) {
-            let _ = writeln!(page, "  Plot: {file}");
+        if let Some(plot) = plots.iter().find(|plot| plot.anomaly == number) {
+            let _ = writeln!(page, "  Plot: {}", plot.file);
         }
         let _ = writeln!(page);
-        // Its explanation has all requests.
+        // The explanations of this checker already have all requests.
         if report.checker != own_model::NAME {
             push_events(page, anomaly, analysis);
         }
     }
-    if report.anomalies.len() > limit && report.checker == own_model::NAME {
-        page.extend(report.anomalies[limit..].iter().map(|it| format!("{}\n", it.name)));
+
+    if report.anomalies.len() <= limit {
+        return;
     }
-    if report.anomalies.len() > limit {
-        let more = report.anomalies.len() - limit;
-        // Only a run has a digest, and a verdict.json.
-        let rest = match analysis.digest.is_empty() {
-            true => "are described if you add `--explain DIR`",
-            false => "are in verdict.json; `tribunal check RUN --explain DIR` describes them",
-        };
-        let _ = writeln!(page, "… {more} more findings of the checker {} {rest}\n", report.checker);
+    let others = &report.anomalies[limit..];
+    if report.checker == own_model::NAME {
+        for anomaly in others {
+            let _ = writeln!(page, "{}", anomaly.name);
+        }
     }
+    // Only a run has a digest, and a verdict.json.
+    let rest = if analysis.digest.is_empty() {
+        "are described if you add `--explain DIR`"
+    } else {
+        "are in verdict.json; `tribunal check RUN --explain DIR` describes them"
+    };
+    let _ = writeln!(page, "… {} more findings of the checker {} {rest}\n", others.len(), report.checker);
 }
 
 /// Adds a paragraph, wrapped to `WIDTH`.
@@ -333,13 +357,17 @@ fn push_wrapped(page: &mut String, text: &str) {
 }
 
 fn push_events(page: &mut String, anomaly: &Anomaly, analysis: &Analysis) {
-    let named = |index: &usize| analysis.anomaly_events.binary_search_by_key(index, |event| event.index).ok();
-    let shown: Vec<usize> = anomaly.events.iter().filter_map(named).collect();
+    let mut shown = Vec::new();
+    for index in &anomaly.events {
+        if let Ok(position) = analysis.anomaly_events.binary_search_by_key(index, |event| event.index) {
+            shown.push(&analysis.anomaly_events[position]);
+        }
+    }
+
     // Files without times, or with a mere count for them, have all events at the beginning.
     let beginning = history::Time::ZERO.to_string();
     let has_times = analysis.anomaly_events.iter().any(|event| event.at != beginning);
-    for at in shown.iter().take(SHOWN_EVENTS) {
-        let event = &analysis.anomaly_events[*at];
+    for event in shown.iter().take(SHOWN_EVENTS) {
         let text = shortened(event.event.to_string());
         let time = if has_times { format!("{:>9}  ", event.at) } else { String::new() };
         let _ = writeln!(page, "  {:>7}  {time}{text}", EventNumber(event.index).number());
@@ -379,10 +407,13 @@ fn colored(verdict: Verdict, text: &str) -> String {
     if !stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some_and(|set| !set.is_empty()) {
         return text.to_owned();
     }
+    const RED: u8 = 31;
+    const GREEN: u8 = 32;
+    const YELLOW: u8 = 33;
     let colour = match verdict {
-        Verdict::Valid => 32,
-        Verdict::Unknown => 33,
-        Verdict::Invalid => 31,
+        Verdict::Valid => GREEN,
+        Verdict::Unknown => YELLOW,
+        Verdict::Invalid => RED,
     };
     format!("\x1b[1;{colour}m{text}\x1b[0m")
 }

@@ -1,6 +1,7 @@
 //! Draws how the chance of an anomaly rises over the time of its run.
 
 use crate::store::cause::{Cause, Moment};
+use history::Time;
 use serde_json::{Value, json};
 use std::fmt::Write;
 
@@ -10,24 +11,30 @@ const HEIGHT: f64 = 120.0;
 const LEFT: f64 = 48.0;
 const TOP: f64 = 12.0;
 
-/// Returns what the page shows of it: a sentence, a picture, and the period of the jump in seconds.
+/// Returns the horizontal position of a time, in a plot from the time `first` to the time `last`.
+fn x_of(time: Time, first: Time, last: Time) -> f64 {
+    LEFT + WIDTH * time.since(first).as_secs_f64() / last.since(first).as_secs_f64().max(1e-3)
+}
+
+/// Returns the vertical position of a probability.
+fn y_of(chance: f64) -> f64 {
+    TOP + HEIGHT * (1.0 - chance)
+}
+
+/// Returns what the page shows of a cause: a sentence, a picture, and the period of the jump in seconds.
 pub fn shown(cause: &Cause) -> Option<Value> {
     let first = cause.moments.first()?.time;
     let last = cause.moments.last()?.time;
-    let x = |moment: Moment| {
-        LEFT + WIDTH * moment.time.since(first).as_secs_f64() / last.since(first).as_secs_f64().max(1e-3)
-    };
-    let y = |chance: f64| TOP + HEIGHT * (1.0 - chance);
 
     let width = LEFT + WIDTH + TOP;
-    let height = y(0.0) + 24.0;
+    let height = y_of(0.0) + 24.0;
     let right = LEFT + WIDTH;
     let mut svg = format!(
         r#"<svg viewBox="0 0 {width} {height}" width="{width}" role="img" font-size="12" fill="currentColor">"#
     );
     svg += "<title>The share of branches with the anomaly, by the time at which they begin</title>";
     for percent in [0, 50, 100] {
-        let level = y(f64::from(percent) / 100.0);
+        let level = y_of(f64::from(percent) / 100.0);
         let _ = write!(svg, r#"<path d="M{LEFT} {level}H{right}" stroke="var(--line)"/>"#);
         let _ = write!(
             svg,
@@ -42,16 +49,19 @@ pub fn shown(cause: &Cause) -> Option<Value> {
         r#"<text x="{LEFT}" y="{below}">{first}</text><text x="{right}" y="{below}" text-anchor="end">{last}</text>"#
     );
 
-    let points: Vec<String> =
-        cause.moments.iter().map(|it| format!("{:.1},{:.1}", x(*it), y(it.chance()))).collect();
+    let points: Vec<String> = cause
+        .moments
+        .iter()
+        .map(|moment| format!("{:.1},{:.1}", x_of(moment.time, first, last), y_of(moment.chance())))
+        .collect();
     let _ = write!(
         svg,
         r#"<polyline points="{}" fill="none" stroke="var(--invalid)" stroke-width="2"/>"#,
         points.join(" ")
     );
     for moment in cause.moments.iter().copied() {
-        let x = x(moment);
-        let y = y(moment.chance());
+        let x = x_of(moment.time, first, last);
+        let y = y_of(moment.chance());
         let Moment { time, branches, failed } = moment;
         let _ = write!(
             svg,

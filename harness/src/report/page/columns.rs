@@ -46,9 +46,11 @@ pub struct Columns {
     /// Per operation: process, node, call and result.
     text: String,
     /// For each event of an anomaly, the index of its operation in the columns.
-    places: BTreeMap<usize, u32>,
-    /// The numbers of these messages among all, and that of the one at the first anomaly.
-    pub shown: (std::ops::Range<usize>, usize),
+    indexes: BTreeMap<usize, u32>,
+    /// The numbers of the packed messages among all messages.
+    pub shown_messages: Range<usize>,
+    /// The number of the message at the time of the first anomaly.
+    pub message_at_anomaly: usize,
     /// The names of the kinds of messages. Messages refer to them by index.
     pub kinds: Vec<String>,
     /// The nodes that occur in the operations and messages.
@@ -64,23 +66,22 @@ impl Window {
             reports.iter().flat_map(|report| &report.anomalies).find_map(|found| found.events.first());
         let mut operations = 0..count;
         if count > MAX_OPERATIONS {
-            let place = first.map_or(0, |event| places_before(history, *event));
-            let begin = place.saturating_sub(MAX_OPERATIONS / 2).min(count - MAX_OPERATIONS);
+            let index = first.map_or(0, |event| operations_before(history, *event));
+            let begin = index.saturating_sub(MAX_OPERATIONS / 2).min(count - MAX_OPERATIONS);
             operations = begin..begin + MAX_OPERATIONS;
         }
-        let time = |index: usize| history.entries().get(index).map(|entry| entry.time);
-        let begin_of = |place: usize| history.nth_op(place).and_then(|op| time(op.invoked));
-        let whole = operations.len() == count;
-        let begin = begin_of(operations.start).filter(|_| !whole).unwrap_or(Time::ZERO);
-        let last = history.entries().last().map_or(Time::ZERO, |entry| entry.time);
-        let end = begin_of(operations.end).unwrap_or(last).max(begin);
-        let note = if !whole {
+
+        let mut begin = Time::ZERO;
+        let mut note = None;
+        if operations.len() < count {
+            begin = invocation_time(history, operations.start).unwrap_or(Time::ZERO);
             let from = operations.start + 1;
             let to = operations.end;
-            Some(format!("The timeline shows the operations {from} to {to} of {count}."))
-        } else {
-            None
-        };
+            note = Some(format!("The timeline shows the operations {from} to {to} of {count}."));
+        }
+        let last = history.entries().last().map_or(Time::ZERO, |entry| entry.time);
+        let end = invocation_time(history, operations.end).unwrap_or(last).max(begin);
+
         // The longest time must fit into a column; 71 minutes are the limit for microseconds.
         let length = end.0 - begin.0;
         let tick = if length < u64::from(NONE) { 1 } else { (length / u64::from(NONE - 1) + 1).max(1_000) };
@@ -88,10 +89,27 @@ impl Window {
         let is_timeless = length <= 2 * history.len() as u64;
         Window { operations, begin, end, tick, is_timeless, note }
     }
+
+    /// Returns the number of ticks between two times, as a column can hold it.
+    fn ticks(&self, from: Time, to: Time) -> u32 {
+        let ticks = (to.0 / self.tick).saturating_sub(from.0 / self.tick);
+        u32::try_from(ticks).unwrap_or(NONE - 1).min(NONE - 1)
+    }
+}
+
+/// Returns when the operation with this index was invoked.
+fn invocation_time(history: &History, index: usize) -> Option<Time> {
+    let op = history.nth_op(index)?;
+    Some(history.entries().get(op.invoked)?.time)
+}
+
+/// Returns the number of an event, as a column can hold it.
+fn event_number(event: usize) -> u32 {
+    u32::try_from(EventNumber(event).number()).unwrap_or(NONE)
 }
 
 /// Returns the number of operations that were invoked before this event.
-fn places_before(history: &History, event: usize) -> usize {
+fn operations_before(history: &History, event: usize) -> usize {
     let mut low = 0;
     let mut high = history.ops().len();
     while low < high {
@@ -115,47 +133,45 @@ impl Columns {
             .collect();
         named.sort_unstable();
         named.dedup();
+
         let mut columns = Columns::default();
         let mut before = window.begin;
-        for place in window.operations.clone() {
-            let Some(op) = history.nth_op(place) else { break };
+        for index in window.operations.clone() {
+            let Some(op) = history.nth_op(index) else { break };
             for event in [Some(op.invoked), op.completed].into_iter().flatten() {
                 if named.binary_search(&event).is_ok() {
-                    columns.places.insert(event, (place - window.operations.start) as u32);
+                    columns.indexes.insert(event, (index - window.operations.start) as u32);
                 }
             }
-            before = columns.add(history, &op, window.tick, before);
+            before = columns.add(history, &op, window, before);
         }
         let first = named.first().and_then(|event| history.entries().get(*event)).map(|entry| entry.time);
         columns.add_messages(messages, window, first);
         columns
     }
 
-    /// Adds an operation. Returns when it began.
-    fn add(&mut self, history: &History, op: &Op<'_>, tick: u64, before: Time) -> Time {
-        let time = |event: usize| history.entries()[event].time;
-        let begin = time(op.invoked);
-        let ticks = |from: Time, to: Time| {
-            u32::try_from(to.0 / tick - (from.0 / tick).min(to.0 / tick)).unwrap_or(NONE - 1).min(NONE - 1)
-        };
-        let number = |event: usize| u32::try_from(EventNumber(event).number()).unwrap_or(NONE);
+    /// Adds an operation, and returns when it began. `before` is when the previous one began.
+    fn add(&mut self, history: &History, op: &Op<'_>, window: &Window, before: Time) -> Time {
+        let entries = history.entries();
+        let begin = entries[op.invoked].time;
         let status = match op.outcome {
             Outcome::Ok(_) => 0,
             Outcome::Fail(_) => 1,
             Outcome::Unknown(_) => 2,
         };
         let row = [
-            ticks(before, begin),
-            op.completed.map_or(NONE, |event| ticks(begin, time(event))),
+            window.ticks(before, begin),
+            op.completed.map_or(NONE, |event| window.ticks(begin, entries[event].time)),
             op.process.0,
-            number(op.invoked),
-            op.completed.map_or(NONE, number),
+            event_number(op.invoked),
+            op.completed.map_or(NONE, event_number),
             op.call.key().map_or(NONE, |key| u32::try_from(key.0).unwrap_or(NONE)),
             u32::from(op.node.0) << 2 | status,
         ];
         for (column, value) in self.operations.iter_mut().zip(row) {
             column.push(value);
         }
+
         if op.node != NodeId(0) {
             self.nodes.insert(op.node);
         }
@@ -166,17 +182,20 @@ impl Columns {
         begin
     }
 
+    /// Adds the messages that are nearest to the time of the `first` anomaly.
     fn add_messages(&mut self, messages: &[Message], window: &Window, first: Option<Time>) {
-        let near = first.map_or(0, |time| messages.partition_point(|message| message.0 < time));
+        let near = first.map_or(0, |time| messages.partition_point(|(sent, ..)| *sent < time));
         let begin = near.saturating_sub(MAX_MESSAGES / 2).min(messages.len().saturating_sub(MAX_MESSAGES));
-        self.shown = (begin..messages.len().min(begin + MAX_MESSAGES), near);
+        self.shown_messages = begin..messages.len().min(begin + MAX_MESSAGES);
+        self.message_at_anomaly = near;
+
         let mut kinds: Vec<MessageKind> = Vec::new();
         let mut before = window.begin.0 / window.tick;
         for (sent, arrives, from, to, kind) in messages.iter().skip(begin).take(MAX_MESSAGES) {
-            let number = kinds.iter().position(|known| known == kind).unwrap_or_else(|| {
+            let number = kinds.iter().position(|known| known == kind).unwrap_or(kinds.len());
+            if number == kinds.len() {
                 kinds.push(*kind);
-                kinds.len() - 1
-            });
+            }
             let at = sent.0 / window.tick;
             let took = arrives.map_or(NONE, |time| (time.0 / window.tick).saturating_sub(at) as u32);
             let route = u32::from(from.0) | u32::from(to.0) << 8 | (number as u32) << 16;
@@ -202,17 +221,17 @@ impl Columns {
 
     /// Returns the indexes of the anomaly's operations in the columns, ascending.
     pub fn indexes_of(&self, anomaly: &Anomaly) -> Vec<u32> {
-        let mut places: Vec<u32> =
-            anomaly.events.iter().filter_map(|event| self.places.get(event)).copied().collect();
-        places.sort_unstable();
-        places.dedup();
-        places
+        let mut indexes: Vec<u32> =
+            anomaly.events.iter().filter_map(|event| self.indexes.get(event)).copied().collect();
+        indexes.sort_unstable();
+        indexes.dedup();
+        indexes
     }
 
     /// Returns the operations that the anomaly refers to, as far as the page shows them.
     pub fn ops_of<'h>(&self, anomaly: &Anomaly, history: &'h History, window: &Window) -> Vec<Op<'h>> {
-        let places = self.indexes_of(anomaly).into_iter();
-        places.filter_map(|place| history.nth_op(window.operations.start + place as usize)).collect()
+        let indexes = self.indexes_of(anomaly).into_iter();
+        indexes.filter_map(|index| history.nth_op(window.operations.start + index as usize)).collect()
     }
 
     /// Writes the columns to `to` as the script of the page reads them, and then a line of text for each
@@ -231,10 +250,9 @@ impl Columns {
 
 /// Returns the beginning of the text, with spaces instead of line breaks and tabs.
 fn one_line(text: &str) -> String {
-    let plain = |c: char| if c.is_control() { ' ' } else { c };
     match text.char_indices().nth(MAX_CHARACTERS) {
-        Some((end, _)) => text[..end].chars().map(plain).chain(['…']).collect(),
-        None if text.contains(char::is_control) => text.chars().map(plain).collect(),
+        Some((end, _)) => text[..end].replace(char::is_control, " ") + "…",
+        None if text.contains(char::is_control) => text.replace(char::is_control, " "),
         None => text.to_owned(),
     }
 }

@@ -21,20 +21,43 @@ struct Hit {
     request: Option<Request>,
 }
 
+/// What the hits in one row of the table have in common. The rows are sorted by these fields.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Group {
+    index: usize,
+    caller: Option<NodeId>,
+    server: NodeId,
+    port: u16,
+    request: String,
+}
+
 /// Returns a row for each request between two nodes that a fault has hit, with the time of its repair and the
 /// number of hits.
 pub fn rows(run: &Path, history: &History) -> Vec<Value> {
-    let mut counts = BTreeMap::<_, usize>::new();
-    for hit in evidence::read_repairs(run, "hit").iter().filter_map(|fact| Hit::deserialize(fact).ok()) {
-        let request = hit.request.map_or_else(|| "a connection".to_owned(), |request| request.to_string());
-        *counts.entry((hit.index, hit.caller, hit.server, hit.port, request)).or_default() += 1;
+    let mut counts = BTreeMap::<Group, usize>::new();
+    for fact in evidence::read_repairs(run, "hit") {
+        let Ok(Hit { index, caller, server, port, request }) = Hit::deserialize(&fact) else { continue };
+        let request = match request {
+            Some(request) => request.to_string(),
+            None => "a connection".to_owned(),
+        };
+        *counts.entry(Group { index, caller, server, port, request }).or_default() += 1;
     }
 
-    let row = |((index, caller, server, port, request), count): ((usize, _, _, _, _), _)| {
-        let until = super::seconds(history.entries().get(index)?.time);
-        Some(
-            json!({"until": until, "caller": caller, "server": server, "port": port, "request": request, "count": count}),
-        )
-    };
-    counts.into_iter().filter_map(row).take(MAX_ROWS).collect()
+    let mut rows = Vec::new();
+    for (Group { index, caller, server, port, request }, count) in counts {
+        if rows.len() < MAX_ROWS
+            && let Some(repair) = history.entries().get(index)
+        {
+            rows.push(json!({
+                "until": super::seconds(repair.time),
+                "caller": caller,
+                "server": server,
+                "port": port,
+                "request": request,
+                "count": count,
+            }));
+        }
+    }
+    rows
 }

@@ -28,15 +28,16 @@ struct Lease {
     granted: Time,
     /// The time of the release, if it did not fail.
     released: Option<Time>,
-    /// The end of the lease, counted from the request and from the response: the lock service granted it in
+    /// The end of the lease, counted from the request and from the response. The lock service granted it in
     /// between.
-    ends: [Time; 2],
+    earliest_end: Time,
+    latest_end: Time,
 }
 
 impl Lease {
     /// Returns the time until which the client could rely on the lock.
     fn until(&self) -> Time {
-        self.released.unwrap_or(Time::NEVER).min(self.ends[0])
+        self.released.unwrap_or(Time::NEVER).min(self.earliest_end)
     }
 
     /// Describes the lease in a line.
@@ -53,38 +54,76 @@ impl Lease {
     }
 }
 
+/// The period that a picture shows.
+struct Axis {
+    begin: Time,
+    end: Time,
+}
+
+impl Axis {
+    /// Returns the horizontal position of a time.
+    fn x(&self, time: Time) -> f64 {
+        let scale = LENGTH / self.end.since(self.begin).as_secs_f64().max(1e-9);
+        LEFT + time.min(self.end).since(self.begin).as_secs_f64() * scale
+    }
+
+    /// Draws a period as a bar at the height `y`.
+    fn bar(&self, from: Time, to: Time, y: usize, is_in_anomaly: bool, opacity: f64) -> String {
+        let (fill, stroke) = if is_in_anomaly { ("#ffd9d9", "#c00") } else { ("#e4eefc", "#69c") };
+        let x = self.x(from);
+        let width = (self.x(to) - x).max(1.0);
+        let height = ROW - 8;
+        format!(
+            "<rect x=\"{x:.1}\" y=\"{y}\" width=\"{width:.1}\" height=\"{height}\" fill=\"{fill}\" stroke=\"{stroke}\" \
+             opacity=\"{opacity}\"/>"
+        )
+    }
+}
+
 /// Draws the leases of the lock that an anomaly concerns, and returns the text of an SVG element. They begin
 /// with the last lease of each client that sent one of the anomaly's operations, `ops`. The text is empty if
 /// the anomaly does not concern a lock.
 pub fn draw(anomaly: &Anomaly, ops: &[Op<'_>], history: &History) -> String {
-    let time = |event: &usize| Some(history.entries().get(*event)?.time);
-    let times = || anomaly.events.iter().filter_map(time);
-    let (Some(key), Some(first), Some(last)) = (anomaly.key, times().min(), times().max()) else {
+    let times = anomaly.events.iter().filter_map(|event| Some(history.entries().get(*event)?.time));
+    let (Some(key), Some(first), Some(last)) = (anomaly.key, times.clone().min(), times.max()) else {
         return String::new();
     };
+
+    // The leases on which the operations have relied, by their events. They may be older than the anomaly.
     let mut leases = leases(history, key);
-    let own = ops.iter().filter_map(|op| {
-        leases.iter().rfind(|lease| lease.process == op.process && lease.event <= op.invoked)
-    });
-    let own: BTreeMap<usize, Time> = own.map(|lease| (lease.event, lease.requested)).collect();
-    let first = own.values().copied().min().unwrap_or(first).min(first);
-    leases.retain(|lease| lease.requested <= last && lease.ends[1].min(lease.until()) >= first);
+    let mut relied_on = BTreeMap::new();
+    for op in ops {
+        if let Some(lease) =
+            leases.iter().rfind(|lease| lease.process == op.process && lease.event <= op.invoked)
+        {
+            relied_on.insert(lease.event, lease.requested);
+        }
+    }
+    let first = relied_on.values().copied().fold(first, Time::min);
+    leases.retain(|lease| lease.requested <= last && lease.latest_end.min(lease.until()) >= first);
+
+    // If there are too many, the oldest of the other leases are left out.
     let mut surplus = leases.len().saturating_sub(MAX_LEASES);
     leases.retain(|lease| {
-        let dropped = surplus > 0 && !own.contains_key(&lease.event);
-        surplus -= usize::from(dropped);
-        !dropped
+        if surplus == 0 || relied_on.contains_key(&lease.event) {
+            return true;
+        }
+        surplus -= 1;
+        false
     });
     leases.truncate(MAX_LEASES);
     if leases.is_empty() {
         return String::new();
     }
-    let begin = leases.iter().map(|lease| lease.requested).min().unwrap_or(first).min(first);
-    let ends = leases.iter().map(|lease| lease.ends[1]).filter(|end| *end != Time::NEVER);
-    let end = ends.max().unwrap_or(last).max(last);
-    let scale = LENGTH / end.since(begin).as_secs_f64().max(1e-9);
-    let x = |time: Time| LEFT + time.min(end).since(begin).as_secs_f64() * scale;
 
+    let begin = leases.iter().map(|lease| lease.requested).fold(first, Time::min);
+    let ends = leases.iter().map(|lease| lease.latest_end).filter(|end| *end != Time::NEVER);
+    let end = ends.fold(last, Time::max);
+    svg(&leases, key, &Axis { begin, end }, anomaly)
+}
+
+fn svg(leases: &[Lease], key: Key, axis: &Axis, anomaly: &Anomaly) -> String {
+    let Axis { begin, end } = *axis;
     let below = TOP + ROW * leases.len() + LINE;
     let width = LEFT + LENGTH + 60.0;
     let height = below + LINE * leases.len();
@@ -96,34 +135,26 @@ pub fn draw(anomaly: &Anomaly, ops: &[Op<'_>], history: &History) -> String {
         escaped(&key.to_string())
     );
     for time in [begin, begin + end.since(begin) / 2, end] {
-        let _ = writeln!(svg, "<text x=\"{:.0}\" y=\"{}\" fill=\"#555\">{time}</text>", x(time), TOP - 8);
+        let _ =
+            writeln!(svg, "<text x=\"{:.0}\" y=\"{}\" fill=\"#555\">{time}</text>", axis.x(time), TOP - 8);
     }
+
     for (row, lease) in leases.iter().enumerate() {
-        let named = anomaly.events.binary_search(&lease.event).is_ok();
-        let (fill, stroke) = if named { ("#ffd9d9", "#c00") } else { ("#e4eefc", "#69c") };
+        let is_in_anomaly = anomaly.events.binary_search(&lease.event).is_ok();
         let y = TOP + ROW * row;
         let text = escaped(&lease.text());
-        let bar = |from: Time, to: Time, opacity: f64| {
-            format!(
-                "<rect x=\"{:.1}\" y=\"{y}\" width=\"{:.1}\" height=\"{}\" fill=\"{fill}\" stroke=\"{stroke}\" \
-                 opacity=\"{opacity}\"/>",
-                x(from),
-                (x(to) - x(from)).max(1.0),
-                ROW - 8
-            )
-        };
-        let latest = lease.released.unwrap_or(Time::NEVER).min(lease.ends[1]);
-        let is_reliable = lease.until() > lease.granted;
-        let own_bar = if is_reliable { bar(lease.granted, lease.until(), 1.0) } else { String::new() };
+        let latest = lease.released.unwrap_or(Time::NEVER).min(lease.latest_end);
+        let mut bars = axis.bar(lease.requested, latest.max(lease.granted), y, is_in_anomaly, 0.35);
+        if lease.until() > lease.granted {
+            bars += &axis.bar(lease.granted, lease.until(), y, is_in_anomaly, 1.0);
+        }
         let _ = writeln!(
             svg,
-            "<g data-event=\"{}\"><title>{text}</title><text x=\"10\" y=\"{}\">{}</text>{}{}</g>\n\
+            "<g data-event=\"{}\"><title>{text}</title><text x=\"10\" y=\"{}\">{}</text>{bars}</g>\n\
              <text x=\"10\" y=\"{}\">{text}</text>",
             EventNumber(lease.event),
             y + 13,
             escaped(&lease.process.to_string()),
-            bar(lease.requested, latest.max(lease.granted), 0.35),
-            own_bar,
             below + LINE * row
         );
     }
@@ -131,22 +162,25 @@ pub fn draw(anomaly: &Anomaly, ops: &[Op<'_>], history: &History) -> String {
     svg
 }
 
+/// Returns the end of a lease that begins at this time. One without a length never ends.
+fn end_of_lease(begin: Time, lease_ms: Option<u64>) -> Time {
+    match lease_ms {
+        Some(ms) => Time(begin.0.saturating_add(ms.saturating_mul(1_000_000))),
+        None => Time::NEVER,
+    }
+}
+
 /// Returns the leases of a lock in the order of their requests.
 fn leases(history: &History, key: Key) -> Vec<Lease> {
-    let time = |event: usize| history.entries()[event].time;
+    let entries = history.entries();
     let mut leases: Vec<Lease> = Vec::new();
     for op in history.ops().filter(|op| op.call.key() == Some(key)) {
         let Op { process, call, outcome, invoked, completed, .. } = op;
         match (call, outcome, completed) {
             (Call::Acquire { lease_ms, .. }, Outcome::Ok(reply), Some(completed)) => {
-                let requested = time(invoked);
-                let granted = time(completed);
-                let end = |from: Time| {
-                    lease_ms
-                        .map_or(Time::NEVER, |ms| Time(from.0.saturating_add(ms.saturating_mul(1_000_000))))
-                };
+                let requested = entries[invoked].time;
+                let granted = entries[completed].time;
                 let token = if let Reply::Held(token) = reply { *token } else { None };
-                let ends = [end(requested), end(granted)];
                 leases.push(Lease {
                     process,
                     event: invoked,
@@ -154,14 +188,15 @@ fn leases(history: &History, key: Key) -> Vec<Lease> {
                     requested,
                     granted,
                     released: None,
-                    ends,
+                    earliest_end: end_of_lease(requested, *lease_ms),
+                    latest_end: end_of_lease(granted, *lease_ms),
                 });
             }
             (Call::Release { .. }, Outcome::Ok(_) | Outcome::Unknown(_), _) => {
                 let held =
                     leases.iter_mut().rfind(|lease| lease.process == process && lease.released.is_none());
-                for lease in held {
-                    lease.released = Some(time(invoked));
+                if let Some(lease) = held {
+                    lease.released = Some(entries[invoked].time);
                 }
             }
             _ => {}

@@ -34,11 +34,13 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The largest number of anomalies on a page, and of those that are drawn.
+/// The largest number of anomalies on a page.
 const MAX_ANOMALIES: usize = 60;
+/// The largest number of anomalies that are drawn.
 const MAX_PICTURES: usize = 24;
-/// The largest number of events that are listed for an anomaly, and of characters of each.
+/// The largest number of events that are listed for an anomaly.
 const MAX_EVENTS: usize = 300;
+/// The largest number of characters that are shown of an event.
 const MAX_CHARACTERS: usize = 2_000;
 
 /// What the report page of a run shows besides its history and its verdict.
@@ -80,6 +82,7 @@ impl ReportPage {
         let window = Window::of(history, &analysis.reports);
         let columns = Columns::new(history, &window, &analysis.reports, &self.observations.messages);
         let meta = self.meta(analysis, history, &window, &columns).to_string();
+
         // Large histories would take longer to compress than to check.
         let level = if columns.operations() > 100_000 { Compression::fast() } else { Compression::default() };
         let mut packed = GzEncoder::new(Vec::new(), level);
@@ -88,6 +91,7 @@ impl ReportPage {
         packed.write_all(&vec![0; meta.len().next_multiple_of(4) - meta.len()])?;
         columns.write(&mut packed)?;
         let data = BASE64_STANDARD.encode(packed.finish()?);
+
         let title = escaped(&self.title);
         let page = include_str!("page.html")
             .replace("{{TITLE}}", &format!("{}: {title}", analysis.verdict))
@@ -97,28 +101,29 @@ impl ReportPage {
         Ok(page.replacen("{{DATA}}", &data, 1))
     }
 
+    /// Returns the JSON part of the data.
     fn meta(&self, analysis: &Analysis, history: &History, window: &Window, columns: &Columns) -> Value {
-        let at = |time: Time| seconds(time);
         let retried = if self.retry { Some(RETRY_NOTE.to_owned()) } else { None };
         let notes: Vec<&String> = window.note.iter().chain(&analysis.torn).chain(&retried).collect();
         let found: usize = analysis.reports.iter().map(|report| report.anomalies.len()).sum();
         let entries = history.entries();
         let phases = entries.iter().filter_map(|entry| match &entry.event {
-            Event::Phase(phase) => Some((phase.to_string(), at(entry.time))),
+            Event::Phase(phase) => Some((phase.to_string(), seconds(entry.time))),
             _ => None,
         });
         let exits = entries.iter().filter_map(|entry| match &entry.event {
-            Event::Died { node, how } => Some((at(entry.time), node.0, how)),
+            Event::Died { node, how } => Some((seconds(entry.time), node.0, how)),
             _ => None,
         });
         let reports = analysis.reports.iter().map(|report| {
             let checker = &report.checker;
-let verdict = report.verdict;
+            let verdict = report.verdict;
             json!({"checker": checker, "verdict": verdict, "summary": report.summary, "measures": report.measures})
         });
-        let leaders = self.observations.leaders.iter().map(|(time, nodes)| json!([at(*time), nodes]));
-        let terms = self.observations.terms.iter().map(|(time, node, term)| (at(*time), node.0, *term));
-        let clocks = self.clocks.iter().map(|row| (at(row.time), row.node.0, row.ahead_ns as f64 / 1e9));
+        let leaders = self.observations.leaders.iter().map(|(time, nodes)| json!([seconds(*time), nodes]));
+        let terms = self.observations.terms.iter().map(|(time, node, term)| (seconds(*time), node.0, *term));
+        let clocks = self.clocks.iter().map(|row| (seconds(row.time), row.node.0, row.ahead_ns as f64 / 1e9));
+
         json!({
             "verdict": analysis.verdict,
             "title": self.title,
@@ -127,13 +132,13 @@ let verdict = report.verdict;
             "notes": notes,
             "clients": self.clients,
             "retry": self.retry,
-            "begin": at(window.begin),
-            "end": at(window.end),
+        "begin": seconds(window.begin),
+        "end": seconds(window.end),
             "tick": window.tick as f64 / 1e9,
             "operations": columns.operations(),
             "messages": columns.messages(),
             "kinds": columns.kinds,
-            "bodies": self.run.as_ref().map(|run| bodies::read(run, &self.names, &columns.shown.0, columns.shown.1)),
+            "bodies": self.run.as_ref().map(|run| bodies::read(run, &self.names, columns)),
             "nodes": self.nodes(analysis, history, columns),
             "names": self.names,
             "phases": phases.collect::<Vec<_>>(),
@@ -146,7 +151,7 @@ let verdict = report.verdict;
             "faults": analysis.faults.iter().map(fault).collect::<Vec<_>>(),
             "reports": reports.collect::<Vec<_>>(),
             "anomalies": anomalies(self, analysis, history, window, columns),
-            "cause": self.run.as_deref().and_then(Cause::read).and_then(|it| cause::shown(&it)),
+        "cause": self.run.as_deref().and_then(Cause::read).as_ref().and_then(cause::shown),
             "traffic": self.run.as_deref().map(traffic::read).unwrap_or_default(),
             "hits": self.run.as_deref().map(|run| hits::rows(run, history)).unwrap_or_default(),
             "timeless": window.is_timeless,
@@ -191,27 +196,56 @@ impl ReportPage {
         let first =
             reports.iter().flat_map(|report| &report.anomalies).find_map(|found| found.events.first());
         let near = first.and_then(|event| history.entries().get(*event)).map(|entry| entry.time);
-        let period = near.map_or(window.begin..=window.end, |time| {
-            Time(time.0.saturating_sub(LOGS_AROUND.as_nanos() as u64))..=time + LOGS_AROUND
-        });
+        let period = match near {
+            Some(time) => Time(time.0.saturating_sub(LOGS_AROUND.as_nanos() as u64))..=time + LOGS_AROUND,
+            None => window.begin..=window.end,
+        };
         let lines = node_logs::read(run, epoch, &period).into_iter();
         lines.map(|LogLine { time, node, text }| (seconds(time), node.0, text)).collect()
     }
 
+    /// Returns the period and the nodes of an anomaly with these operations.
+    fn involved(
+        &self,
+        anomaly: &Anomaly,
+        ops: &[Op<'_>],
+        history: &History,
+        window: &Window,
+    ) -> Option<Involved> {
+        let with_roles = self.nodes_with_roles();
+        let mut involved = match Involved::of(anomaly, ops, history, &self.observations) {
+            Some(involved) => involved,
+            None if with_roles.is_empty() => return None,
+            // The output of a check need not name an event.
+            None => Involved { from: window.begin, to: window.end, nodes: BTreeSet::new() },
+        };
+        involved.nodes.extend(with_roles);
+        Some(involved)
+    }
+
     /// Returns for each anomaly the states of the nodes that took part in it.
     fn node_states(&self, involved: &[Option<Involved>], faults: &[FaultAttempt]) -> Vec<Vec<NodeState>> {
-        let ends: Vec<Time> = involved.iter().map(|of| of.as_ref().map_or(Time::ZERO, |of| of.to)).collect();
+        let ends: Vec<Time> = involved
+            .iter()
+            .map(|involved| involved.as_ref().map_or(Time::ZERO, |involved| involved.to))
+            .collect();
         let mut logs = BTreeMap::new();
         if let (Some(run), Some(epoch)) = (&self.run, self.observations.epoch_ns) {
-            for node in involved.iter().flatten().flat_map(|of| &of.nodes) {
+            for node in involved.iter().flatten().flat_map(|involved| &involved.nodes) {
                 logs.entry(*node).or_insert_with(|| node_logs::last_lines(run, epoch, *node, &ends));
             }
         }
-        let states = |(place, of): (usize, &Option<Involved>)| {
-            let log = |node| logs.get(&node).map(|lines| lines[place].clone()).unwrap_or_default();
-            Some(of.as_ref()?.states(&self.observations, self.leader_name, faults, log))
-        };
-        involved.iter().enumerate().map(states).map(Option::unwrap_or_default).collect()
+
+        let mut states = Vec::new();
+        for (index, involved) in involved.iter().enumerate() {
+            states.push(match involved {
+                Some(involved) => involved.states(&self.observations, self.leader_name, faults, |node| {
+                    logs.get(&node).map(|lines| lines[index].clone()).unwrap_or_default()
+                }),
+                None => Vec::new(),
+            });
+        }
+        states
     }
 }
 
@@ -241,48 +275,64 @@ fn anomalies(
 ) -> Vec<Value> {
     let invalid = analysis.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
     let all = invalid.flat_map(|report| report.anomalies.iter().map(|anomaly| (&report.checker, anomaly)));
-    let all = all.take(MAX_ANOMALIES);
-    let involved = all.clone().map(|(_, anomaly)| {
-        let of_events =
-            Involved::of(anomaly, &columns.ops_of(anomaly, history, window), history, &page.observations);
-        // The output of a check need not name an event.
-        let whole_run = || Involved { from: window.begin, to: window.end, nodes: BTreeSet::new() };
-        let mut involved = of_events.or_else(|| (!page.nodes_with_roles().is_empty()).then(whole_run))?;
-        involved.nodes.extend(page.nodes_with_roles());
-        Some(involved)
-    });
-    let involved: Vec<Option<Involved>> = involved.collect();
+    let all: Vec<(&String, &Anomaly)> = all.take(MAX_ANOMALIES).collect();
+
+    let mut involved = Vec::new();
+    for (_, anomaly) in &all {
+        involved.push(page.involved(anomaly, &columns.ops_of(anomaly, history, window), history, window));
+    }
     let states = page.node_states(&involved, &analysis.faults);
     let sources = Sources { analysis, history, observations: &page.observations, run: page.run.as_deref() };
+
     let mut kinds = BTreeSet::new();
-    let one = |(place, (checker, anomaly)): (usize, (&String, &Anomaly))| {
+    let mut shown = Vec::new();
+    for (index, (checker, anomaly)) in all.into_iter().enumerate() {
         let ops = columns.ops_of(anomaly, history, window);
         let events = rows(analysis, history, anomaly, &ops, page.retry);
+        let first_event = anomaly.events.first().and_then(|event| history.entries().get(*event));
+
         // Without its operations, a picture would show only others.
-        let drawn = place < MAX_PICTURES && !ops.is_empty();
-        let leases =
-            if drawn && !window.is_timeless { leases::draw(anomaly, &ops, history) } else { String::new() };
-        let at = anomaly.events.first().and_then(|event| history.entries().get(*event));
-        let sequence =
-            page.run.as_deref().filter(|_| place == 0).and_then(|run| Sequence::read(run, anomaly));
-        json!({
+        let mut svg = String::new();
+        if index < MAX_PICTURES && !ops.is_empty() {
+            if !window.is_timeless {
+                svg += &leases::draw(anomaly, &ops, history);
+            }
+            svg += &anomaly.svg_without_explanation(history);
+        }
+
+        // Only the first anomaly has a sequence diagram, and only the first of each kind a course.
+        let mut diagram = Value::Null;
+        if index == 0
+            && let Some(run) = &page.run
+            && let Some(sequence) = Sequence::read(run, anomaly)
+        {
+            diagram =
+                json!({"svg": sequence.svg(), "text": sequence.to_string(), "omitted": sequence.omitted});
+        }
+        let is_first_of_kind = kinds.insert(&anomaly.name);
+        let has_course = is_first_of_kind && !analysis.faults.is_empty();
+        let course = if has_course { Some(sources.course(anomaly)) } else { None };
+
+        let period =
+            involved[index].as_ref().map(|Involved { from, to, .. }| [from.to_string(), to.to_string()]);
+        shown.push(json!({
             "checker": checker,
             "name": anomaly.name,
             "key": anomaly.key.map(|key| key.to_string()),
             "rule": anomaly.rule(),
             "story": anomaly.story,
-            "sequence": sequence.map(|it| json!({"svg": it.svg(), "text": it.to_string(), "omitted": it.omitted})),
-            "course": (!analysis.faults.is_empty() && kinds.insert(anomaly.name.clone())).then(|| sources.course(anomaly)),
+            "sequence": diagram,
+            "course": course,
             "more": events.len().saturating_sub(MAX_EVENTS),
             "events": events.into_iter().take(MAX_EVENTS).collect::<Vec<_>>(),
             "ops": columns.indexes_of(anomaly),
-            "at": at.map(|entry| seconds(entry.time)),
-            "period": involved[place].as_ref().map(|of| [of.from.to_string(), of.to.to_string()]),
-            "nodes": states[place],
-            "svg": if drawn { leases + &anomaly.svg_without_explanation(history) } else { String::new() },
-        })
-    };
-    all.enumerate().map(one).collect()
+            "at": first_event.map(|entry| seconds(entry.time)),
+            "period": period,
+            "nodes": states[index],
+            "svg": svg,
+        }));
+    }
+    shown
 }
 
 /// Returns a row for each operation of the anomaly, with its result, and for each other event: number, time,
@@ -306,10 +356,13 @@ fn rows(
             (op.invoked, json!([number, at, format!("{}{node}", op.process), call, result]))
         })
         .collect();
-    let belongs = |event: usize| ops.iter().any(|op| op.invoked == event || op.completed == Some(event));
-    for event in anomaly.events.iter().copied().filter(|event| !belongs(*event)) {
-        if let Ok(place) = analysis.anomaly_events.binary_search_by_key(&event, |event| event.index) {
-            let AnomalyEvent { at, event: text, .. } = &analysis.anomaly_events[place];
+
+    for &event in &anomaly.events {
+        if ops.iter().any(|op| op.invoked == event || op.completed == Some(event)) {
+            continue;
+        }
+        if let Ok(index) = analysis.anomaly_events.binary_search_by_key(&event, |event| event.index) {
+            let AnomalyEvent { at, event: text, .. } = &analysis.anomaly_events[index];
             rows.push((event, json!([EventNumber(event).number(), at, "", shortened(text), ""])));
         }
     }

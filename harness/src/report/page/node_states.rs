@@ -38,10 +38,11 @@ pub struct NodeState {
 impl Involved {
     /// Returns `None` for an anomaly without events. `ops` are its operations.
     pub fn of(anomaly: &Anomaly, ops: &[Op<'_>], history: &History, seen: &Observations) -> Option<Involved> {
-        let entries = || anomaly.events.iter().filter_map(|event| history.entries().get(*event));
-        let times = || entries().map(|entry| entry.time);
-        let mut involved = Involved { from: times().min()?, to: times().max()?, nodes: BTreeSet::new() };
-        let exited = entries().filter_map(|entry| match entry.event {
+        let entries = anomaly.events.iter().filter_map(|event| history.entries().get(*event));
+        let times = entries.clone().map(|entry| entry.time);
+        let mut involved = Involved { from: times.clone().min()?, to: times.max()?, nodes: BTreeSet::new() };
+
+        let exited = entries.filter_map(|entry| match entry.event {
             Event::Died { node, .. } => Some(node),
             _ => None,
         });
@@ -60,20 +61,24 @@ impl Involved {
         faults: &[FaultAttempt],
         log: impl Fn(NodeId) -> Vec<LogLine>,
     ) -> Vec<NodeState> {
-        let state = |&node: &NodeId| NodeState {
-            node,
-            role: self.role(node, seen, leader),
-            term: self.term(node, seen),
-            faults: self.faults(node, faults),
-            log: log(node).into_iter().map(|line| line.text).collect(),
-        };
-        self.nodes.iter().map(state).collect()
+        let mut states = Vec::new();
+        for &node in &self.nodes {
+            states.push(NodeState {
+                node,
+                role: self.role(node, seen, leader),
+                term: self.term(node, seen),
+                faults: self.faults(node, faults),
+                log: log(node).into_iter().map(|line| line.text).collect(),
+            });
+        }
+        states
     }
 
     /// Returns the leaders at the beginning, and their changes until the end.
     fn leaders<'o>(&self, seen: &'o Observations) -> &'o [(Time, Vec<NodeId>)] {
-        let until = |end: Time| seen.leaders.partition_point(|(time, _)| *time <= end);
-        seen.leaders.get(until(self.from).saturating_sub(1)..until(self.to)).unwrap_or_default()
+        let until_beginning = seen.leaders.partition_point(|(time, _)| *time <= self.from);
+        let until_end = seen.leaders.partition_point(|(time, _)| *time <= self.to);
+        seen.leaders.get(until_beginning.saturating_sub(1)..until_end).unwrap_or_default()
     }
 
     fn role(&self, node: NodeId, seen: &Observations, leader: &str) -> Vec<String> {
@@ -89,36 +94,51 @@ impl Involved {
                 periods.push(self.during(leader, since, Some(*time)));
             }
         }
-        periods.extend(since.map(|since| self.during(leader, since, None)));
+        if let Some(since) = since {
+            periods.push(self.during(leader, since, None));
+        }
         if periods.is_empty() { vec![format!("not {leader}")] } else { last_few(periods) }
     }
 
     fn term(&self, node: NodeId, seen: &Observations) -> String {
-        let at = |end: Time| seen.terms.iter().rfind(|(time, of, _)| *of == node && *time <= end);
-        match (at(self.from), at(self.to)) {
-            (Some((.., first)), Some((.., last))) if first != last => format!("{first} → {last}"),
-            (_, last) => last.map(|(.., term)| term.to_string()).unwrap_or_default(),
+        match (term_at(self.from, node, seen), term_at(self.to, node, seen)) {
+            (Some(first), Some(last)) if first != last => format!("{first} → {last}"),
+            (_, Some(last)) => last.to_string(),
+            (_, None) => String::new(),
         }
     }
 
     fn faults(&self, node: NodeId, faults: &[FaultAttempt]) -> Vec<String> {
-        let active = faults.iter().filter(|fault| {
+        let mut lines = Vec::new();
+        for fault in faults {
             let overlaps = fault.at <= self.to && fault.until.is_none_or(|until| until >= self.from);
-            overlaps && fault.result != "skipped" && fault.victims.contains(&node)
-        });
-        let described = |fault: &FaultAttempt| {
-            let doubt = if fault.result == "doubtful" { " (doubtful)" } else { "" };
-            self.during(&format!("{}{doubt}", fault.fault), fault.at, fault.until)
-        };
-        last_few(active.map(described).collect())
+            if overlaps && fault.result != "skipped" && fault.victims.contains(&node) {
+                let doubt = if fault.result == "doubtful" { " (doubtful)" } else { "" };
+                lines.push(self.during(&format!("{}{doubt}", fault.fault), fault.at, fault.until));
+            }
+        }
+        last_few(lines)
     }
 
     /// Adds to `what` when it began and ended, as far as that was during the anomaly.
     fn during(&self, what: &str, from: Time, until: Option<Time>) -> String {
-        let from = if from > self.from { Some(format!(" from {from}")) } else { None };
-        let until = until.filter(|until| *until <= self.to).map(|until| format!(" until {until}"));
-        format!("{what}{}{}", from.unwrap_or_default(), until.unwrap_or_default())
+        let mut text = what.to_owned();
+        if from > self.from {
+            text += &format!(" from {from}");
+        }
+        if let Some(until) = until
+            && until <= self.to
+        {
+            text += &format!(" until {until}");
+        }
+        text
     }
+}
+
+/// Returns the last term that a node has reported until this time.
+fn term_at(end: Time, node: NodeId, seen: &Observations) -> Option<u64> {
+    let (_, _, term) = seen.terms.iter().rfind(|(time, reporter, _)| *reporter == node && *time <= end)?;
+    Some(*term)
 }
 
 fn last_few(mut lines: Vec<String>) -> Vec<String> {

@@ -67,13 +67,16 @@ pub enum RowKind {
 
 /// Returns the names of the nodes that an anomaly is about.
 pub fn nodes_of(anomaly: &Anomaly, trace: &[Traced], sources: Sources<'_>) -> BTreeSet<String> {
-    Subject::of(anomaly, sources, trace).map(|it| it.nodes).unwrap_or_default()
+    Subject::of(anomaly, sources, trace).map(|subject| subject.nodes).unwrap_or_default()
 }
 
 impl Sequence {
     /// Draws an anomaly from the trace of its run; `None` if there is no trace.
     pub fn of(anomaly: &Anomaly, trace: &[Traced], sources: Sources<'_>) -> Option<Sequence> {
-        let subject = Subject::of(anomaly, sources, trace).filter(|_| !trace.is_empty())?;
+        if trace.is_empty() {
+            return None;
+        }
+        let subject = Subject::of(anomaly, sources, trace)?;
         let selected = selection::select(&subject, trace);
         let (rows, omitted) = rows::of(&subject, &selected, sources);
         Some(Sequence { events: anomaly.events.clone(), rows, omitted })
@@ -82,17 +85,9 @@ impl Sequence {
     /// Returns each two kinds of steps that follow each other on a node, without their numbers. Runs with one
     /// bug share many of them.
     pub fn steps(&self) -> BTreeSet<String> {
-        let mut last = BTreeMap::new();
-        let mut pairs = BTreeSet::new();
+        let mut steps_by_node = BTreeMap::<&str, Vec<String>>::new();
         for row in &self.rows {
-            let kind = match row.text.split(' ').next().unwrap_or_default() {
-                _ if row.nodes.iter().any(|it| it == CLIENTS) => "request".to_owned(),
-                _ if row.to.iter().any(|it| it == CLIENTS) => {
-                    row.text.split([' ', ':']).nth(2).unwrap_or_default().to_owned()
-                }
-                word if word.contains(char::is_numeric) => "entry".to_owned(),
-                word => word.to_lowercase(),
-            };
+            let kind = row.kind_of_content();
             let step = match row.kind {
                 RowKind::Message => format!("sends {kind}"),
                 RowKind::Synced => format!("syncs {kind}"),
@@ -100,14 +95,18 @@ impl Sequence {
                 RowKind::Down => "stops".to_owned(),
                 _ => continue,
             };
-
-            let receivers =
-                row.to.iter().filter(|it| !row.lost.contains(it)).map(|it| (it, format!("gets {kind}")));
-            for (node, step) in row.nodes.iter().map(|it| (it, step.clone())).chain(receivers) {
-                if let Some(before) = last.insert(node, step.clone()).filter(|_| node != CLIENTS) {
-                    pairs.insert(format!("{before}, {step}"));
-                }
+            for node in &row.nodes {
+                steps_by_node.entry(node).or_default().push(step.clone());
             }
+            for receiver in row.to.iter().filter(|receiver| !row.lost.contains(receiver)) {
+                steps_by_node.entry(receiver).or_default().push(format!("gets {kind}"));
+            }
+        }
+        steps_by_node.remove(CLIENTS);
+
+        let mut pairs = BTreeSet::new();
+        for steps in steps_by_node.values() {
+            pairs.extend(steps.windows(2).map(|pair| pair.join(", ")));
         }
         pairs
     }
@@ -128,6 +127,27 @@ impl Row {
         self.nodes.iter().chain(&self.to)
     }
 
+    /// Returns the kind of the message or record, in a word without numbers.
+    fn kind_of_content(&self) -> String {
+        if self.nodes.iter().any(|node| node == CLIENTS) {
+            return "request".to_owned();
+        }
+        if self.to.iter().any(|receiver| receiver == CLIENTS) {
+            // The outcome in a response such as `p3: ok 5`.
+            return self.text.split([' ', ':']).nth(2).unwrap_or_default().to_owned();
+        }
+        let first_word = self.text.split(' ').next().unwrap_or_default();
+        if first_word.contains(char::is_numeric) { "entry".to_owned() } else { first_word.to_lowercase() }
+    }
+
+    /// Returns the nodes of the row as text, with the receivers of a message.
+    fn actors(&self) -> String {
+        match self.kind {
+            RowKind::Message => format!("{} → {}", self.nodes.join(", "), self.to.join(", ")),
+            _ => self.nodes.join(", "),
+        }
+    }
+
     fn label(&self) -> String {
         match self.kind {
             RowKind::Synced => format!("syncs to disk: {}", self.text),
@@ -141,15 +161,11 @@ impl Row {
 
 impl Display for Sequence {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let actors = |row: &Row| match row.kind {
-            RowKind::Message => format!("{} → {}", row.nodes.join(", "), row.to.join(", ")),
-            _ => row.nodes.join(", "),
-        };
-        let width = self.rows.iter().map(|row| actors(row).chars().count()).max().unwrap_or(0);
+        let width = self.rows.iter().map(|row| row.actors().chars().count()).max().unwrap_or(0);
         for row in &self.rows {
-            writeln!(f, "{:>9}  {:width$}  {}", row.time.to_string(), actors(row), row.label())?;
+            writeln!(f, "{:>9}  {:width$}  {}", row.time.to_string(), row.actors(), row.label())?;
         }
-        for what in self.omitted.iter() {
+        for what in &self.omitted {
             writeln!(f, "Not shown: {what}.")?;
         }
         Ok(())

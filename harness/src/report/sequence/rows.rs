@@ -8,11 +8,15 @@ use crate::report::course::Sources;
 use cluster::internal::{Activity, Traced};
 use history::{FaultKind, NodeId, Time};
 use std::collections::BTreeSet;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
-/// The number of rows that fit on a screen, and the largest number.
+/// The number of rows that fit on a screen.
 const SCREEN: usize = 30;
+/// The largest number of rows.
 const MAX_ROWS: usize = 44;
+/// The number of nodes that a long diagram keeps, unless the anomaly has more.
+const KEPT_NODES: usize = 3;
 /// A message that takes longer says when it arrives, since arrows are drawn where messages are sent.
 const LATE: Duration = Duration::from_millis(50);
 
@@ -20,7 +24,7 @@ const LATE: Duration = Duration::from_millis(50);
 pub fn of(subject: &Subject<'_>, selected: &[Traced], sources: Sources<'_>) -> (Vec<Row>, Vec<String>) {
     // A node sends what waited for a sync at the time of the sync, and the sort is stable.
     let mut rows: Vec<_> = subject.ops.iter().map(request).collect();
-    rows.extend(selected.iter().filter_map(|it| of_entry(it, subject)));
+    rows.extend(selected.iter().filter_map(|entry| of_entry(entry, subject)));
     rows.extend(subject.ops.iter().filter_map(response));
     if let Some(property) = subject.violation {
         rows.push(Row::new(subject.end, RowKind::Violation, Vec::new(), format!("violated: {property}")));
@@ -51,22 +55,31 @@ pub fn of(subject: &Subject<'_>, selected: &[Traced], sources: Sources<'_>) -> (
 
 /// Removes the ballots of Paxos that have not got beyond their first phase. Returns whether there were any.
 fn remove_idle_ballots(rows: &mut Vec<Row>) -> bool {
-    let ballot =
-        |row: &Row| row.text.split([' ', ',', ':']).find(|word| word.contains(".n")).map(str::to_owned);
     let proposals = rows.iter().filter(|row| row.text.to_lowercase().starts_with("accept"));
-    let used: BTreeSet<_> = proposals.filter_map(ballot).collect();
+    let used: BTreeSet<String> = proposals.filter_map(ballot_of).map(str::to_owned).collect();
+    if used.is_empty() {
+        return false;
+    }
+
     let before = rows.len();
-    rows.retain(|row| used.is_empty() || ballot(row).is_none_or(|it| used.contains(&it)));
+    rows.retain(|row| ballot_of(row).is_none_or(|ballot| used.contains(ballot)));
     rows.len() < before
 }
 
-/// Returns the nodes that a long diagram can do without: all but those of the anomaly, and the most active
-/// others up to three nodes.
+/// Returns the first ballot that a row names, such as `3.n2`.
+fn ballot_of(row: &Row) -> Option<&str> {
+    row.text.split([' ', ',', ':']).find(|word| word.contains(".n"))
+}
+
+/// Returns the nodes that a long diagram can do without. It keeps the nodes of the anomaly, and at least one
+/// of the most active others.
 fn bystanders(rows: &[Row], subject: &Subject<'_>) -> Vec<String> {
-    let all: BTreeSet<_> = rows.iter().flat_map(Row::columns).filter(|it| *it != CLIENTS).collect();
-    let mut others: Vec<_> = all.into_iter().filter(|it| !subject.nodes.contains(*it)).cloned().collect();
+    let all: BTreeSet<_> = rows.iter().flat_map(Row::columns).filter(|column| *column != CLIENTS).collect();
+    let mut others: Vec<_> = all.into_iter().filter(|node| !subject.nodes.contains(*node)).cloned().collect();
     others.sort_by_key(|node| rows.iter().filter(|row| row.nodes.contains(node)).count());
-    others.truncate(others.len().saturating_sub(3_usize.saturating_sub(subject.nodes.len()).max(1)));
+
+    let kept = KEPT_NODES.saturating_sub(subject.nodes.len()).max(1);
+    others.truncate(others.len().saturating_sub(kept));
     others.sort();
     others
 }
@@ -83,15 +96,20 @@ fn request(Served { op, node, period }: &Served<'_>) -> Row {
 }
 
 fn response(Served { op, node, period }: &Served<'_>) -> Option<Row> {
+    op.completed?;
     let text = format!("{}: {}", op.process, cut(op.outcome, 80));
-    op.completed.map(|_| match op.outcome.is_unknown() {
-        true => Row::new(*period.end(), RowKind::Note, vec![CLIENTS.to_owned()], text),
-        false => message(*period.end(), node, CLIENTS, text),
-    })
+    if op.outcome.is_unknown() {
+        Some(Row::new(*period.end(), RowKind::Note, vec![CLIENTS.to_owned()], text))
+    } else {
+        Some(message(*period.end(), node, CLIENTS, text))
+    }
+}
+
+fn record(time: Time, kind: RowKind, node: &str, text: String) -> Row {
+    Row::new(time, kind, vec![node.to_owned()], text)
 }
 
 fn of_entry(Traced { time, node, activity, text }: &Traced, subject: &Subject<'_>) -> Option<Row> {
-    let record = |time, kind, text| Row::new(time, kind, vec![node.clone()], text);
     Some(match activity {
         Activity::Sent { to, arrives: None } => {
             Row { lost: vec![to.clone()], ..message(*time, node, to, text.clone()) }
@@ -103,71 +121,88 @@ fn of_entry(Traced { time, node, activity, text }: &Traced, subject: &Subject<'_
             message(*time, node, to, format!("{text} (arrives at {at})"))
         }
         Activity::Sent { to, .. } => message(*time, node, to, text.clone()),
-        Activity::Wrote { synced: Some(at) } => record(*at, RowKind::Synced, text.clone()),
+        Activity::Wrote { synced: Some(at) } => record(*at, RowKind::Synced, node, text.clone()),
         // A violation ends the run, and with it the syncs in progress.
         Activity::Wrote { .. } if subject.violation.is_some() && subject.end.since(*time) < LATE / 2 => {
-            record(*time, RowKind::Note, format!("begins to write: {text}"))
+            record(*time, RowKind::Note, node, format!("begins to write: {text}"))
         }
-        Activity::Wrote { .. } => record(*time, RowKind::Unsynced, text.clone()),
+        Activity::Wrote { .. } => record(*time, RowKind::Unsynced, node, text.clone()),
         Activity::Served(_) => return None,
     })
 }
 
 /// Adds the faults and the new leaders that fall between the rows.
 fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources<'_>) -> Vec<Row> {
-    let (Some(first), Some(last)) = (rows.first().map(|it| it.time), rows.last().map(|it| it.time)) else {
-        return rows;
-    };
-    let columns: BTreeSet<_> = rows.iter().flat_map(Row::columns).chain(&subject.nodes).cloned().collect();
-    let times: Vec<_> = rows.iter().map(|row| row.time).collect();
-    let gap = |time: Time| times.partition_point(|it| *it <= time);
-    let needed = sources.needed_faults(subject.anomaly).map(|it| it.requested).unwrap_or_default();
+    let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return rows };
+    let period = first.time..=last.time;
+    let faults = rows_of_faults(&rows, &period, subject, sources);
 
-    // Between two rows, only the first stop of each node can have changed what the diagram shows.
+    // Of the leaders between two rows, the last one acts in the next.
+    let mut leaders: Vec<_> = sources.leaders().filter(|change| period.contains(&change.time)).collect();
+    leaders.reverse();
+    leaders.dedup_by_key(|change| gap_at(&rows, change.time));
+
+    rows.extend(faults);
+    rows.extend(
+        leaders.into_iter().map(|change| Row::new(change.time, RowKind::Note, Vec::new(), change.text)),
+    );
+    rows.sort_by_key(|row| (row.kind == RowKind::Violation, row.time));
+    rows
+}
+
+/// Returns a number that is equal for all times between the same two rows.
+fn gap_at(rows: &[Row], time: Time) -> usize {
+    rows.partition_point(|row| row.time <= time)
+}
+
+/// Returns the rows of the faults that the anomaly needs, or that have affected the `rows` of this period.
+fn rows_of_faults(
+    rows: &[Row],
+    period: &RangeInclusive<Time>,
+    subject: &Subject<'_>,
+    sources: Sources<'_>,
+) -> Vec<Row> {
+    let columns: BTreeSet<_> = rows.iter().flat_map(Row::columns).chain(&subject.nodes).collect();
+    let needed = sources.needed_faults(subject.anomaly).map(|faults| faults.requested).unwrap_or_default();
+
     let mut added = Vec::new();
     let mut stops = BTreeSet::new();
-    for fault in sources.analysis.faults.iter().filter(|it| it.result != "skipped" && it.at <= subject.end) {
+    for fault in &sources.analysis.faults {
         let until = fault.until.unwrap_or(Time::NEVER);
         let is_needed = needed.contains(&fault.at);
-        let mut nodes: Vec<_> =
-            fault.victims.iter().map(NodeId::to_string).filter(|it| columns.contains(it)).collect();
-        if until < first || fault.at > last && !is_needed {
+        let is_outside = until < *period.start() || fault.at > *period.end() && !is_needed;
+        if fault.result == "skipped" || fault.at > subject.end || is_outside {
             continue;
         }
 
         if let Some([stop, start]) = words_of_stop(fault) {
+            // Between two rows, only the first stop of each node can have changed what the diagram shows.
             let is_pause = fault.kind == FaultKind::Pause;
-            nodes.retain(|node| {
-                stops.insert((node.clone(), gap(fault.at), gap(until), is_pause)) || is_needed
-            });
+            let mut nodes = Vec::new();
+            for node in fault.victims.iter().map(NodeId::to_string).filter(|node| columns.contains(node)) {
+                let is_first =
+                    stops.insert((node.clone(), gap_at(rows, fault.at), gap_at(rows, until), is_pause));
+                if is_first || is_needed {
+                    nodes.push(node);
+                }
+            }
             if !nodes.is_empty() {
                 added.push(Row::new(fault.at, RowKind::Down, nodes.clone(), stop.to_owned()));
                 added.push(Row::new(until, RowKind::Up, nodes, start.to_owned()));
             }
-        } else {
-            let loses = |row: &Row| !row.lost.is_empty() && (fault.at..until).contains(&row.time);
-            if is_needed || fault.kind == FaultKind::Partition && rows.iter().any(loses) {
-                let end = fault.until.map(|it| format!(", until {it}")).unwrap_or_default();
-                added.push(Row::new(
-                    fault.at,
-                    RowKind::Fault,
-                    Vec::new(),
-                    format!("{}{end}", cut(&fault.fault, 110)),
-                ));
-            }
+        } else if is_needed || fault.kind == FaultKind::Partition && has_loss(rows, &(fault.at..until)) {
+            let end = fault.until.map(|until| format!(", until {until}")).unwrap_or_default();
+            let text = format!("{}{end}", cut(&fault.fault, 110));
+            added.push(Row::new(fault.at, RowKind::Fault, Vec::new(), text));
         }
     }
-    added.retain(|row| row.kind != RowKind::Up || row.time <= last);
+    added.retain(|row| row.kind != RowKind::Up || row.time <= *period.end());
+    added
+}
 
-    // Of the leaders between two rows, the last one acts in the next.
-    let mut leaders = Vec::from_iter(sources.leaders().filter(|it| (first..=last).contains(&it.time)));
-    leaders.reverse();
-    leaders.dedup_by_key(|it| gap(it.time));
-    added.extend(leaders.into_iter().map(|it| Row::new(it.time, RowKind::Note, Vec::new(), it.text)));
-
-    rows.extend(added);
-    rows.sort_by_key(|row| (row.kind == RowKind::Violation, row.time));
-    rows
+/// Returns whether a message of this period was lost.
+fn has_loss(rows: &[Row], period: &Range<Time>) -> bool {
+    rows.iter().any(|row| !row.lost.is_empty() && period.contains(&row.time))
 }
 
 /// Returns how a fault stops a node, and how that ends.
@@ -180,35 +215,40 @@ fn words_of_stop(fault: &FaultAttempt) -> Option<[&'static str; 2]> {
     }
 }
 
-/// Joins each row with an equal one above it: a broadcast, equal replies, the same record on several nodes. A
-/// row never moves past another of its node, or past what its receiver has done without it.
+/// Joins each row with an equal one above it: a broadcast, equal replies, the same record on several nodes.
 fn joined(rows: Vec<Row>) -> Vec<Row> {
     let mut kept: Vec<Row> = Vec::new();
     for row in rows {
-        let fits = |above: &Row| {
-            let is_alike = above.nodes == row.nodes || above.to == row.to && above.lost == row.lost;
-            above.kind == row.kind && above.text == row.text && is_alike && row.time.since(above.time) <= LATE
-        };
-        let precedes = |above: &Row| {
-            above.nodes.is_empty()
-                || above.columns().any(|it| row.nodes.contains(it) || it == CLIENTS)
-                || above.nodes.iter().any(|it| row.to.contains(it))
-        };
-        match kept.iter_mut().rev().find(|above| fits(above) || precedes(above)).filter(|above| fits(above)) {
-            Some(above) => {
-                above.lost.retain(|it| !row.to.contains(it));
-                for (all, more) in
-                    [(&mut above.nodes, row.nodes), (&mut above.to, row.to), (&mut above.lost, row.lost)]
-                {
-                    all.extend(more);
-                    all.sort();
-                    all.dedup();
-                }
+        match kept.iter_mut().rfind(|above| can_join(above, &row) || must_precede(above, &row)) {
+            Some(above) if can_join(above, &row) => {
+                above.lost.retain(|receiver| !row.to.contains(receiver));
+                add_names(&mut above.nodes, row.nodes);
+                add_names(&mut above.to, row.to);
+                add_names(&mut above.lost, row.lost);
             }
-            None => kept.push(row),
+            _ => kept.push(row),
         }
     }
     kept
+}
+
+fn can_join(above: &Row, row: &Row) -> bool {
+    let is_alike = above.nodes == row.nodes || above.to == row.to && above.lost == row.lost;
+    above.kind == row.kind && above.text == row.text && is_alike && row.time.since(above.time) <= LATE
+}
+
+/// Returns whether a row must not move up past the one `above`: a row for all nodes, one of its own node or
+/// of the clients, or what its receiver has done without it.
+fn must_precede(above: &Row, row: &Row) -> bool {
+    above.nodes.is_empty()
+        || above.columns().any(|column| row.nodes.contains(column) || column == CLIENTS)
+        || above.nodes.iter().any(|node| row.to.contains(node))
+}
+
+fn add_names(names: &mut Vec<String>, more: Vec<String>) {
+    names.extend(more);
+    names.sort();
+    names.dedup();
 }
 
 #[cfg(test)]

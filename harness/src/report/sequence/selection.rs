@@ -20,135 +20,198 @@ const LAST_ENTRIES: usize = 14;
 const LAST_LOSSES: usize = 4;
 /// The largest number of characters of a label.
 const LONGEST: usize = 90;
+/// A list with more items is shortened to its ends, unless one of them belongs to the anomaly.
+const LONGEST_LIST: usize = 3;
+/// The longest time in the simulator between the arrival of a message and the check of the invariants.
+const STEP: Duration = Duration::from_nanos(100);
 
 /// Returns the entries in their order, with shortened texts. Of the retries of a message, only the first that
 /// was lost and the first that arrived are kept.
 pub fn select(subject: &Subject<'_>, trace: &[Traced]) -> Vec<Traced> {
-    let trace = &trace[..trace.partition_point(|it| it.time <= subject.end)];
-    let mut places = BTreeSet::new();
-    let mut seen = BTreeSet::new();
-    for (place, entry) in trace.iter().enumerate() {
-        let concerns = |it: &&Topic| it.concerns(entry) && (!it.is_round || is_of_election(entry));
-        let Some(topic) = subject.topics.iter().find(concerns) else { continue };
-
-        if let Activity::Sent { to, arrives } = &entry.activity {
-            let gist = gist(&entry.text, topic);
-            if is_routine(entry) || !seen.insert((&entry.node, to, arrives.is_some(), gist)) {
-                continue;
-            }
-            places.extend(reply(trace, place, topic));
-        } else if !seen.insert((&entry.node, &entry.node, false, entry.text.clone())) && topic.is_round {
-            // A node writes its term again with each snapshot.
-            continue;
-        }
-        places.insert(place);
-    }
+    let trace = &trace[..trace.partition_point(|entry| entry.time <= subject.end)];
+    let mut selected = of_topics(&subject.topics, trace);
 
     if subject.violation.is_some() {
-        let is_involved = |place: &usize| match &trace[*place].activity {
-            Activity::Sent { to, .. } => {
-                subject.nodes.contains(to) || subject.nodes.contains(&trace[*place].node)
-            }
-            Activity::Wrote { .. } => subject.nodes.contains(&trace[*place].node),
-            Activity::Served(_) => false,
-        };
-        let count = if places.is_empty() { LAST_ENTRIES } else { 0 };
-        places.extend((0..trace.len()).rev().filter(is_involved).take(count));
-
+        if selected.is_empty() {
+            let involved = (0..trace.len()).rev().filter(|index| involves(&trace[*index], &subject.nodes));
+            selected.extend(involved.take(LAST_ENTRIES));
+        }
         // The invariants are checked after each step, so the message of that step has decided.
-        let has_decided =
-            |at: &Time| *at <= subject.end && subject.end.since(*at) < Duration::from_nanos(100);
-        places.extend(trace.iter().rposition(
-            |it| matches!(&it.activity, Activity::Sent { arrives: Some(at), .. } if has_decided(at)),
-        ));
+        if let Some(index) = trace.iter().rposition(|entry| arrives_just_before(entry, subject.end)) {
+            selected.insert(index);
+        }
     }
 
     // Final reads of a counter name no change, but they may lack what was lost on the way to their nodes.
-    if places.is_empty() && subject.ops.iter().all(|it| it.op.call.is_read()) {
-        let is_lost = |place: &usize| matches!(&trace[*place].activity, Activity::Sent { to, arrives: None } if subject.nodes.contains(to));
-        places.extend((0..trace.len()).rev().filter(is_lost).take(LAST_LOSSES));
+    if selected.is_empty() && subject.ops.iter().all(|served| served.op.call.is_read()) {
+        let lost = (0..trace.len()).rev().filter(|index| is_lost_for(&trace[*index], &subject.nodes));
+        selected.extend(lost.take(LAST_LOSSES));
     }
 
-    let shortened = |place: usize| Traced {
-        text: shortened(&trace[place].text, &subject.topics),
-        ..trace[place].clone()
-    };
-    places.into_iter().map(shortened).collect()
+    let entries = selected.into_iter().map(|index| &trace[index]);
+    entries.map(|entry| Traced { text: shortened(&entry.text, &subject.topics), ..entry.clone() }).collect()
 }
 
+/// Returns the indexes of the entries that name one of the topics, and of the replies to them.
+fn of_topics(topics: &[Topic], trace: &[Traced]) -> BTreeSet<usize> {
+    let mut selected = BTreeSet::new();
+    let mut seen = BTreeSet::new();
+    for (index, entry) in trace.iter().enumerate() {
+        let topic =
+            topics.iter().find(|topic| topic.concerns(entry) && (!topic.is_round || is_of_election(entry)));
+        let Some(topic) = topic else { continue };
+
+        if let Activity::Sent { to, arrives } = &entry.activity {
+            if is_routine(entry) {
+                continue;
+            }
+            let is_retry = !seen.insert((&entry.node, to, arrives.is_some(), gist(&entry.text, topic)));
+            if is_retry {
+                continue;
+            }
+            if let Some(reply) = reply(trace, entry, topic) {
+                selected.insert(reply);
+            }
+        } else {
+            // A node writes its term again with each snapshot.
+            let is_repeated = !seen.insert((&entry.node, &entry.node, false, entry.text.clone()));
+            if is_repeated && topic.is_round {
+                continue;
+            }
+        }
+        selected.insert(index);
+    }
+    selected
+}
+
+/// Returns whether one of these nodes sends, receives or writes an entry.
+fn involves(entry: &Traced, nodes: &BTreeSet<String>) -> bool {
+    match &entry.activity {
+        Activity::Sent { to, .. } => nodes.contains(to) || nodes.contains(&entry.node),
+        Activity::Wrote { .. } => nodes.contains(&entry.node),
+        Activity::Served(_) => false,
+    }
+}
+
+fn is_lost_for(entry: &Traced, nodes: &BTreeSet<String>) -> bool {
+    matches!(&entry.activity, Activity::Sent { to, arrives: None } if nodes.contains(to))
+}
+
+fn arrives_just_before(entry: &Traced, time: Time) -> bool {
+    let Activity::Sent { arrives: Some(arrival), .. } = entry.activity else { return false };
+    arrival <= time && time.since(arrival) < STEP
+}
+
+/// Returns the first word of an entry, in lower case and without hyphens.
 fn kind(entry: &Traced) -> String {
     entry.text.split(' ').next().unwrap_or_default().to_lowercase().replace('-', "")
 }
 
 /// Returns whether a message changes nothing, and is sent again and again.
 fn is_routine(entry: &Traced) -> bool {
-    ["prevote", "ping", "notify"].iter().any(|it| kind(entry).starts_with(it))
+    let kind = kind(entry);
+    ["prevote", "ping", "notify"].iter().any(|name| kind.starts_with(name))
+}
+
+fn is_reply(entry: &Traced) -> bool {
+    let kind = kind(entry);
+    OF_REPLIES.iter().any(|name| kind.contains(name))
 }
 
 fn is_of_election(entry: &Traced) -> bool {
     match entry.activity {
-        Activity::Sent { .. } => OF_ELECTIONS.iter().any(|it| kind(entry).contains(it)),
+        Activity::Sent { .. } => OF_ELECTIONS.iter().any(|name| kind(entry).contains(name)),
         _ => !entry.text.contains('['),
     }
 }
 
 /// Returns what stays the same when a message is sent again, perhaps with further entries.
 fn gist(text: &str, topic: &Topic) -> String {
-    let Some((head, items, _)) = split_list(text) else { return text.to_owned() };
-    let own = items.into_iter().find(|item| topic.is_in(item)).unwrap_or_default();
-    format!("{}{own}", head.split([',', '=']).next().unwrap_or(head))
+    let Some(list) = split_list(text) else { return text.to_owned() };
+    let start = list.head.split([',', '=']).next().unwrap_or(list.head);
+    format!("{start}{}", list.item_of(topic).unwrap_or_default())
 }
 
-/// Returns the place of the reply to the message at `place`, unless replies name their topics themselves.
-fn reply(trace: &[Traced], place: usize, topic: &Topic) -> Option<usize> {
-    let request = &trace[place];
+/// Returns the index of the reply to a `request`, unless replies name their topics themselves.
+fn reply(trace: &[Traced], request: &Traced, topic: &Topic) -> Option<usize> {
     let Activity::Sent { to: receiver, arrives: Some(arrival) } = &request.activity else { return None };
-    let is_reply = |it: &Traced| OF_REPLIES.iter().any(|name| kind(it).contains(name));
     if topic.is_round || is_reply(request) || kind(request).contains("vote") {
         return None;
     }
-    let from = |time: Time| {
-        let later = trace.iter().enumerate().skip(trace.partition_point(|it| it.time < time));
-        later
-            .take_while(move |(_, it)| it.time <= time + SLOWEST_REPLY)
-            .filter(|(_, it)| it.node == *receiver)
-    };
 
     // Until the record is synced, the receiver answers earlier messages.
-    let synced = from(*arrival).find_map(|(_, it)| match it.activity {
-        Activity::Wrote { synced } if topic.concerns(it) => Some(synced),
-        _ => None,
-    });
-    let is_answer = |it: &Traced| {
-        let is_back = matches!(&it.activity, Activity::Sent { to, .. } if *to == request.node);
-        is_back && is_reply(it) && !is_routine(it) && !kind(it).starts_with("heartbeat")
-    };
-    let answers = Vec::from_iter(from(synced.flatten().unwrap_or(*arrival)).filter(|(_, it)| is_answer(it)));
-    let first = answers.first()?.1.time;
+    let mut earliest = *arrival;
+    for (_, entry) in soon_after(trace, *arrival, receiver) {
+        if let Activity::Wrote { synced } = entry.activity
+            && topic.concerns(entry)
+        {
+            earliest = synced.unwrap_or(*arrival);
+            break;
+        }
+    }
+    let answers: Vec<_> = soon_after(trace, earliest, receiver)
+        .filter(|(_, entry)| is_answer_for(entry, &request.node))
+        .collect();
+    let (_, first) = answers.first()?;
 
-    // One sync releases the replies to a whole batch. The right one has the number of the entry, or else is
-    // the last of that batch.
-    let entry =
-        split_list(&request.text).and_then(|(_, items, _)| items.into_iter().find(|it| topic.is_in(it)));
-    let number =
-        entry.and_then(|it| it.split(['@', ':']).next()).filter(|it| it.starts_with(char::is_numeric));
-    let has_number = |text: &str| {
-        number.is_some_and(|number| {
-            split_list(text)
-                .map_or(text.contains(&format!("up to {number},")), |(_, items, _)| items.contains(&number))
-        })
-    };
-    let named = answers.iter().find(|(_, it)| has_number(&it.text));
-    let (place, answer) =
-        named.or(answers.iter().rfind(|(_, it)| it.time == first && !it.text.contains('[')))?;
-
-    let names_topic =
-        |word: &str| word.strip_prefix(['t', 'k']).is_some_and(|it| it.starts_with(char::is_numeric));
-    if !answer.text.split(' ').any(names_topic) { Some(*place) } else { None }
+    // One sync releases the replies to a whole batch. The right one has the number of the log entry, or else
+    // is the last of that batch.
+    let numbered = number_in_log(request, topic)
+        .and_then(|number| answers.iter().find(|(_, answer)| acknowledges(&answer.text, number)));
+    let last_of_batch =
+        answers.iter().rfind(|(_, answer)| answer.time == first.time && !answer.text.contains('['));
+    let (index, answer) = numbered.or(last_of_batch)?;
+    if answer.text.split(' ').any(is_transaction_or_key) { None } else { Some(*index) }
 }
 
-/// Splits a text at its first list in brackets: what precedes it, its items, and the rest.
-fn split_list(text: &str) -> Option<(&str, Vec<&str>, &str)> {
+/// Returns the entries of a node from a time on, for as long as a reply is looked for, with their indexes.
+fn soon_after<'t>(trace: &'t [Traced], time: Time, node: &str) -> impl Iterator<Item = (usize, &'t Traced)> {
+    let first = trace.partition_point(|entry| entry.time < time);
+    let later = trace.iter().enumerate().skip(first);
+    later
+        .take_while(move |(_, entry)| entry.time <= time + SLOWEST_REPLY)
+        .filter(move |(_, entry)| entry.node == node)
+}
+
+fn is_answer_for(entry: &Traced, requester: &str) -> bool {
+    let is_for_requester = matches!(&entry.activity, Activity::Sent { to, .. } if to == requester);
+    is_for_requester && is_reply(entry) && !is_routine(entry) && !kind(entry).starts_with("heartbeat")
+}
+
+/// Returns the index or the slot that a request gives to its topic, such as the 8 in `[8@2 write k0 5]`.
+fn number_in_log<'t>(request: &'t Traced, topic: &Topic) -> Option<&'t str> {
+    let item = split_list(&request.text)?.item_of(topic)?;
+    item.split(['@', ':']).next().filter(|number| number.starts_with(char::is_numeric))
+}
+
+/// Returns whether an answer names this index or slot.
+fn acknowledges(answer: &str, number: &str) -> bool {
+    match split_list(answer) {
+        Some(list) => list.items.contains(&number),
+        None => answer.contains(&format!("up to {number},")),
+    }
+}
+
+/// Returns whether a word is like `t5` or `k3`.
+fn is_transaction_or_key(word: &str) -> bool {
+    word.strip_prefix(['t', 'k']).is_some_and(|rest| rest.starts_with(char::is_numeric))
+}
+
+/// A text of the form `HEAD[ITEM, ITEM]TAIL`.
+struct List<'t> {
+    head: &'t str,
+    items: Vec<&'t str>,
+    tail: &'t str,
+}
+
+impl<'t> List<'t> {
+    fn item_of(&self, topic: &Topic) -> Option<&'t str> {
+        self.items.iter().copied().find(|item| topic.is_in(item))
+    }
+}
+
+/// Splits a text at its first list in brackets.
+fn split_list(text: &str) -> Option<List<'_>> {
     let (head, list) = text.split_once('[')?;
     let mut items = Vec::new();
     let mut begin = 0;
@@ -160,33 +223,39 @@ fn split_list(text: &str) -> Option<(&str, Vec<&str>, &str)> {
                 items.push(list[begin..at].trim());
                 begin = at + 1;
                 if letter == ']' {
-                    return Some((head, items, &list[begin..]));
+                    return Some(List { head, items, tail: &list[begin..] });
                 }
             }
             ']' | ')' | '}' => depth -= 1,
             _ => {}
         }
     }
-    Some((head, items, ""))
+    Some(List { head, items, tail: "" })
+}
+
+/// Returns whether a text names a topic other than a term or a ballot.
+fn names_topic(text: &str, topics: &[Topic]) -> bool {
+    topics.iter().any(|topic| !topic.is_round && topic.is_in(text))
 }
 
 /// Leaves out the items of lists that belong to other operations, and the counter of heartbeats.
 fn shortened(text: &str, topics: &[Topic]) -> String {
     let mut rest = text.split(", round ").next().unwrap_or(text);
     let mut short = String::new();
-    while let Some((head, mut items, tail)) = split_list(rest) {
-        let is_own = |item: &str| topics.iter().any(|topic| !topic.is_round && topic.is_in(item));
+    while let Some(List { head, mut items, tail }) = split_list(rest) {
         // The request of the client has shown what a transaction does.
-        if is_own(head) && tail.is_empty() && !head.contains("txn") {
+        if names_topic(head, topics) && tail.is_empty() && !head.contains("txn") {
             rest = head.trim_end();
             break;
         }
-        let has_own = items.iter().any(|it| is_own(it));
+
         let count = items.len();
-        for (place, item) in items.iter_mut().enumerate() {
-            if if has_own { !is_own(item) } else { count > 3 && (1..count - 1).contains(&place) } {
+        if items.iter().any(|item| names_topic(item, topics)) {
+            for item in items.iter_mut().filter(|item| !names_topic(item, topics)) {
                 *item = "…";
             }
+        } else if count > LONGEST_LIST {
+            items[1..count - 1].fill("…");
         }
         items.dedup();
         short += &format!("{head}[{}]", items.join(", "));

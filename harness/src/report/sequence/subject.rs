@@ -7,7 +7,7 @@
 use crate::report::course::Sources;
 use checkers::Anomaly;
 use cluster::internal::{Activity, Traced};
-use history::{Call, Event, Mop, Op, Time};
+use history::{Call, Event, Mop, Op, Time, Value};
 use regex::Regex;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -15,6 +15,10 @@ use std::sync::LazyLock;
 
 /// The largest number of operations that are followed.
 const MAX_OPERATIONS: usize = 4;
+/// How many of the first entries of a trace show whether its protocol is Paxos with an instance for each key.
+const SAMPLE_FOR_PAXOS: usize = 1_000;
+/// How many of the first entries show whether its nodes are Maelstrom nodes.
+const SAMPLE_FOR_MAELSTROM: usize = 100;
 
 /// Words that a message or a record must all have, in a period.
 #[derive(Debug, Clone)]
@@ -66,7 +70,7 @@ pub fn has_word(text: &str, word: &str) -> bool {
         let before = &text[..at];
         let after = &text[at + word.len()..];
         // Each later entry of a log names the one that it follows.
-        !before.ends_with(|it: char| it.is_alphanumeric() || ".@".contains(it))
+        !before.ends_with(|character: char| character.is_alphanumeric() || ".@".contains(character))
             && !before.ends_with("after ")
             && (is_open || !after.starts_with(char::is_alphanumeric))
     })
@@ -75,96 +79,107 @@ pub fn has_word(text: &str, word: &str) -> bool {
 impl<'h> Subject<'h> {
     pub fn of(anomaly: &'h Anomaly, sources: Sources<'h>, trace: &[Traced]) -> Option<Subject<'h>> {
         let last = sources.history.entries().get(*anomaly.events.last()?)?;
-        let violation = if let Event::Violated(it) = &last.event { Some(&**it) } else { None };
+        let violation = if let Event::Violated(violation) = &last.event { Some(&**violation) } else { None };
 
         let mut ops = sources.ops_of(&anomaly.events);
         ops.retain(|op| !matches!(op.call, Call::Ledger { .. }));
         let ops = ops.split_off(ops.len().saturating_sub(MAX_OPERATIONS));
         let ops: Vec<_> = ops.into_iter().map(|op| served(op, sources, trace)).collect();
 
-        let mut topics = violation.map(|it| of_explanation(&it.story, last.time)).unwrap_or_default();
+        let mut topics = match violation {
+            Some(violation) => of_explanation(&violation.story, last.time),
+            None => Vec::new(),
+        };
         for served in &ops {
-            let is_found =
-                |topics: &Vec<Topic>| trace.iter().any(|it| topics.iter().any(|topic| topic.concerns(it)));
-            topics.extend(names_of(served, last.time, trace).into_iter().find(is_found).unwrap_or_default());
+            let mut names = names_of(served, last.time, trace).into_iter();
+            if let Some(topic) = names.find(|topic| trace.iter().any(|entry| topic.concerns(entry))) {
+                topics.push(topic);
+            }
         }
 
-        let mut nodes: BTreeSet<_> = trace.iter().map(|it| &it.node).collect();
-        nodes.retain(|node| ops.len() < 2 && has_word(&anomaly.story, node));
-        let nodes = nodes.into_iter().chain(ops.iter().map(|it| &it.node)).cloned().collect();
-        Some(Subject {
-            anomaly,
-            ops,
-            topics,
-            nodes,
-            violation: violation.map(|it| &*it.property),
-            end: last.time,
-        })
+        let mut nodes: BTreeSet<String> = ops.iter().map(|served| served.node.clone()).collect();
+        if ops.len() < 2 {
+            let all: BTreeSet<&String> = trace.iter().map(|entry| &entry.node).collect();
+            nodes.extend(all.into_iter().filter(|node| has_word(&anomaly.story, node)).cloned());
+        }
+
+        let violation = violation.map(|violation| &*violation.property);
+        Some(Subject { anomaly, ops, topics, nodes, violation, end: last.time })
     }
 }
 
 fn served<'h>(op: Op<'h>, sources: Sources<'_>, trace: &[Traced]) -> Served<'h> {
-    let (invoked, completed) = sources.period(&op);
-    let is_its = |it: &&Traced| {
-        it.activity == Activity::Served(op.process) && (invoked..=completed).contains(&it.time)
-    };
-    let (node, begin) =
-        trace.iter().rfind(is_its).map_or((op.node.to_string(), invoked), |it| (it.node.clone(), it.time));
-    Served { op, node, period: begin..=completed }
+    let period = sources.period(&op);
+    let last_receipt = trace
+        .iter()
+        .rfind(|entry| entry.activity == Activity::Served(op.process) && period.contains(&entry.time));
+    match last_receipt {
+        Some(entry) => Served { op, node: entry.node.clone(), period: entry.time..=*period.end() },
+        None => Served { op, node: op.node.to_string(), period },
+    }
 }
 
-/// Returns the ways in which a protocol may name an operation, the most exact first.
-fn names_of(Served { op, period, .. }: &Served<'_>, end: Time, trace: &[Traced]) -> Vec<Vec<Topic>> {
-    let writes = match op.call {
-        Call::Write { key, value }
-        | Call::Cas { key, new: value, .. }
-        | Call::Add { key, value }
-        | Call::Append { key, value }
-        | Call::Enqueue { key, value } => Some((key, value)),
+/// Returns the first value that a call writes.
+fn written_value(call: &Call) -> Option<&Value> {
+    match call {
+        Call::Write { value, .. }
+        | Call::Cas { new: value, .. }
+        | Call::Add { value, .. }
+        | Call::Append { value, .. }
+        | Call::Enqueue { value, .. } => Some(value),
         Call::Txn { mops } => mops.iter().find_map(|mop| match mop {
-            Mop::Write { key, value } | Mop::Append { key, value } | Mop::Send { key, value } => {
-                Some((key, value))
-            }
+            Mop::Write { value, .. } | Mop::Append { value, .. } | Mop::Send { value, .. } => Some(value),
             _ => None,
         }),
         _ => None,
-    };
-    let own_period = if writes.is_some() { *period.start()..=end } else { period.clone() };
-    let topic = |word: String| vec![Topic::new(word, own_period.clone())];
+    }
+}
 
-    let mut names = Vec::from_iter(writes.map(|(_, value)| topic(format!("t{value}"))));
-    names.push(topic(op.call.to_string()));
+/// Returns the ways in which a protocol may name an operation, the most exact first.
+fn names_of(Served { op, period, .. }: &Served<'_>, end: Time, trace: &[Traced]) -> Vec<Topic> {
+    let written = written_value(op.call);
+    // A write may be replicated long after its operation.
+    let lifetime = if written.is_some() { *period.start()..=end } else { period.clone() };
+
+    let mut names = Vec::new();
+    if let Some(value) = written {
+        names.push(Topic::new(format!("t{value}"), lifetime.clone()));
+    }
+    names.push(Topic::new(op.call.to_string(), lifetime.clone()));
+
     if let Some(key) = op.call.key() {
-        // A protocol with an instance for each key names it right after the kind of a message. In a log it
-        // means other calls.
         let name = key.to_string();
-        let is_instance = |it: &Traced| {
-            !it.text.contains('[')
-                && matches!(it.activity, Activity::Sent { .. })
-                && has_word(&it.text, &name)
-        };
-        if trace.iter().any(is_instance) {
+        if has_instance(trace, &name) {
             // Such an instance of Paxos decides only once, perhaps before this operation.
-            let is_paxos = trace.iter().take(1_000).any(|it| it.text.starts_with("promise k"));
-            names.push(vec![Topic::new(
-                name,
-                if is_paxos { Time::ZERO..=*period.end() } else { period.clone() },
-            )]);
+            let is_paxos =
+                trace.iter().take(SAMPLE_FOR_PAXOS).any(|entry| entry.text.starts_with("promise k"));
+            names.push(Topic::new(name, if is_paxos { Time::ZERO..=*period.end() } else { period.clone() }));
         }
 
-        let key = format!("key={}", key.0);
-        let with_value = |(_, value): (_, &history::Value)| Topic {
-            words: vec![key.clone(), value.to_string()],
-            ..Topic::new(String::new(), own_period.clone())
-        };
-        names.extend(writes.map(|it| vec![with_value(it)]));
-        names.push(vec![Topic::new(key, period.clone())]);
+        let field = format!("key={}", key.0);
+        if let Some(value) = written {
+            let words = vec![field.clone(), value.to_string()];
+            names.push(Topic { words, period: lifetime.clone(), is_round: false });
+        }
+        names.push(Topic::new(field, period.clone()));
     }
-    // Only Maelstrom nodes write fields in this way.
-    if trace.iter().take(100).any(|it| it.text.contains('=')) {
-        names.extend(writes.map(|(_, value)| topic(value.to_string())));
+
+    // Only Maelstrom nodes write fields with `=`.
+    let is_maelstrom = trace.iter().take(SAMPLE_FOR_MAELSTROM).any(|entry| entry.text.contains('='));
+    if is_maelstrom && let Some(value) = written {
+        names.push(Topic::new(value.to_string(), lifetime));
     }
     names
+}
+
+/// Returns whether the protocol has an instance for this key. Its messages then name the key right after
+/// their kind. A key in a list of log entries belongs to other calls.
+fn has_instance(trace: &[Traced], key: &str) -> bool {
+    trace.iter().any(|entry| {
+        !entry.text.contains('[')
+            && matches!(entry.activity, Activity::Sent { .. })
+            && has_word(&entry.text, key)
+    })
 }
 
 /// Returns the topics that the explanation of a violated invariant names.
@@ -176,7 +191,7 @@ fn of_explanation(story: &str, end: Time) -> Vec<Topic> {
         .expect("the pattern is constant")
     });
     let topics = NAMED.captures_iter(story).map(|found| {
-        let (word, is_round) = match found.get(1).map(|it| it.as_str()) {
+        let (word, is_round) = match found.get(1).map(|noun| noun.as_str()) {
             Some("index") => (format!("{}@", &found[2]), false),
             Some("slot") => (format!("{}:", &found[2]), false),
             Some("transaction" | "Transaction") => (format!("t{}", &found[2]), false),
@@ -186,10 +201,12 @@ fn of_explanation(story: &str, end: Time) -> Vec<Topic> {
     });
 
     // Each key has its own ballots.
-    let (keys, others): (Vec<Topic>, Vec<Topic>) = topics.partition(|it| it.words[0].starts_with('k'));
+    let (keys, others): (Vec<Topic>, Vec<Topic>) = topics.partition(|topic| topic.words[0].starts_with('k'));
     let Some(key) = keys.first() else { return others };
-    let of_key = |ballot: Topic| Topic { words: [&key.words[..], &ballot.words].concat(), ..key.clone() };
-    let ballots: Vec<_> = others.into_iter().filter(|it| it.is_round).map(of_key).collect();
+    let mut ballots = Vec::new();
+    for ballot in others.iter().filter(|topic| topic.is_round) {
+        ballots.push(Topic { words: [&key.words[..], &ballot.words].concat(), ..key.clone() });
+    }
     if ballots.is_empty() { keys } else { ballots }
 }
 

@@ -7,26 +7,31 @@ use super::{CLIENTS, Row, RowKind, Sequence};
 use crate::report::markup::escaped;
 use std::collections::BTreeSet;
 
-/// The sizes in pixels: the height of a row, the space for times, the distance of lifelines, and the space
-/// for labels.
+/// The height of a row, in pixels like all sizes here.
 const ROW: usize = 18;
+/// The space for times, left of the first lifeline.
 const TIMES: usize = 105;
+/// The distance between two lifelines.
 const COLUMN: usize = 68;
+/// The space for labels.
 const LABELS: usize = 800;
 
 impl Sequence {
     pub fn svg(&self) -> String {
-        let mut columns = Vec::from_iter(self.rows.iter().flat_map(Row::columns).collect::<BTreeSet<_>>());
+        let names: BTreeSet<&String> = self.rows.iter().flat_map(Row::columns).collect();
+        let mut columns: Vec<&String> = names.into_iter().collect();
+        // The clients come first, and `n10` after `n9`.
         columns.sort_by_key(|name| (*name != CLIENTS, name.len()));
-        let x = |name: &String| TIMES + COLUMN * columns.iter().position(|it| *it == name).unwrap_or(0);
         let left = TIMES + COLUMN * columns.len() - COLUMN / 2;
         let width = left + LABELS;
         let height = ROW * (self.rows.len() + 1) + 4;
 
         let mut parts = Vec::new();
         for name in &columns {
-            parts.push(format!(r#"<text class="name" x="{}" y="13">{}</text>"#, x(name), escaped(name)));
+            let x = lifeline(&columns, name);
+            parts.push(format!(r#"<text class="name" x="{x}" y="13">{}</text>"#, escaped(name)));
         }
+
         let mut down = BTreeSet::new();
         for (number, row) in self.rows.iter().enumerate() {
             let top = ROW * (number + 1);
@@ -38,9 +43,10 @@ impl Sequence {
             }
             for name in &columns {
                 let class = if down.contains(name) { "life dead" } else { "life" };
-                parts.push(format!(r#"<path class="{class}" d="M{} 0v{ROW}"/>"#, x(name)));
+                let x = lifeline(&columns, name);
+                parts.push(format!(r#"<path class="{class}" d="M{x} 0v{ROW}"/>"#));
             }
-            parts.extend(marks(row, &x));
+            parts.extend(marks(row, &columns));
 
             let label = escaped(&row.label());
             let actors =
@@ -55,10 +61,16 @@ impl Sequence {
     }
 }
 
-/// Returns the arrows and symbols of a row. `x` is the position of a lifeline.
-fn marks(row: &Row, x: &impl Fn(&String) -> usize) -> Vec<String> {
+/// Returns the horizontal position of the lifeline with this name.
+fn lifeline(columns: &[&String], name: &str) -> usize {
+    TIMES + COLUMN * columns.iter().position(|column| *column == name).unwrap_or(0)
+}
+
+/// Returns the arrows and symbols of a row.
+fn marks(row: &Row, columns: &[&String]) -> Vec<String> {
     let mut marks = Vec::new();
-    for from in row.nodes.iter().map(x) {
+    for node in &row.nodes {
+        let from = lifeline(columns, node);
         marks.push(match row.kind {
             RowKind::Synced | RowKind::Unsynced => {
                 format!(r#"<path class="mark" d="M{from} 4h7v10h-14v-10z"/>"#)
@@ -69,12 +81,14 @@ fn marks(row: &Row, x: &impl Fn(&String) -> usize) -> Vec<String> {
         });
 
         for receiver in &row.to {
-            let back: isize = if x(receiver) > from { -9 } else { 9 };
+            let to = lifeline(columns, receiver);
+            // From the tip of the arrow to the base of its head.
+            let back: isize = if to > from { -9 } else { 9 };
             marks.push(if row.lost.contains(receiver) {
-                let end = x(receiver).saturating_add_signed(back);
+                let end = to.saturating_add_signed(back);
                 format!(r#"<path class="lost" stroke-dasharray="3" d="M{from} 9H{end}"/><path class="lost" d="M{end} 9m-5-5l10 10m0-10l-10 10"/>"#)
             } else {
-                format!(r#"<path class="mark" d="M{from} 9H{to}M{to} 9l{back}-4v8z"/>"#, to = x(receiver))
+                format!(r#"<path class="mark" d="M{from} 9H{to}M{to} 9l{back}-4v8z"/>"#)
             });
         }
     }
