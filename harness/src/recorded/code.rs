@@ -46,21 +46,30 @@ pub fn find(recorded: &Path, run: &Path) -> Option<PathBuf> {
     if recorded.is_relative() && recorded.exists() {
         return Some(recorded.to_owned());
     }
-    let starts =
-        [std::env::current_dir().ok(), run.canonicalize().ok().and_then(|it| Some(it.parent()?.to_owned()))];
-    let depth_of_root = |start: &Path| start.ancestors().position(|it| it.join(".git").exists());
+    let working_directory = std::env::current_dir().ok();
+    let beside_run = run.canonicalize().ok().and_then(|run| Some(run.parent()?.to_owned()));
 
-    let mut places = Vec::new();
-    for start in starts.iter().flatten() {
-        let depth = depth_of_root(start);
-        let parts = Vec::from_iter(recorded);
-        if recorded.is_relative() {
-            places.extend(start.ancestors().take(depth.unwrap_or(0) + 1).map(|it| it.join(recorded)));
-        } else if let Some(root) = depth.and_then(|depth| start.ancestors().nth(depth)) {
-            places.extend((0..parts.len()).map(|skipped| root.join(PathBuf::from_iter(&parts[skipped..]))));
-        }
+    let mut candidates = Vec::new();
+    for start in [working_directory, beside_run].into_iter().flatten() {
+        candidates.extend(candidates_from(&start, recorded));
     }
-    places.into_iter().chain([recorded.to_owned()]).find(|it| it.exists())
+    candidates.push(recorded.to_owned());
+    candidates.into_iter().find(|path| path.exists())
+}
+
+/// Returns the paths that a recorded one may stand for in the repository of the directory `start`.
+fn candidates_from(start: &Path, recorded: &Path) -> Vec<PathBuf> {
+    let root = start.ancestors().find(|directory| directory.join(".git").exists());
+    if recorded.is_relative() {
+        let top = root.unwrap_or(start);
+        let directories = start.ancestors().take_while(|directory| directory.starts_with(top));
+        return directories.map(|directory| directory.join(recorded)).collect();
+    }
+
+    // Some end of an absolute path is the path from the root of its checkout.
+    let Some(root) = root else { return Vec::new() };
+    let parts: Vec<_> = recorded.iter().collect();
+    (0..parts.len()).map(|skipped| root.join(parts[skipped..].iter().collect::<PathBuf>())).collect()
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use linux::disk::internal::DiskModel;
 use live::internal::FirstStart;
 use serde_json::Value;
 use std::path::Path;
+use systems::internal::SystemSpec;
 use tempfile::TempDir;
 
 /// The files of a run that say what to repeat.
@@ -54,12 +55,17 @@ impl RecordedRun {
         consent: &dyn Consent,
     ) -> Result<RecordedRun, HarnessError> {
         let portable = if path.is_file() { Portable::read(path)? } else { None };
-        let unpacked = portable.as_ref().map(Portable::unpack).transpose();
-        let unpacked =
-            unpacked.map_err(|error| HarnessError::new(format!("unpack {}", path.display()), error))?;
+        let unpacked = match portable.as_ref().map(Portable::unpack) {
+            Some(Ok(directory)) => Some(directory),
+            Some(Err(error)) => return Err(HarnessError::new(format!("unpack {}", path.display()), error)),
+            None => None,
+        };
         let run = RecordedRun::read(path, unpacked, syntax)?;
 
-        let is_own = portable.map_or_else(|| run.is_own(), |portable| is_in_own_run(path, &portable, syntax));
+        let is_own = match portable {
+            Some(portable) => is_in_own_run(path, &portable, syntax),
+            None => run.is_own(),
+        };
         if !is_own {
             let doing = format!("repeat {}", path.display());
             trust::confirm(&doing, std::slice::from_ref(&run.spec), &run.run_directory.path, consent)?;
@@ -72,7 +78,8 @@ impl RecordedRun {
     /// # Errors
     /// If it cannot be read.
     pub fn history(&self) -> Result<History, HarnessError> {
-        Ok(analyze::read_recorded(&self.run_directory)?.0)
+        let (history, _) = analyze::read_recorded(&self.run_directory)?;
+        Ok(history)
     }
 
     /// Returns the code with which the run will be repeated.
@@ -95,28 +102,28 @@ impl RecordedRun {
     /// Returns a warning if the run will be repeated without the files that were beside its definition.
     pub fn warning(&self) -> Option<String> {
         // A portable file brings the scripts of its definition.
-        let original = self.missing_definition.as_ref().filter(|_| self.unpacked.is_none())?;
+        if self.unpacked.is_some() {
+            return None;
+        }
+        let original = self.missing_definition.as_ref()?;
         Some(format!(
             "the definition {original} is not here, so its copy in the run is used; if it needs files that were beside it, \
              run this command in the directory in which the test was run"
         ))
     }
 
-    /// Returns whether it would run nothing, with the system and the target of the user's `own` test, that
-    /// this test could not.
+    /// Returns whether repeating this run, with the system and the target of the user's `own` test, would
+    /// start only what that test could start.
     pub fn stays_within(&self, own: &TestSpec) -> bool {
-        let (mut spec, Ok(system)) = (self.spec.clone(), crate::spec::setup::system(own)) else {
-            return false;
-        };
-        let is_allowed = |(given, own): (&Vec<Setting>, &Vec<Setting>)| {
-            given.iter().all(|it| own.contains(it) || trust::is_inert_in(it, &system))
-        };
+        let Ok(system) = crate::spec::setup::system(own) else { return false };
+        let mut spec = self.spec.clone();
 
         spec.files().iter().all(|(file, name)| **file == self.run_directory.path.join(name))
             && (spec.system == own.system || self.test.system == system.name())
             && spec.command == own.command
             && spec.on.properties().replays_exactly == own.on.properties().replays_exactly
-            && [(&spec.set, &own.set), (&spec.client_option, &own.client_option)].into_iter().all(is_allowed)
+            && are_allowed(&spec.set, &own.set, &system)
+            && are_allowed(&spec.client_option, &own.client_option, &system)
     }
 
     fn is_own(&self) -> bool {
@@ -129,25 +136,24 @@ impl RecordedRun {
         unpacked: Option<TempDir>,
         syntax: &dyn Syntax,
     ) -> Result<RecordedRun, HarnessError> {
-        let failed = |why: &str| HarnessError::new(format!("repeat {}", path.display()), why);
+        let doing = format!("repeat {}", path.display());
         if path.ends_with("latest") && path.try_exists().is_ok_and(|exists| !exists) {
-            return Err(failed("there is no such run").advise(
+            return Err(HarnessError::new(doing, "there is no such run").advise(
                 "A sweep or a search sets no `latest`. Name the run that it has printed for a finding.",
             ));
         }
 
         let source = HistoryFile::find(unpacked.as_ref().map_or(path, TempDir::path))?;
-        let run = source.run.clone().ok_or_else(|| failed("it is not a run of `tribunal test`"))?;
-        let test = run.read_test_file()?.ok_or_else(|| failed("there is no test.json beside its history"))?;
+        let Some(run) = source.run.clone() else {
+            return Err(HarnessError::new(doing, "it is not a run of `tribunal test`"));
+        };
+        let Some(test) = run.read_test_file()? else {
+            return Err(HarnessError::new(doing, "there is no test.json beside its history"));
+        };
         // These are read by their paths later, like files that the user names.
         run.vet(&INPUTS)?;
 
-        // Early versions recorded only the command line.
-        let spec = test.spec().map_or_else(|| syntax.outline(&test.reproduce), Ok).map_err(|why| match test.reproduce.is_empty() {
-            true => failed("its test.json lacks the arguments to repeat it; if a program in Rust made it, run that again"),
-            false => failed(&format!("its test.json has unusable arguments: {why}")),
-        })?;
-        let mut spec = spec;
+        let mut spec = recorded_spec(&test, syntax).map_err(|why| HarnessError::new(doing, why))?;
         if portable::is_path(&spec.system)
             && let Some(found) = code::find(Path::new(&spec.system), path)
         {
@@ -155,7 +161,7 @@ impl RecordedRun {
         }
         let original = spec.system.clone();
         let mut spec = on_this_machine(spec, &run.path);
-        let missing_definition = Some(original).filter(|it| *it != spec.system);
+        let missing_definition = if spec.system == original { None } else { Some(original) };
 
         // Until test.json recorded the model, power cuts kept only what was synced.
         let cuts_real_disks =
@@ -177,6 +183,27 @@ impl RecordedRun {
         let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));
         Ok(RecordedRun { run_directory: run, test, spec, digest, missing_definition, unpacked })
     }
+}
+
+/// Returns the test that repeats a run. Early versions recorded only its command line.
+fn recorded_spec(test: &TestFile, syntax: &dyn Syntax) -> Result<TestSpec, String> {
+    if let Some(spec) = test.spec() {
+        return Ok(spec);
+    }
+    match syntax.outline(&test.reproduce) {
+        Ok(spec) => Ok(spec),
+        Err(_) if test.reproduce.is_empty() => Err(
+            "its test.json lacks the arguments to repeat it; if a program in Rust made it, run that again"
+                .to_owned(),
+        ),
+        Err(why) => Err(format!("its test.json has unusable arguments: {why}")),
+    }
+}
+
+/// Returns whether each of the `given` settings is one of the user's `own`, or cannot choose a command or a
+/// file.
+fn are_allowed(given: &[Setting], own: &[Setting], system: &SystemSpec) -> bool {
+    given.iter().all(|setting| own.contains(setting) || trust::is_inert_in(setting, system))
 }
 
 /// Returns whether the portable file at `path` is still in the directory of the user's own run from which it

@@ -4,7 +4,6 @@ use crate::spec::{Setting, TestSpec, command, passwords};
 use crate::store::portable::{self, is_path};
 use cluster::HarnessError;
 use std::fmt::Write as _;
-use std::fs::Metadata;
 use std::path::Path;
 use systems::internal::{Description, SystemSpec};
 
@@ -38,17 +37,24 @@ impl ConsentRequest<'_> {
 /// Returns an argument that chooses programs, images, hosts, or files outside the directory `run`; `None` if
 /// the test only uses what is part of Tribunal.
 fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
+    if !spec.command.is_empty() {
+        return Some("a command".to_owned());
+    }
+    if !spec.set.iter().all(|setting| is_inert(setting, &spec.system)) {
+        return Some("--set".to_owned());
+    }
+    if !spec.client_option.iter().all(|option| is_inert(option, &spec.system)) {
+        return Some("--client-option".to_owned());
+    }
+    if let Some(option) = spec.on.backend().needs_trust() {
+        return Some(option.to_owned());
+    }
+
     let mut spec = spec.clone();
-    let arguments = [
-        (!spec.command.is_empty(), "a command"),
-        (!spec.set.iter().all(|setting| is_inert(setting, &spec.system)), "--set"),
-        (!spec.client_option.iter().all(|option| is_inert(option, &spec.system)), "--client-option"),
-    ];
-    let used = arguments.into_iter().find(|(is_used, _)| *is_used).map(|(_, name)| name);
-    let used = used.or(spec.on.backend().needs_trust()).map(str::to_owned);
-    let outside = spec.files().into_iter().find(|(file, name)| **file != run.join(name));
-    let outside = outside.map(|(file, _)| format!("the file {}", file.display()));
-    used.or(outside).or_else(|| is_path(&spec.system).then(|| format!("the definition {}", spec.system)))
+    if let Some((file, _)) = spec.files().into_iter().find(|(file, name)| **file != run.join(name)) {
+        return Some(format!("the file {}", file.display()));
+    }
+    if is_path(&spec.system) { Some(format!("the definition {}", spec.system)) } else { None }
 }
 
 /// Returns whether a setting or a client option of a built-in system cannot choose a command or a file.
@@ -66,12 +72,13 @@ pub(super) fn is_inert_in(Setting(text): &Setting, system: &SystemSpec) -> bool 
     let is_switch = ["true", "false"].contains(&value);
     let is_level =
         name == "isolation" && value.bytes().all(|letter| letter.is_ascii_alphabetic() || letter == b'-');
-    let of_scenarios = definition.scenarios.iter().flat_map(|it| [&it.set, &it.client]);
+    let of_scenarios = definition.scenarios.iter().flat_map(|scenario| [&scenario.set, &scenario.client]);
     let is_drawn = of_scenarios
         .chain([&definition.application().swarm])
-        .filter_map(|it| it.get(name))
-        .any(|it| it.contains(value));
-    let is_scenario = name == "scenario" && definition.scenarios.iter().any(|it| it.name == value);
+        .filter_map(|settings| settings.get(name))
+        .any(|values| values.contains(value));
+    let is_scenario =
+        name == "scenario" && definition.scenarios.iter().any(|scenario| scenario.name == value);
     is_number || is_switch || is_level || is_drawn || is_scenario
 }
 
@@ -98,12 +105,12 @@ fn describe(args: &TestSpec) -> String {
     let command = command::quote_for_shell(&passwords::hide(&command::words(args)));
     let mut text = format!("    tribunal {command}\n");
     // Another file of this machine must not be printed, and could not be run.
-    // The files of the kernel claim to be empty, and reading some of them never ends.
-    let is_plausible = |found: Metadata| found.is_file() && (1..=MAX_DEFINITION).contains(&found.len());
-    let file = Some(Path::new(&args.system))
-        .filter(|file| is_path(&args.system) && file.metadata().is_ok_and(is_plausible));
-    if let Some(definition) = file.and_then(|file| Description::read(file).ok()) {
-        let scripts = portable::scripts_of_copy(Path::new(&args.system), &definition.source);
+    let file = Path::new(&args.system);
+    if is_path(&args.system)
+        && may_be_definition(file)
+        && let Ok(definition) = Description::read(file)
+    {
+        let scripts = portable::scripts_of_copy(file, &definition.source);
         for (name, source) in [(&args.system, &definition.source)].into_iter().chain(&scripts) {
             let _ = writeln!(text, "  {name} is:");
             for line in source.lines().filter(|line| !line.trim().is_empty()) {
@@ -112,6 +119,12 @@ fn describe(args: &TestSpec) -> String {
         }
     }
     text
+}
+
+/// Returns whether a file has a plausible size. The files of the kernel claim to be empty, and reading some
+/// of them never ends.
+fn may_be_definition(file: &Path) -> bool {
+    file.metadata().is_ok_and(|found| found.is_file() && (1..=MAX_DEFINITION).contains(&found.len()))
 }
 
 #[cfg(test)]

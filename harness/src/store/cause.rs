@@ -38,6 +38,11 @@ impl Moment {
     pub fn chance(self) -> f64 {
         f64::from(self.failed) / f64::from(self.branches.max(1))
     }
+
+    /// Returns that share in words, such as `3 of 8`.
+    fn share(self) -> String {
+        format!("{} of {}", self.failed, self.branches)
+    }
 }
 
 impl Cause {
@@ -49,9 +54,16 @@ impl Cause {
     /// Returns the two neighbouring moments between which the chance rises most, if it rises by more than a
     /// quarter. Less would often be luck. Of equal rises it returns the first.
     pub fn jump(&self) -> Option<[Moment; 2]> {
-        let rise = |[before, after]: &[Moment; 2]| after.chance() - before.chance();
-        let pairs = self.moments.windows(2).map(|pair| [pair[0], pair[1]]);
-        pairs.rev().max_by(|a, b| rise(a).total_cmp(&rise(b))).filter(|pair| rise(pair) > 0.25)
+        let mut jump = None;
+        let mut largest_rise = 0.25;
+        for pair in self.moments.windows(2) {
+            let rise = pair[1].chance() - pair[0].chance();
+            if rise > largest_rise {
+                largest_rise = rise;
+                jump = Some([pair[0], pair[1]]);
+            }
+        }
+        jump
     }
 
     /// Returns what the moments show, and the answer.
@@ -60,29 +72,29 @@ impl Cause {
     }
 
     fn chances(&self) -> String {
-        let share = |it: Moment| format!("{} of {}", it.failed, it.branches);
         match (self.jump(), self.moments.first()) {
             (Some([before, after]), _) => format!(
                 "Between {} and {}, the chance of the anomaly rises from {} to {} branches.",
                 before.time,
                 after.time,
-                share(before),
-                share(after)
+                before.share(),
+                after.share()
             ),
             (None, Some(first)) if first.chance() > 0.5 => {
                 if !self.answer.is_empty() {
                     return format!(
                         "It needs no rare timing: {} branches from the beginning have it, too.",
-                        share(*first)
+                        first.share()
                     );
                 }
-                let advice = match self.has_given_operations {
-                    true => "The operations and faults of this run cause it under other seeds as well.",
-                    false => "Shrink the run, and try again.",
+                let advice = if self.has_given_operations {
+                    "The operations and faults of this run cause it under other seeds as well."
+                } else {
+                    "Shrink the run, and try again."
                 };
                 format!(
                     "No moment decides: {} branches from the beginning have the anomaly, too. {advice}",
-                    share(*first)
+                    first.share()
                 )
             }
             (None, _) => "The chance of the anomaly jumps at no moment.".to_owned(),

@@ -8,7 +8,7 @@ use history::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{LineWriter, Write};
+use std::io::{self, LineWriter, Write};
 use std::path::{Path, PathBuf};
 
 /// The name of the file with the clock readings, in the run directory.
@@ -54,17 +54,19 @@ impl ClockWriter {
             if self.last.insert(node, time) == Some(time) {
                 continue;
             }
-            let row = serde_json::to_string(&ClockRecord { time, node, ahead_ns, within_ns });
-            let written = row.map_err(std::io::Error::other).and_then(|row| {
-                if self.file.is_none() {
-                    self.file = Some(LineWriter::new(files::create(&self.run, FILE)?));
-                }
-                self.file.iter_mut().try_for_each(|file| writeln!(file, "{row}"))
-            });
-            written
+            self.write(&ClockRecord { time, node, ahead_ns, within_ns })
                 .map_err(|why| HarnessError::new(format!("write {}", self.run.join(FILE).display()), why))?;
         }
         Ok(())
+    }
+
+    fn write(&mut self, record: &ClockRecord) -> io::Result<()> {
+        let row = serde_json::to_string(record).map_err(io::Error::other)?;
+        let file = match &mut self.file {
+            Some(file) => file,
+            none => none.insert(LineWriter::new(files::create(&self.run, FILE)?)),
+        };
+        writeln!(file, "{row}")
     }
 }
 

@@ -69,10 +69,9 @@ fn resolve(root: &Path, name: &Path) -> io::Result<PathBuf> {
 /// Opens a regular file at a path without links. It follows none, so one that appears after [`resolve`]
 /// causes an error.
 fn open_resolved(root: &Path, inside: &Path, access: OFlag) -> io::Result<File> {
-    let irregular = || io::Error::from(Refusal::Irregular(root.join(inside)));
     // Merely opening a device can have an effect.
     if root.join(inside).symlink_metadata().is_ok_and(|found| !found.is_file()) {
-        return Err(irregular());
+        return Err(irregular(root, inside));
     }
 
     let as_directory = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
@@ -82,9 +81,13 @@ fn open_resolved(root: &Path, inside: &Path, access: OFlag) -> io::Result<File> 
     }
 
     let flags = access | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_NOCTTY | OFlag::O_CLOEXEC;
-    let name = inside.file_name().ok_or_else(irregular)?;
+    let name = inside.file_name().ok_or_else(|| irregular(root, inside))?;
     let file = File::from(fcntl::openat(&directory, name, flags, Mode::from_bits_truncate(0o666))?);
-    if file.metadata()?.is_file() { Ok(file) } else { Err(irregular()) }
+    if file.metadata()?.is_file() { Ok(file) } else { Err(irregular(root, inside)) }
+}
+
+fn irregular(root: &Path, name: &Path) -> io::Error {
+    Refusal::Irregular(root.join(name)).into()
 }
 
 /// Returns the metadata of a file or directory.
@@ -158,8 +161,11 @@ pub fn lines(file: File) -> impl Iterator<Item = io::Result<Vec<u8>>> {
     let mut source = BufReader::new(file);
     iter::from_fn(move || {
         let mut line = Vec::new();
-        let read = source.by_ref().take(MAX_LINE).read_until(b'\n', &mut line);
-        read.map(|count| (count > 0).then_some(line)).transpose()
+        match source.by_ref().take(MAX_LINE).read_until(b'\n', &mut line) {
+            Ok(0) => None,
+            Ok(_) => Some(Ok(line)),
+            Err(error) => Some(Err(error)),
+        }
     })
 }
 
@@ -185,7 +191,8 @@ pub fn create_directory(root: &Path, name: impl AsRef<Path>) -> io::Result<PathB
         below.push(part);
         match resolve(root, &below) {
             Err(error) if error.kind() == ErrorKind::NotFound => fs::create_dir_all(root.join(&below))?,
-            resolved => drop(resolved?),
+            Err(error) => return Err(error),
+            Ok(_) => {}
         }
     }
     Ok(root.join(below))
@@ -217,10 +224,12 @@ pub fn replace(root: &Path, name: impl AsRef<Path>, bytes: impl AsRef<[u8]>) -> 
     let temporary = name.with_file_name(format!(".{}.new", name.file_name().unwrap_or_default().display()));
 
     let written = create(root, &temporary)?.write_all(bytes.as_ref());
-    written
-        .and_then(|()| fs::rename(root.join(&temporary), root.join(name)))
+    let replaced = written.and_then(|()| fs::rename(root.join(&temporary), root.join(name)));
+    if replaced.is_err() {
         // On a full disk, the part that was written takes the room of smaller files.
-        .inspect_err(|_| drop(fs::remove_file(root.join(&temporary))))
+        let _missing = fs::remove_file(root.join(&temporary));
+    }
+    replaced
 }
 
 #[cfg(test)]

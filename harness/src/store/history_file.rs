@@ -3,7 +3,8 @@
 use crate::store::files;
 use crate::store::run_directory::{HISTORY_FILE, RunDirectory, TestFile};
 use cluster::HarnessError;
-use std::fs::File;
+use std::fmt::Display;
+use std::fs::{File, Metadata};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
@@ -43,10 +44,11 @@ impl HistoryFile {
     /// # Errors
     /// If there is no history, or it cannot be read.
     pub fn find(argument: &Path) -> Result<HistoryFile, HarnessError> {
-        let failed = |error: io::Error| HarnessError::new(format!("check {}", argument.display()), error);
-        match argument.metadata().map_err(failed)?.is_dir() {
-            true => HistoryFile::within(argument),
-            false => Ok(HistoryFile::at(argument.to_owned())),
+        let metadata = argument.metadata().map_err(|error| cannot_check(argument, error))?;
+        if metadata.is_dir() {
+            HistoryFile::within(argument)
+        } else {
+            Ok(HistoryFile::at(argument.to_owned()))
         }
     }
 
@@ -54,9 +56,11 @@ impl HistoryFile {
     pub fn at(file: PathBuf) -> HistoryFile {
         // A test.json describes only the history.jsonl beside it.
         let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let is_own_history = PACKED.iter().any(|packed| name == format!("{}{packed}", HISTORIES[0]));
-        let directory = file.parent().filter(|_| is_own_history);
-        let run = directory.map(|path| RunDirectory { path: path.to_owned() });
+        let is_of_tribunal = PACKED.iter().any(|packed| name == format!("{HISTORY_FILE}{packed}"));
+        let run = match file.parent() {
+            Some(directory) if is_of_tribunal => Some(RunDirectory { path: directory.to_owned() }),
+            _ => None,
+        };
         HistoryFile { name: file.display().to_string(), file, run, origin: Origin::Named }
     }
 
@@ -77,27 +81,20 @@ impl HistoryFile {
     /// # Errors
     /// If it cannot be read.
     pub fn open(&self) -> io::Result<File> {
-        match (&self.origin, self.file.parent().zip(self.file.file_name())) {
-            (Origin::Found, Some((directory, name))) => files::open_large(directory, name),
+        match (&self.origin, self.file.parent(), self.file.file_name()) {
+            (Origin::Found, Some(directory), Some(name)) => files::open_large(directory, name),
             _ => files::open_named(&self.file),
         }
     }
 
     /// Finds the history in a run directory of Tribunal or Jepsen, or in the latest run of a store.
     fn within(directory: &Path) -> Result<HistoryFile, HarnessError> {
-        let failed = |why: String| HarnessError::new(format!("check {}", directory.display()), why);
-        let look = |name: &str| match files::metadata(directory, name) {
-            Err(error) if files::is_refusal(&error) => Err(failed(error.to_string())
-                .advise(format!("If you trust it, name {} itself.", directory.join(name).display()))),
-            found => Ok(found.ok()),
-        };
-
         for name in HISTORIES.iter().flat_map(|name| PACKED.map(|packed| format!("{name}{packed}"))) {
-            if look(&name)?.is_none_or(|found| found.is_dir()) {
+            if look_up(directory, &name)?.is_none_or(|found| found.is_dir()) {
                 continue;
             }
             let source = HistoryFile::found(directory.join(name));
-            source.open().map_err(|error| failed(error.to_string()))?;
+            source.open().map_err(|error| cannot_check(directory, error))?;
 
             // A run of Tribunal is named by its directory; otherwise the name shows which file was read.
             let name = source.run.as_ref().map(|run| run.path.display().to_string());
@@ -105,11 +102,13 @@ impl HistoryFile {
         }
 
         let latest = directory.join("latest");
-        if look("latest")?.is_some_and(|found| found.is_dir()) && !latest.join("latest").is_dir() {
+        if look_up(directory, "latest")?.is_some_and(|found| found.is_dir())
+            && !latest.join("latest").is_dir()
+        {
             return HistoryFile::within(&latest);
         }
         let why = format!("it contains no history: none of {}, compressed or not", HISTORIES.join(", "));
-        Err(failed(why).advise("Give the directory of one run, or the history file."))
+        Err(cannot_check(directory, why).advise("Give the directory of one run, or the history file."))
     }
 
     /// Returns the configuration of the run, if there is a test.json.
@@ -117,7 +116,28 @@ impl HistoryFile {
     /// # Errors
     /// If test.json cannot be read or parsed.
     pub fn read_test_file(&self) -> Result<Option<TestFile>, HarnessError> {
-        self.run.as_ref().map_or(Ok(None), RunDirectory::read_test_file)
+        match &self.run {
+            Some(run) => run.read_test_file(),
+            None => Ok(None),
+        }
+    }
+}
+
+fn cannot_check(path: &Path, why: impl Display) -> HarnessError {
+    HarnessError::new(format!("check {}", path.display()), why)
+}
+
+/// Returns the metadata of an entry of a directory; `None` if there is no such entry.
+///
+/// # Errors
+/// If it is a link that leads out of the directory.
+fn look_up(directory: &Path, name: &str) -> Result<Option<Metadata>, HarnessError> {
+    match files::metadata(directory, name) {
+        Err(error) if files::is_refusal(&error) => {
+            let advice = format!("If you trust it, name {} itself.", directory.join(name).display());
+            Err(cannot_check(directory, error).advise(advice))
+        }
+        found => Ok(found.ok()),
     }
 }
 

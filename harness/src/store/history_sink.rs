@@ -31,12 +31,14 @@ impl Write for HistorySink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let State { file, rest, accepted } = &mut *self.state();
         if rest.is_empty() {
-            return file.write(bytes).inspect_err(|error| {
-                // The writer may never try again.
-                if error.kind() != io::ErrorKind::Interrupted {
-                    rest.extend(bytes);
-                }
-            });
+            let written = file.write(bytes);
+            // The writer may never try again.
+            if let Err(error) = &written
+                && error.kind() != io::ErrorKind::Interrupted
+            {
+                rest.extend(bytes);
+            }
+            return written;
         }
 
         rest.truncate(*accepted);
@@ -87,16 +89,19 @@ impl HistorySink {
     /// # Errors
     /// If there is no room either.
     pub fn rescue(&self, test: &TestFile, checks: &[Report]) -> Result<PathBuf, HarnessError> {
-        let failed = |why| HarnessError::new("keep the history in a temporary directory", why);
-        let directory = TempDir::with_prefix("tribunal-run-").map_err(failed)?;
+        let directory = TempDir::with_prefix("tribunal-run-").map_err(cannot_rescue)?;
         let copy = RunDirectory { path: directory.path().to_owned() };
 
         let mut history = copy.create_history()?;
-        self.with_contents(|text| io::copy(text, &mut history)).map_err(failed)?;
+        self.with_contents(|text| io::copy(text, &mut history)).map_err(cannot_rescue)?;
         copy.write_json("test.json", test)?;
         copy.write_json(CHECKS_FILE, &checks)?;
         Ok(directory.keep())
     }
+}
+
+fn cannot_rescue(why: io::Error) -> HarnessError {
+    HarnessError::new("keep the history in a temporary directory", why)
 }
 
 #[cfg(test)]

@@ -45,7 +45,8 @@ pub fn mask(run: &RunDirectory, secrets: &Secrets) -> Result<bool, HarnessError>
         let result =
             if path == history { mask_history(&path, secrets) } else { mask_file(&path, &found, secrets) };
         match result {
-            Ok(has_changed) => masked.extend(has_changed.then_some(path)),
+            Ok(true) => masked.push(path),
+            Ok(false) => {}
             Err(error) => {
                 failure = Some(HarnessError::new(format!("mask the secrets in {}", path.display()), error))
             }
@@ -57,17 +58,18 @@ pub fn mask(run: &RunDirectory, secrets: &Secrets) -> Result<bool, HarnessError>
     if !list.is_empty() {
         run.write(FILE, list.as_bytes())?;
     }
-    failure.map_or(Ok(masked.contains(&history)), |error| {
-        Err(error.advise("Delete it before you share the run."))
-    })
+    match failure {
+        Some(error) => Err(error.advise("Delete it before you share the run.")),
+        None => Ok(masked.contains(&history)),
+    }
 }
 
 /// Returns whether secrets were masked in files that checks read, so that these could have another result
 /// now.
 pub fn has_changed_evidence(run: &RunDirectory) -> bool {
-    let is_evidence =
-        |name: &str| name == "history.jsonl" || name.ends_with("/node.log") || name.contains("/assertions/");
-    files::read_text(&run.path, FILE).is_ok_and(|list| list.lines().any(is_evidence))
+    let Ok(list) = files::read_text(&run.path, FILE) else { return false };
+    list.lines()
+        .any(|name| name == "history.jsonl" || name.ends_with("/node.log") || name.contains("/assertions/"))
 }
 
 /// Collects the regular files at or below `path`. Links and mounts lead to files that are not those of the
@@ -84,14 +86,18 @@ fn collect(path: PathBuf, device: u64, files: &mut Vec<(PathBuf, Metadata)>) {
     }
 }
 
+/// Masks the secrets in a file with this metadata. Returns whether it had any.
 fn mask_file(path: &Path, found: &Metadata, secrets: &Secrets) -> io::Result<bool> {
     let file = File::open(path)?;
     let mut places = Vec::new();
     for start in (0..found.len()).step_by(CHUNK) {
-        let mut bytes = vec![0; (found.len() - start).min((CHUNK + secrets.longest()) as u64) as usize];
+        // The chunks overlap, so that a secret on a border is found too.
+        let length = (found.len() - start).min((CHUNK + secrets.longest()) as u64);
+        let mut bytes = vec![0; length as usize];
         file.read_exact_at(&mut bytes, start)?;
-        places
-            .extend(secrets.find(&bytes).into_iter().map(|place| (start + place.start as u64, place.len())));
+        for secret in secrets.find(&bytes) {
+            places.push(start + secret.start as u64..start + secret.end as u64);
+        }
     }
     if places.is_empty() {
         return Ok(false);
@@ -108,8 +114,8 @@ fn mask_file(path: &Path, found: &Metadata, secrets: &Secrets) -> io::Result<boo
     }
 
     let file = File::options().write(true).open(path)?;
-    for (start, length) in places {
-        file.write_all_at(&vec![MASK; length], start)?;
+    for place in places {
+        file.write_all_at(&vec![MASK; (place.end - place.start) as usize], place.start)?;
     }
     Ok(true)
 }
@@ -119,6 +125,7 @@ fn mask_history(path: &Path, secrets: &Secrets) -> io::Result<bool> {
     let mut lines = BufReader::new(File::open(path)?);
     let file = File::options().write(true).open(path)?;
     let mut line = Vec::new();
+    // The first line is the header, and no event.
     let mut start = lines.read_until(b'\n', &mut line)? as u64;
     let mut has_changed = false;
 
@@ -134,7 +141,8 @@ fn mask_history(path: &Path, secrets: &Secrets) -> io::Result<bool> {
             // The last line of a killed run may be cut.
             if jsonl::entry(&masked).is_ok() || jsonl::entry(&line).is_err() {
                 file.write_all_at(&masked, start)?;
-                (line, has_changed) = (masked, true);
+                line = masked;
+                has_changed = true;
             }
         }
         start += line.len() as u64;

@@ -14,8 +14,9 @@ use std::io::{BufRead, BufReader, Read};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-/// The largest number of lines of one node, and the largest number of bytes of a line.
+/// The largest number of lines of one node.
 const MAX_LINES: usize = 2_000;
+/// The largest number of bytes of a line.
 const MAX_BYTES: u64 = 64 << 10;
 /// The largest number of characters of a line that are shown.
 const MAX_CHARACTERS: usize = 400;
@@ -36,8 +37,8 @@ pub struct LogLine {
 
 /// Reads the lines that the nodes of the run in the directory `run` logged within `period`, of each node at
 /// most the last 2,000. `epoch_ns` is when the history began, in nanoseconds since 1970. A line without a
-/// time has that at which it appeared in the log; in runs that did not record this, that of the line before
-/// it.
+/// time gets the time at which it appeared in the log. In runs that did not record that, it gets the time of
+/// the line before it.
 pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<LogLine> {
     let timestamps = Timestamps::new();
     let mut lines = Vec::new();
@@ -46,7 +47,7 @@ pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<Log
         for name in ["node.log", "events.log"] {
             let Some(file) = files::optional(files::open(run, folder.join(name))) else { continue };
             let sizes = if name == "node.log" { LogSizes::read(run, &folder) } else { LogSizes::default() };
-            lines.extend(read_log((BufReader::new(file), &sizes), node, epoch_ns, period, &timestamps));
+            lines.extend(read_log(BufReader::new(file), &sizes, node, epoch_ns, period, &timestamps));
         }
     }
     lines.sort_by_key(|line| (line.time, line.node));
@@ -59,32 +60,31 @@ pub fn last_lines(run: &Path, epoch_ns: i64, node: NodeId, moments: &[Time]) -> 
     let mut last = vec![Vec::new(); moments.len()];
     let folder = sizes::folder(node);
     let Some(file) = files::optional(files::open(run, folder.join("node.log"))) else { return last };
-    for_each_line(
-        (BufReader::new(file), &LogSizes::read(run, &folder)),
-        node,
-        epoch_ns,
-        &Timestamps::new(),
-        |line| {
-            for (lines, _) in last.iter_mut().zip(moments).filter(|(_, moment)| line.time <= **moment) {
-                if lines.len() == LAST_LINES {
-                    lines.remove(0);
-                }
-                lines.push(line.clone());
+    let sizes = LogSizes::read(run, &folder);
+    visit_lines(BufReader::new(file), &sizes, node, epoch_ns, &Timestamps::new(), |line| {
+        for (lines, moment) in last.iter_mut().zip(moments) {
+            if line.time > *moment {
+                continue;
             }
-        },
-    );
+            if lines.len() == LAST_LINES {
+                lines.remove(0);
+            }
+            lines.push(line.clone());
+        }
+    });
     last
 }
 
 fn read_log(
-    log: (impl BufRead, &LogSizes),
+    file: impl BufRead,
+    sizes: &LogSizes,
     node: NodeId,
     epoch_ns: i64,
     period: &RangeInclusive<Time>,
     timestamps: &Timestamps,
 ) -> VecDeque<LogLine> {
     let mut lines = VecDeque::new();
-    for_each_line(log, node, epoch_ns, timestamps, |line| {
+    visit_lines(file, sizes, node, epoch_ns, timestamps, |line| {
         if period.contains(&line.time) {
             lines.push_back(line);
             if lines.len() > MAX_LINES {
@@ -96,8 +96,9 @@ fn read_log(
 }
 
 /// Calls `visit` with each line that was logged since the start of the run.
-fn for_each_line(
-    (mut file, sizes): (impl BufRead, &LogSizes),
+fn visit_lines(
+    mut file: impl BufRead,
+    sizes: &LogSizes,
     node: NodeId,
     epoch_ns: i64,
     timestamps: &Timestamps,
@@ -117,13 +118,17 @@ fn for_each_line(
         // Lines that appear together, such as a stack trace, keep the time of the first.
         let appeared = sizes.time_of(offset);
         if appeared != appeared_before {
-            (time, appeared_before) = (appeared, appeared);
+            time = appeared;
+            appeared_before = appeared;
         }
         offset += bytes.len() as u64;
 
         let text = String::from_utf8_lossy(&bytes);
-        let since = |ns: i64| u64::try_from(ns.saturating_sub(epoch_ns)).map(Time).ok();
-        time = timestamps.find(&text).map_or(time, since);
+        if let Some(ns) = timestamps.find(&text) {
+            // A line from before the start of the run has no time, and neither have the lines that continue
+            // it.
+            time = u64::try_from(ns.saturating_sub(epoch_ns)).ok().map(Time);
+        }
         if let Some(time) = time {
             visit(LogLine { time, node, text: text.trim_end().chars().take(MAX_CHARACTERS).collect() });
         }
@@ -143,37 +148,43 @@ const MONTHS: [&str; 12] =
 
 impl Timestamps {
     fn new() -> Timestamps {
-        let clock = r"(?<hour>[0-9][0-9]):(?<minute>[0-9][0-9]):(?<second>[0-9][0-9])(?:[.,](?<part>[0-9]{1,9}))?[0-9]* ?(?<zone>Z|UTC|GMT|[+-][0-9][0-9]:?[0-9][0-9])?";
-        let regex = |date: &str| Regex::new(&format!("{date}{clock}")).expect("the pattern is constant");
         Timestamps {
-            numeric: regex(r"(?<year>[0-9]{4})[-/](?<month>[0-9][0-9])[-/](?<day>[0-9][0-9])[T ]"),
-            named: regex(r"(?<day>[0-9][0-9]) (?<month>[A-Z][a-z]{2}) (?<year>[0-9]{4}) "),
+            numeric: with_time_of_day(r"(?<year>[0-9]{4})[-/](?<month>[0-9][0-9])[-/](?<day>[0-9][0-9])[T ]"),
+            named: with_time_of_day(r"(?<day>[0-9][0-9]) (?<month>[A-Z][a-z]{2}) (?<year>[0-9]{4}) "),
         }
     }
 
     /// Returns the first time in the line, in nanoseconds since 1970. A time without a zone is local.
     fn find(&self, line: &str) -> Option<i64> {
         let found = self.numeric.captures(line).or_else(|| self.named.captures(line))?;
-        let number = |name: &str| found.name(name)?.as_str().parse::<i16>().ok();
-        let month = match number("month") {
+        let month = match number(&found, "month") {
             Some(month) => month,
-            None => MONTHS.iter().position(|month| *month == &found["month"])? as i16 + 1,
+            None => MONTHS.iter().position(|month| *month == &found["month"])? as i8 + 1,
         };
         let part = found.name("part").map_or("0", |part| part.as_str());
         let nanoseconds: i32 = format!("{part:0<9}").parse().ok()?;
-        let small = |value: Option<i16>| i8::try_from(value?).ok();
         let time = civil::DateTime::new(
-            number("year")?,
-            small(Some(month))?,
-            small(number("day"))?,
-            small(number("hour"))?,
-            small(number("minute"))?,
-            small(number("second"))?,
+            number(&found, "year")?,
+            month,
+            number(&found, "day")?,
+            number(&found, "hour")?,
+            number(&found, "minute")?,
+            number(&found, "second")?,
             nanoseconds,
         );
         let moment = time.ok()?.to_zoned(zone(&found)?).ok()?.timestamp();
         i64::try_from(moment.as_nanosecond()).ok()
     }
+}
+
+/// Returns the pattern for a date in this notation that is followed by a time of day.
+fn with_time_of_day(date: &str) -> Regex {
+    let clock = r"(?<hour>[0-9][0-9]):(?<minute>[0-9][0-9]):(?<second>[0-9][0-9])(?:[.,](?<part>[0-9]{1,9}))?[0-9]* ?(?<zone>Z|UTC|GMT|[+-][0-9][0-9]:?[0-9][0-9])?";
+    Regex::new(&format!("{date}{clock}")).expect("the pattern is constant")
+}
+
+fn number<N: std::str::FromStr>(found: &Captures<'_>, group: &str) -> Option<N> {
+    found.name(group)?.as_str().parse().ok()
 }
 
 fn zone(found: &Captures<'_>) -> Option<TimeZone> {
@@ -242,7 +253,7 @@ mod tests {
         let period = Time::ZERO..=Time::from_secs(3);
         let epoch = 1_798_030_140_000_000_000;
         let lines =
-            read_log((log.as_bytes(), &LogSizes::default()), NodeId(2), epoch, &period, &Timestamps::new());
+            read_log(log.as_bytes(), &LogSizes::default(), NodeId(2), epoch, &period, &Timestamps::new());
         let texts: Vec<(u64, &str)> = lines.iter().map(|line| (line.time.0, line.text.as_str())).collect();
         assert_eq!(
             texts,

@@ -120,7 +120,7 @@ impl Observer {
         if now >= self.clocks_read_at + CLOCK_INTERVAL {
             self.clocks_read_at = now;
             clocks.record(&cluster.clocks())?;
-            for sizes in self.log_sizes.iter_mut() {
+            if let Some(sizes) = &mut self.log_sizes {
                 sizes.record(now, &cluster.nodes());
             }
         }
@@ -134,20 +134,22 @@ impl Observer {
             .into_iter()
             .map(|SentMessage { sent, arrives, from, to, kind }| (sent, arrives, from, to, kind))
             .collect();
-        let used = |value: fn(&ResourceUsage) -> Option<u64>| match &self.usage[..] {
-            // Bytes are reported from the first one on. A protocol without a leader may have sent none before
-            // the main phase.
-            [begin, end] => value(end)?.checked_sub(value(begin).unwrap_or(0)),
-            _ => None,
-        };
         Observations {
             epoch_ns: self.epoch_ns,
-            bytes_sent: used(|usage| usage.bytes_sent),
-            syncs: used(|usage| usage.syncs),
+            bytes_sent: self.used_in_main_phase(|usage| usage.bytes_sent),
+            syncs: self.used_in_main_phase(|usage| usage.syncs),
             leaders: self.leaders,
             terms: self.terms,
             messages,
         }
+    }
+
+    /// Returns by how much a counter has grown in the main phase.
+    fn used_in_main_phase(&self, counter: fn(&ResourceUsage) -> Option<u64>) -> Option<u64> {
+        let [begin, end] = &self.usage[..] else { return None };
+        // Bytes are reported from the first one on. A protocol without a leader may have sent none before the
+        // main phase.
+        counter(end)?.checked_sub(counter(begin).unwrap_or(0))
     }
 }
 

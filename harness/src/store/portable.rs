@@ -40,6 +40,9 @@ const UNPACKED: &str = "tribunal-unpacked-";
 /// The size of the largest file beside a definition that is packed, in bytes.
 const MAX_SCRIPT: u64 = 1 << 20;
 
+/// The permission bit that lets every user read a file.
+const READABLE_BY_ALL: u32 = 0o004;
+
 /// The contents of a portable file.
 #[derive(Serialize, Deserialize)]
 pub struct Portable {
@@ -59,8 +62,13 @@ impl Portable {
     /// # Errors
     /// If a file cannot be read.
     pub fn of(run: &RunDirectory, system: &str) -> Result<Portable, HarnessError> {
+        let mut names = FILES.to_vec();
+        if is_path(system) {
+            names.push(DEFINITION_FILE);
+        }
+
         let mut files = BTreeMap::new();
-        for name in FILES.into_iter().chain(is_path(system).then_some(DEFINITION_FILE)) {
+        for name in names {
             let text = match files::read_text(&run.path, name) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 read => read.map_err(|error| {
@@ -72,9 +80,12 @@ impl Portable {
         if let Some(text) = files.get_mut("test.json") {
             *text = without_own_programs(text)?;
         }
+
         let definition = Path::new(system).canonicalize().ok();
-        let named = files.get(DEFINITION_FILE).zip(definition.as_deref().and_then(Path::parent));
-        let scripts = named.map(|(text, home)| scripts(text, home)).unwrap_or_default();
+        let scripts = match (files.get(DEFINITION_FILE), definition.as_deref().and_then(Path::parent)) {
+            (Some(text), Some(home)) => scripts(text, home),
+            _ => BTreeMap::new(),
+        };
         Ok(Portable { version: 1, files, scripts })
     }
 
@@ -84,7 +95,8 @@ impl Portable {
     /// If a file cannot be read or written.
     pub fn write(run: &RunDirectory, system: &str) -> Result<Portable, HarnessError> {
         let packed = Portable::of(run, system)?;
-        run.write_json(FILE, &packed).map(|()| packed)
+        run.write_json(FILE, &packed)?;
+        Ok(packed)
     }
 
     /// Reads a portable file; `None` if it is something else.
@@ -92,28 +104,32 @@ impl Portable {
     /// # Errors
     /// If it cannot be read, or has another version.
     pub fn read(path: &Path) -> Result<Option<Portable>, HarnessError> {
-        let failed = |why: String| HarnessError::new(format!("unpack {}", path.display()), why);
+        let doing = format!("unpack {}", path.display());
         let bytes = files::open_named(path)
             .and_then(|file| files::read_all(&file))
-            .map_err(|error| failed(error.to_string()))?;
-        match serde_json::from_slice::<Portable>(&bytes).ok() {
-            Some(Portable { version, .. }) if version != 1 => {
-                Err(failed(format!("its format has version {version}; this version of Tribunal reads 1")))
-            }
-            portable => Ok(portable),
+            .map_err(|error| HarnessError::new(&doing, error))?;
+        let Ok(portable) = serde_json::from_slice::<Portable>(&bytes) else { return Ok(None) };
+        if portable.version != 1 {
+            let why =
+                format!("its format has version {}; this version of Tribunal reads 1", portable.version);
+            return Err(HarnessError::new(doing, why));
         }
+        Ok(Some(portable))
     }
 
     /// Returns whether both have the same arguments and the same definition.
     pub fn runs_the_same_as(&self, other: &Portable) -> bool {
-        let is_same = |name: &&str| self.files.get(*name) == other.files.get(*name);
-        ["test.json", DEFINITION_FILE].iter().all(is_same)
+        ["test.json", DEFINITION_FILE].into_iter().all(|name| self.files.get(name) == other.files.get(name))
     }
 
     /// Returns the names of the user's own files in it: the definition, and the files that this names.
     pub fn files_of_user(&self) -> Vec<&str> {
-        let definition = if self.files.contains_key(DEFINITION_FILE) { Some("the definition") } else { None };
-        definition.into_iter().chain(self.scripts.keys().map(String::as_str)).collect()
+        let mut names = Vec::new();
+        if self.files.contains_key(DEFINITION_FILE) {
+            names.push("the definition");
+        }
+        names.extend(self.scripts.keys().map(String::as_str));
+        names
     }
 
     /// Writes the files into a new temporary directory.
@@ -141,8 +157,10 @@ pub fn is_unpacked(definition: &Path) -> bool {
 /// its text.
 pub fn scripts_of_copy(definition: &Path, text: &str) -> BTreeMap<String, String> {
     let is_copy = definition.ends_with(DEFINITION_FILE) && definition.with_file_name("test.json").is_file();
-    let home = definition.with_file_name(".").canonicalize().ok().filter(|_| is_copy);
-    home.map(|home| scripts(text, &home)).unwrap_or_default()
+    match definition.with_file_name(".").canonicalize() {
+        Ok(home) if is_copy => scripts(text, &home),
+        _ => BTreeMap::new(),
+    }
 }
 
 /// Writes the files that a definition names into a directory.
@@ -196,43 +214,58 @@ fn names_in(text: &str) -> impl Iterator<Item = &str> {
 /// Returns the text files below the directory `home` that the text of a definition names, and the scripts
 /// that these import. Links and files that not every user may read, such as keys, are left out.
 pub(crate) fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String> {
-    let read = |name: &str| {
-        let path = home.join(name);
-        let file = fs::metadata(&path).ok().filter(|_| path.canonicalize().is_ok_and(|real| real == path))?;
-        let is_public = file.permissions().mode() & 0o004 != 0;
-        (file.is_file() && is_public && file.len() <= MAX_SCRIPT)
-            .then(|| files::read_text(home, name).ok())?
-    };
     let mut scripts = BTreeMap::new();
-    let mut names = Vec::from_iter(names_in(definition).map(str::to_owned));
+    let mut names: Vec<String> = names_in(definition).map(str::to_owned).collect();
     while let Some(name) = names.pop() {
-        let is_new = can_be_script(&name) && !scripts.contains_key(&name);
-        let Some(text) = is_new.then(|| read(&name)).flatten() else { continue };
-        let path = Path::new(&name);
-        if let Some(ending) = path.extension() {
-            let imports = text
-                .lines()
-                .filter(|line| ["import", "require", "from "].iter().any(|word| line.contains(word)));
-            let beside =
-                |module: &str| path.with_file_name(module).with_extension(ending).display().to_string();
-            names.extend(imports.flat_map(names_in).filter(|module| !module.is_empty()).map(beside));
+        if !can_be_script(&name) || scripts.contains_key(&name) {
+            continue;
         }
-        scripts.insert(name, text);
+        if let Some(text) = read_script(home, &name) {
+            names.extend(imports(Path::new(&name), &text));
+            scripts.insert(name, text);
+        }
     }
     scripts
 }
 
+/// Reads a small text file below `home`, if every user may read it and no link leads to it.
+fn read_script(home: &Path, name: &str) -> Option<String> {
+    let path = home.join(name);
+    let file = fs::metadata(&path).ok()?;
+    let has_no_link = path.canonicalize().is_ok_and(|real| real == path);
+    let is_public = file.permissions().mode() & READABLE_BY_ALL != 0;
+    if has_no_link && is_public && file.is_file() && file.len() <= MAX_SCRIPT {
+        files::read_text(home, name).ok()
+    } else {
+        None
+    }
+}
+
+/// Returns the paths of the files beside a script that it may import. They have the same extension.
+fn imports(script: &Path, text: &str) -> Vec<String> {
+    let Some(extension) = script.extension() else { return Vec::new() };
+    let lines =
+        text.lines().filter(|line| ["import", "require", "from "].iter().any(|word| line.contains(word)));
+    let modules = lines.flat_map(names_in).filter(|module| !module.is_empty());
+    modules
+        .map(|module| script.with_file_name(module).with_extension(extension).display().to_string())
+        .collect()
+}
+
+fn cannot_write_configuration(error: serde_json::Error) -> HarnessError {
+    HarnessError::new("write the configuration of the run", error)
+}
+
 /// Removes the programs and files of this machine from the arguments in the text of a `test.json`.
 fn without_own_programs(text: &str) -> Result<String, HarnessError> {
-    let failed = |error| HarnessError::new("write the configuration of the run", error);
-    let mut test: Value = serde_json::from_str(text).map_err(failed)?;
+    let mut test: Value = serde_json::from_str(text).map_err(cannot_write_configuration)?;
 
     let mut dropped = Vec::from(OWN_PROGRAMS.map(str::to_owned));
     if let Some(on) = test.pointer_mut("/spec/on")
         && let Ok(mut target) = Target::deserialize(&*on)
     {
         dropped.extend(make_portable(&mut target));
-        *on = serde_json::to_value(target).map_err(failed)?;
+        *on = serde_json::to_value(target).map_err(cannot_write_configuration)?;
     }
 
     for option in &dropped {
@@ -242,7 +275,7 @@ fn without_own_programs(text: &str) -> Result<String, HarnessError> {
             words.drain(at..(at + 2).min(words.len()));
         }
     }
-    serde_json::to_string_pretty(&test).map_err(failed)
+    serde_json::to_string_pretty(&test).map_err(cannot_write_configuration)
 }
 
 /// Drops the options of a target for which another machine uses its own values. Returns their names on the

@@ -196,7 +196,7 @@ pub struct TestFile {
     pub timeout_ms: u64,
     /// The random seed.
     pub seed: u64,
-    /// The known bug that was enabled, if any.
+    /// The planted bug that was enabled, if any.
     #[serde(rename = "flaw")]
     pub bug: Option<String>,
     /// Whether only clients' observations were checked, not the protocol's invariants.
@@ -332,12 +332,14 @@ impl RunDirectory {
     /// # Errors
     /// If a link cannot be created, for example because a file has its name.
     pub fn link_latest(&self) -> Result<(), HarnessError> {
-        let place = PathBuf::from(self.path.file_name().unwrap_or_default());
-        let runs = self.path.parent().unwrap_or(&self.path);
-        let above = runs.parent().unwrap_or(runs);
-        let name = Path::new(runs.file_name().unwrap_or_default());
-        for (at, to) in [(runs.join("latest"), place.clone()), (above.join("latest"), name.join(&place))] {
-            link(&at, &to).map_err(|error| {
+        let run = Path::new(self.path.file_name().unwrap_or_default());
+        let group = self.path.parent().unwrap_or(&self.path);
+        let store = group.parent().unwrap_or(group);
+        let from_store = Path::new(group.file_name().unwrap_or_default()).join(run);
+
+        for (directory, to) in [(group, run), (store, &from_store)] {
+            let at = directory.join("latest");
+            link(&at, to).map_err(|error| {
                 let doing = format!("point {} to this run", at.display());
                 HarnessError::new(doing, error).advise(format!("This run is in {}.", self.path.display()))
             })?;
@@ -407,8 +409,12 @@ impl RunDirectory {
 
     /// Checks the files with these names before code reads them by their paths.
     pub(crate) fn vet(&self, names: &[&str]) -> Result<(), HarnessError> {
-        let vetted = names.iter().try_for_each(|name| files::vet(&self.path, name));
-        vetted.map_err(|error| HarnessError::new(format!("use the run in {}", self.path.display()), error))
+        for name in names {
+            files::vet(&self.path, name).map_err(|error| {
+                HarnessError::new(format!("use the run in {}", self.path.display()), error)
+            })?;
+        }
+        Ok(())
     }
 
     /// Returns whether the test of this run has certainly ended before its first event.
@@ -427,15 +433,13 @@ impl RunDirectory {
     /// # Errors
     /// If the file cannot be read or parsed.
     pub fn read_test_file(&self) -> Result<Option<TestFile>, HarnessError> {
-        let path = self.path.join("test.json");
-        let doing = || format!("read {}", path.display());
-        match files::read(&self.path, "test.json") {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(HarnessError::new(doing(), error)),
-            Ok(bytes) => {
-                serde_json::from_slice(&bytes).map(Some).map_err(|error| HarnessError::new(doing(), error))
-            }
-        }
+        let doing = format!("read {}", self.path.join("test.json").display());
+        let bytes = match files::read(&self.path, "test.json") {
+            Ok(bytes) => bytes,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(HarnessError::new(doing, error)),
+        };
+        serde_json::from_slice(&bytes).map(Some).map_err(|error| HarnessError::new(doing, error))
     }
 }
 
@@ -463,33 +467,45 @@ pub(super) fn is_link_to_run(at: &Path) -> bool {
     let Ok(to) = fs::read_link(at) else { return false };
     let is_below =
         to.components().all(|part| matches!(part, Component::Normal(_))) && to.components().count() <= 2;
-    let Some(name) = to.file_name().and_then(|name| name.to_str()).filter(|_| is_below) else { return false };
-    let is_named = |started: &str| {
-        // Jepsen appends the offset of the time zone, such as -0500.
-        let is_number = |rest: &str| {
-            rest.strip_prefix('-').is_some_and(|it| it.parse::<u32>().is_ok() && !it.starts_with('0'))
-        };
-        name.strip_prefix(started).is_some_and(|rest| rest.is_empty() || is_number(rest))
-    };
+    if !is_below {
+        return false;
+    }
+    let Some(name) = to.file_name().and_then(|name| name.to_str()) else { return false };
 
     // The run may have been deleted, so a name such as 20260314T092653.589 suffices.
-    let shape = |start: &str| start.replace(|letter: char| letter.is_ascii_digit(), "0");
-    if name.get(..START_SHAPE.len()).is_some_and(|start| shape(start) == START_SHAPE && is_named(start)) {
+    if let Some(start) = name.get(..START_SHAPE.len())
+        && start.replace(|letter: char| letter.is_ascii_digit(), "0") == START_SHAPE
+        && is_named_after(name, start)
+    {
         return true;
     }
 
     // A program in Rust may write the start in another way.
     let test = at.parent().and_then(|directory| files::read(directory, to.join("test.json")).ok());
     let test = test.and_then(|bytes| serde_json::from_slice::<TestFile>(&bytes).ok());
-    test.is_some_and(|test| is_named(&test.started))
+    test.is_some_and(|test| is_named_after(name, &test.started))
+}
+
+/// Returns whether [`create_numbered`] could have given this name to a run with this start.
+fn is_named_after(name: &str, started: &str) -> bool {
+    let Some(rest) = name.strip_prefix(started) else { return false };
+    match rest.strip_prefix('-') {
+        // Jepsen appends the offset of the time zone, such as -0500.
+        Some(number) => number.parse::<u32>().is_ok() && !number.starts_with('0'),
+        None => rest.is_empty(),
+    }
 }
 
 /// Creates or replaces the link `at` to `to`. Anything but a link to a run belongs to the user and stays.
 fn link(at: &Path, to: &Path) -> io::Result<()> {
     if is_link_to_run(at) {
-        fs::remove_file(at)
-            .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
+        if let Err(error) = fs::remove_file(at)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            return Err(error);
+        }
     } else if let Ok(other) = fs::read_link(at)
+        // Another run may have created the link since the first look.
         && !is_link_to_run(at)
     {
         return Err(io::Error::other(format!(
@@ -511,18 +527,18 @@ fn link(at: &Path, to: &Path) -> io::Result<()> {
 impl Host {
     /// Describes the machine on which this program runs.
     pub fn here() -> Host {
-        let read = |path| {
-            files::open_named(Path::new(path))
-                .and_then(io::read_to_string)
-                .map(|text| text.trim().to_owned())
-                .unwrap_or_default()
-        };
         Host {
-            name: read("/proc/sys/kernel/hostname"),
-            kernel: read("/proc/sys/kernel/osrelease"),
+            name: kernel_setting("/proc/sys/kernel/hostname"),
+            kernel: kernel_setting("/proc/sys/kernel/osrelease"),
             cpus: std::thread::available_parallelism().map_or(1, usize::from),
         }
     }
+}
+
+/// Reads a file of the kernel. The text is empty if that fails.
+fn kernel_setting(path: &str) -> String {
+    let text = files::open_named(Path::new(path)).and_then(io::read_to_string).unwrap_or_default();
+    text.trim().to_owned()
 }
 
 #[cfg(test)]

@@ -39,6 +39,12 @@ struct VerdictOnly {
     reports: serde_json::Value,
 }
 
+impl VerdictOnly {
+    fn first_anomaly(&self) -> Option<&str> {
+        self.reports.as_array()?.iter().find_map(|report| report["anomalies"][0]["name"].as_str())
+    }
+}
+
 /// Returns all recorded runs in the directory `store` (see `--store`), the newest first. There are none if it
 /// does not exist.
 ///
@@ -84,13 +90,9 @@ fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
     let test = serde_json::from_slice(&files::optional(files::read(&run.path, "test.json"))?).ok()?;
     let verdict = files::optional(files::read(&run.path, "verdict.json"));
     let verdict = verdict.and_then(|bytes| serde_json::from_slice::<VerdictOnly>(&bytes).ok());
-    let mut reports = verdict.iter().filter_map(|it| it.reports.as_array()).flatten();
-    let anomaly = reports.find_map(|it| it["anomalies"][0]["name"].as_str()).unwrap_or_default().to_owned();
-    let changed = files::metadata(&run.path, HISTORY_FILE)
-        .or_else(|_| fs::metadata(&run.path))
-        .ok()?
-        .modified()
-        .ok()?;
+    let anomaly = verdict.as_ref().and_then(VerdictOnly::first_anomaly).unwrap_or_default().to_owned();
+    let metadata = files::metadata(&run.path, HISTORY_FILE).or_else(|_| fs::metadata(&run.path)).ok()?;
+    let changed = metadata.modified().ok()?;
     Some(ListedRun {
         anomaly,
         store: store.to_owned(),
@@ -116,7 +118,10 @@ fn size(directory: &Path) -> u64 {
 impl ListedRun {
     /// Returns the run's verdict as text, or `unfinished` if it has none.
     pub fn state(&self) -> String {
-        self.verdict.map_or_else(|| "unfinished".to_owned(), |verdict| verdict.to_string())
+        match self.verdict {
+            Some(verdict) => verdict.to_string(),
+            None => "unfinished".to_owned(),
+        }
     }
 
     /// Deletes the run directory, and directories above it that are empty then.
@@ -125,16 +130,18 @@ impl ListedRun {
     /// If the run may still be in progress (it has no verdict and is less than a day old), or a file cannot
     /// be deleted.
     pub fn delete(&self) -> Result<(), HarnessError> {
-        let doing = || format!("delete {}", self.run_directory.path.display());
+        let path = &self.run_directory.path;
+        let doing = format!("delete {}", path.display());
         if self.verdict.is_none() && self.age < UNFINISHED && !self.run_directory.has_ended_without_events() {
             let why = "it has no verdict yet and may still be running";
             let advice = "If it was killed, `tribunal check` gives it a verdict.";
-            return Err(HarnessError::new(doing(), why).advise(advice));
+            return Err(HarnessError::new(doing, why).advise(advice));
         }
-        let path = &self.run_directory.path;
-        fs::remove_dir_all(path).map_err(|error| HarnessError::new(doing(), error))?;
-        let above = path.ancestors().skip(1).take_while(|directory| directory.starts_with(&self.store));
-        above.for_each(remove_if_empty);
+
+        fs::remove_dir_all(path).map_err(|error| HarnessError::new(doing, error))?;
+        for directory in path.ancestors().skip(1).take_while(|directory| directory.starts_with(&self.store)) {
+            remove_if_empty(directory);
+        }
         Ok(())
     }
 }

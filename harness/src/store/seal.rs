@@ -16,13 +16,14 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns the seal for `contents` in this directory.
 pub fn seal(directory: &Path, contents: &str) -> String {
-    let identity = fs::metadata(directory).map(|found| (found.ino(), found.created().ok())).ok();
+    let metadata = fs::metadata(directory).ok();
+    let inode = metadata.as_ref().map_or(0, MetadataExt::ino);
     // Some file systems do not report the time of birth.
+    let born =
+        metadata.and_then(|metadata| metadata.created().ok()?.duration_since(SystemTime::UNIX_EPOCH).ok());
+    let born = born.unwrap_or_default().as_nanos();
     let machine =
         files::open_named(Path::new("/etc/machine-id")).and_then(io::read_to_string).unwrap_or_default();
-    let born = identity.and_then(|(_, born)| born?.duration_since(SystemTime::UNIX_EPOCH).ok());
-    let inode = identity.map_or(0, |(inode, _)| inode);
-    let born = born.unwrap_or_default().as_nanos();
     format!("{:032x}", xxh3_128(format!("{inode} {born} {machine} {contents}").as_bytes()))
 }
 

@@ -45,28 +45,37 @@ impl SizeWriter {
 
 /// The recorded sizes of one log.
 #[derive(Default)]
-pub struct LogSizes(Vec<(Time, u64)>);
+pub struct LogSizes(Vec<Size>);
+
+/// The size of a log at one time.
+struct Size {
+    time: Time,
+    bytes: u64,
+}
+
+impl Size {
+    fn parse(line: &str) -> Option<Size> {
+        let (time, bytes) = line.split_once(' ')?;
+        Some(Size { time: Time(time.parse().ok()?), bytes: bytes.parse().ok()? })
+    }
+}
 
 impl LogSizes {
     /// Reads the sizes of the log in the [`folder`] of a node; older runs have none.
     pub fn read(run: &Path, folder: &Path) -> LogSizes {
         let text = files::optional(files::read_text(run, folder.join(FILE))).unwrap_or_default();
-        let row = |line: &str| {
-            let (time, size) = line.split_once(' ')?;
-            Some((Time(time.parse().ok()?), size.parse().ok()?))
-        };
-        LogSizes(text.lines().filter_map(row).collect())
+        LogSizes(text.lines().filter_map(Size::parse).collect())
     }
 
     /// Returns the last size that was recorded until a time.
     pub fn at(&self, time: Time) -> u64 {
-        self.0.iter().rfind(|(recorded, _)| *recorded <= time).map_or(0, |(_, size)| *size)
+        self.0.iter().rfind(|size| size.time <= time).map_or(0, |size| size.bytes)
     }
 
-    /// Returns when the byte at this offset was first seen. What came after the last size has the time of
-    /// that.
+    /// Returns when the byte at this offset was first seen. Bytes beyond the last size get the time of that
+    /// size.
     pub fn time_of(&self, offset: u64) -> Option<Time> {
-        let first = self.0.partition_point(|(_, size)| *size <= offset);
-        self.0.get(first).or(self.0.last()).map(|(time, _)| *time)
+        let first = self.0.partition_point(|size| size.bytes <= offset);
+        self.0.get(first).or(self.0.last()).map(|size| size.time)
     }
 }
