@@ -76,7 +76,7 @@ fn correct_protocols_are_valid_in_clusters_of_every_size() {
         let protocol = PROTOCOLS[(number / (SIZES * seeds)) as usize].name;
         let nodes = (number / seeds % SIZES + 1) as u16;
         let seed = number % seeds + 1;
-        let interval = Duration::from_millis(if seed % 2 == 0 { 500 } else { 2_000 });
+        let interval = Duration::from_millis(if seed.is_multiple_of(2) { 500 } else { 2_000 });
         let (time, rate) = tiers::scaled((Duration::from_secs(4), 30.0), (Duration::from_secs(15), 200.0));
         let trial = Trial { nodes, interval, time, rate, ..Trial::of(protocol, seed) };
         let outcome = trial.run().map_err(|error| error.to_string())?;

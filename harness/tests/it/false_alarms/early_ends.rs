@@ -94,7 +94,7 @@ fn run_on_lagging_replicas(workload: &mut Workload, lag: Duration) -> History {
     let mut serve = |now: Time, id: CallId, call: &Call| -> Outcome {
         let own = id.process.0 as usize % 2;
         if !call.is_read() {
-            replicas[1 - own].1.insert((now + lag, id, call.clone()));
+            replicas[1 - own].1.push_back((now + lag, id, call.clone()));
         }
 
         let (store, changes) = &mut replicas[own];
