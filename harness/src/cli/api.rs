@@ -20,17 +20,7 @@ use workloads::api::{ApiWorkload, Summary};
 
 /// Writes a first definition for the service that a document describes.
 pub fn init(args: &InitArgs, file: &Path) -> Exit {
-    let summary = api::read_document(file).and_then(|text| Summary::of(&text));
-    let written = summary
-        .map_err(|why| HarnessError::new(format!("read the document {}", file.display()), why))
-        .and_then(|summary| {
-            let file = file.canonicalize().unwrap_or_default();
-            let home = args.directory.canonicalize().ok();
-            let file = home.and_then(|it| file.strip_prefix(it).ok()).unwrap_or(&file);
-            definitions::write(&args.directory, &[(definitions::COMPOSED, &definition(&summary, file))])
-                .map(|()| summary)
-        });
-    let Summary { writes, reads, skipped, .. } = match written {
+    let Summary { writes, reads, skipped, .. } = match write_definition(&args.directory, file) {
         Ok(summary) => summary,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -47,18 +37,39 @@ pub fn init(args: &InitArgs, file: &Path) -> Exit {
     Exit::Valid
 }
 
+/// Writes the definition for an OpenAPI document into `directory`. Returns the summary of the document.
+fn write_definition(directory: &Path, document: &Path) -> Result<Summary, HarnessError> {
+    let summary = api::read_document(document)
+        .and_then(|text| Summary::of(&text))
+        .map_err(|why| HarnessError::new(format!("read the document {}", document.display()), why))?;
+
+    // The definition names the document by a relative path if the document is in its directory.
+    let absolute = document.canonicalize().unwrap_or_default();
+    let path = match directory.canonicalize() {
+        Ok(directory) => absolute.strip_prefix(directory).unwrap_or(&absolute),
+        Err(_) => &absolute,
+    };
+    definitions::write(directory, &[(definitions::COMPOSED, &definition(&summary, path))])?;
+    Ok(summary)
+}
+
+/// Returns the group of an operation such as `GET /api/v1/users/{id}`: the first part of its path that is
+/// neither a parameter nor as short as `api` or `v1`.
+fn group_of(operation: &str) -> String {
+    let mut parts = operation.split('/').skip(1);
+    let group = parts.find(|part| !part.starts_with('{') && part.len() > 3).unwrap_or_default();
+    group.replace(|letter: char| !letter.is_ascii_alphanumeric() && !"{}_".contains(letter), "-")
+}
+
+/// Returns the text of a first definition for the document in `file`.
 fn definition(summary: &Summary, file: &Path) -> String {
-    let plain = |text: &str| text.replace(|it: char| !it.is_ascii_alphanumeric() && !"{}_".contains(it), "-");
     let mut groups = BTreeMap::<String, usize>::new();
-    for name in summary.writes.iter().chain(&summary.reads) {
-        let is_general = |part: &&str| part.starts_with('{') || part.len() <= 3;
-        *groups
-            .entry(plain(name.split('/').skip(1).find(|it| !is_general(it)).unwrap_or_default()))
-            .or_default() += 1;
+    for operation in summary.writes.iter().chain(&summary.reads) {
+        *groups.entry(group_of(operation)).or_default() += 1;
     }
 
-    let name =
-        summary.title.split(|it: char| !it.is_ascii_alphabetic()).find(|it| !it.is_empty()).unwrap_or("api");
+    let mut title_words = summary.title.split(|letter: char| !letter.is_ascii_alphabetic());
+    let name = title_words.find(|word| !word.is_empty()).unwrap_or("api");
     let mut text = format!(
         "# docs/guides/any-api.md explains this file.\nname = {:?}\nnodes = 1\n\n[[process]]\nname = \"server\"\n\
          start = [\"./server\", \"--listen\", \"{{{{ ip }}}}:8080\", \"--data\", \"{{{{ data }}}}\"]\n\
@@ -85,12 +96,14 @@ fn definition(summary: &Summary, file: &Path) -> String {
 pub fn try_serially(
     cluster: &mut dyn Cluster,
     definition: &Description,
-    named: (&String, &ApiWorkload),
+    name: &String,
+    api_workload: &ApiWorkload,
 ) -> Result<Report, HarnessError> {
-    let failed = |why| HarnessError::new(format!("execute the workload {}", named.0), why);
-    let time = (15 * api::settle(named.1).map_err(failed)?).max(api::TIMEOUT);
+    let settle = api::settle(api_workload).map_err(|why| workload_error(name, why))?;
+    let time = (15 * settle).max(api::TIMEOUT);
     let spec = TestSpec { rate: 0.0, time_limit: time, ..TestSpec::new(&definition.name) };
-    let mut workload = api::workload(named, &spec, definition, Rng::new(1).split(named.0)).map_err(failed)?;
+    let mut workload = api::workload((name, api_workload), &spec, definition, Rng::new(1).split(name))
+        .map_err(|why| workload_error(name, why))?;
 
     let config = RunConfig {
         concurrency: 1,
@@ -101,7 +114,7 @@ pub fn try_serially(
         healing: true,
     };
     let mut history = History::new();
-    let never = AtomicBool::new(false);
+    let never_stop = AtomicBool::new(false);
     let on_progress = &mut |_, _: &_| {};
     let run = Run::new(
         cluster,
@@ -110,11 +123,16 @@ pub fn try_serially(
         config,
         std::io::sink(),
         on_progress,
-        &never,
+        &never_stop,
         Rng::new(1),
     )?;
     match run.kept_in(Some(&mut history)).run().end_reason {
         EndReason::Failed(error) => Err(error),
         _ => Ok(OwnModel.check(&history, &Budget::new(spec.time_budget, usize::MAX))),
     }
+}
+
+/// Returns the error for a workload that `tribunal doctor` could not execute.
+pub(super) fn workload_error(name: &str, why: String) -> HarnessError {
+    HarnessError::new(format!("execute the workload {name}"), why)
 }

@@ -1,17 +1,18 @@
 //! `tribunal bench`: prints the measurements of checkers, protocols and clients as tables.
 
 use super::args::{BenchArgs, BenchTarget, CORPUS_VARIABLE};
-use super::exit::Exit;
+use super::exit::{Exit, Failure};
 use super::terminal::{self, progress, signals};
 use crate::bench::machine::Machine;
 use crate::bench::scratch::Scratch;
 use crate::bench::table::{Line, Table};
 use crate::bench::{Selection, clients, measure, measure_in_child, peer, protocols, rows};
 use cluster::HarnessError;
+use std::net::SocketAddr;
 use std::path::Path;
 
 /// The exit code of a benchmark, or an error with its exit code.
-type BenchResult = Result<Exit, (HarnessError, Exit)>;
+type BenchResult = Result<Exit, Failure>;
 
 fn selection(args: &BenchArgs) -> Selection {
     Selection { filter: args.filter.clone().unwrap_or_default(), quick: args.quick, large: args.large }
@@ -24,22 +25,28 @@ pub fn bench(args: &BenchArgs, peer: Option<&Path>) -> Exit {
     let ended = match (args.what, &args.measure) {
         (BenchTarget::Protocols, _) => of_protocols(&selection(args), args.json),
         (BenchTarget::Clients, _) => match args.answer {
-            Some(address) => clients::stub::serve(address)
-                .map(|()| Exit::Valid)
-                .map_err(|error| (HarnessError::new(format!("listen on {address}"), error), Exit::Harness)),
+            Some(address) => answer_clients(address),
             None => of_clients(&selection(args), args.json),
         },
         (BenchTarget::Checkers, Some(row)) => measure_here(row, args),
         (BenchTarget::Checkers, None) => of_checkers(&selection(args), args, peer),
     };
-    ended.unwrap_or_else(|(error, exit)| terminal::fail(&error, exit))
+    ended.unwrap_or_else(|Failure { error, exit }| terminal::fail(&error, exit))
+}
+
+/// Runs as the system that answers the clients of `bench clients` at once.
+fn answer_clients(address: SocketAddr) -> BenchResult {
+    match clients::stub::serve(address) {
+        Ok(()) => Ok(Exit::Valid),
+        Err(error) => Err(Failure::harness(HarnessError::new(format!("listen on {address}"), error))),
+    }
 }
 
 /// Warns of options that these benchmarks ignore.
 fn warn_without_effect(args: &BenchArgs, peer: Option<&Path>) {
     let checkers = args.what == BenchTarget::Checkers;
     let protocols = args.what == BenchTarget::Protocols;
-    // The variable may be set for all benchmarks.
+    // A value from the environment does not count, because the variable may be set for all benchmarks.
     let corpus = args.corpus.as_ref().map(|path| path.as_os_str().to_owned());
     for (ignored, flag) in [
         (args.quick && protocols, "--quick"),
@@ -58,19 +65,20 @@ fn measure_here(name: &str, args: &BenchArgs) -> BenchResult {
     let row = rows::all().into_iter().find(|row| row.name == name);
     let row = row.ok_or_else(|| usage(format!("there is no benchmark {name:?}")))?;
     let file = args.file.as_deref().ok_or_else(|| usage("--measure requires --file".to_owned()))?;
-    let measured = measure::measure(&row, file).map_err(|error| (error, Exit::Harness))?;
+    let measured = measure::measure(&row, file).map_err(Failure::harness)?;
     terminal::print(&format!("{}\n", serde_json::json!(measured)));
     Ok(Exit::Valid)
 }
 
-fn usage(why: String) -> (HarnessError, Exit) {
-    (HarnessError::new("run the benchmarks", why), Exit::Usage)
+fn usage(why: String) -> Failure {
+    Failure::usage(HarnessError::new("run the benchmarks", why))
 }
 
-fn scratch() -> Result<Scratch, (HarnessError, Exit)> {
-    Scratch::new(signals::on_signal).map_err(|error| (error, Exit::Harness))
+fn scratch() -> Result<Scratch, Failure> {
+    Scratch::new(signals::on_signal).map_err(Failure::harness)
 }
 
+/// Measures the checkers, each in a child process. Returns the exit code for the worst verdict.
 fn of_checkers(selection: &Selection, args: &BenchArgs, peer: Option<&Path>) -> BenchResult {
     let rows = selection.checkers();
     if rows.is_empty() {
@@ -108,7 +116,7 @@ fn of_checkers(selection: &Selection, args: &BenchArgs, peer: Option<&Path>) -> 
     Ok(exit)
 }
 
-/// Returns the exit code for the worst verdict on the histories of the protocols.
+/// Measures the protocols. Returns the exit code for the worst verdict on their histories.
 fn of_protocols(selection: &Selection, json: bool) -> BenchResult {
     let names = protocols::selected(selection);
     if names.is_empty() {
@@ -130,7 +138,7 @@ fn of_protocols(selection: &Selection, json: bool) -> BenchResult {
     ))
 }
 
-/// Returns `Exit::Valid` even if a goal is missed.
+/// Measures the clients. Returns `Exit::Valid` even if a goal is missed.
 fn of_clients(selection: &Selection, json: bool) -> BenchResult {
     let rows = clients::selected(selection);
     if rows.is_empty() {
@@ -167,10 +175,11 @@ fn measure_each<R, M>(
         let measured = measure(row);
         progress::show("");
 
-        exit = exit.combine(match measured {
+        let exit_of_row = match measured {
             Ok(measured) => print(row, measured),
             Err(error) => terminal::fail(&error, Exit::Harness),
-        });
+        };
+        exit = exit.combine(exit_of_row);
     }
     exit
 }

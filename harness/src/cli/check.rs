@@ -6,7 +6,7 @@ use crate::check::read_history::{Unread, read_run, read_with, truncation_note};
 use crate::check::{extra_input, fault_results, pipes, readings, rules};
 use crate::cli::args::CheckArgs;
 use crate::cli::args::mapping::MappingArgs;
-use crate::cli::exit::Exit;
+use crate::cli::exit::{Exit, Failure};
 use crate::cli::terminal::escape;
 use crate::cli::terminal::progress::ReadProgress;
 use crate::cli::{memory_watch, terminal};
@@ -26,7 +26,7 @@ use history::{EventNumber, History, Naming};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
 use std::ops::Deref;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -40,41 +40,48 @@ pub fn check(args: &CheckArgs, mapping: &MappingArgs, trusted: bool) -> Exit {
     };
     warn_without_effect(args);
 
-    // The worst exit code so far, and the number of files that have one.
-    let progress = Arc::new(Mutex::new((Exit::Valid, 0)));
+    let progress = Arc::new(Mutex::new(Progress { worst: Exit::Valid, files_done: 0 }));
     end_before_memory_runs_out(args, Arc::clone(&progress));
 
     let mut worst = Exit::Valid;
-    for (path, count) in args.files.iter().zip(1..) {
-        let exit = check_one(args, path).unwrap_or_else(|(error, exit)| fail(args, path, &error, exit));
+    for (path, files_done) in args.files.iter().zip(1..) {
+        let exit =
+            check_one(args, path).unwrap_or_else(|Failure { error, exit }| fail(args, path, &error, exit));
         worst = worst.combine(exit);
-        *progress.lock().unwrap_or_else(PoisonError::into_inner) = (worst, count);
+        *progress.lock().unwrap_or_else(PoisonError::into_inner) = Progress { worst, files_done };
     }
     worst
 }
 
+/// How far the command has come.
+struct Progress {
+    /// The worst exit code so far.
+    worst: Exit,
+    /// The number of files that have an exit code.
+    files_done: usize,
+}
+
 /// Prints why a file has no verdict, and returns `exit` or a worse code.
 fn fail(args: &CheckArgs, path: &Path, error: &HarnessError, exit: Exit) -> Exit {
-    let line = if args.json {
-        Some(format!("{}\n", json!({"file": path, "error": error.to_string()})))
+    let printed = if args.json {
+        terminal::print_result(&format!("{}\n", json!({"file": path, "error": error.to_string()})))
     } else {
-        None
+        Exit::Valid
     };
-    let printed = line.map_or(Exit::Valid, |line| terminal::print_result(&line));
     terminal::fail(error, exit).combine(printed)
 }
 
-/// Makes the verdict of all remaining files unknown if the control group runs out of memory.
-fn end_before_memory_runs_out(args: &CheckArgs, progress: Arc<Mutex<(Exit, usize)>>) {
+/// Makes the verdict of all remaining files unknown if the cgroup runs out of memory.
+fn end_before_memory_runs_out(args: &CheckArgs, progress: Arc<Mutex<Progress>>) {
     let args = args.clone();
     memory_watch::start(move |why| {
         // The lock is kept, so that no further file is begun.
         let progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
-        let (worst, count) = *progress;
-        let unknown = |path: &PathBuf| {
-            fail(&args, path, &HarnessError::new(format!("check {}", path.display()), &why), Exit::Unknown)
-        };
-        let exit = args.files.iter().skip(count).map(unknown).fold(worst, Exit::combine);
+        let mut exit = progress.worst;
+        for path in args.files.iter().skip(progress.files_done) {
+            let error = HarnessError::new(format!("check {}", path.display()), &why);
+            exit = exit.combine(fail(&args, path, &error, Exit::Unknown));
+        }
         std::process::exit(exit.code().into());
     });
 }
@@ -101,51 +108,45 @@ impl Deref for Arguments<'_> {
 }
 
 /// The exit code of one file, or an error with its exit code.
-type CheckResult = Result<Exit, (HarnessError, Exit)>;
+type CheckResult = Result<Exit, Failure>;
 
-fn usage(error: HarnessError) -> (HarnessError, Exit) {
-    (error, Exit::Usage)
-}
-
-/// A file that was not read within its limits may be fine, so its verdict is unknown.
-fn unread(Unread { why, kind }: Unread<HarnessError>) -> (HarnessError, Exit) {
-    (
-        why,
-        if matches!(kind, ErrorKind::TimedOut | ErrorKind::FileTooLarge) {
-            Exit::Unknown
-        } else {
-            Exit::Usage
-        },
-    )
+/// Returns the failure for a history that could not be read. A file that exceeds a limit of time or memory
+/// may be fine, so its verdict is unknown.
+fn unread(Unread { why, kind }: Unread<HarnessError>) -> Failure {
+    let exit = match kind {
+        ErrorKind::TimedOut | ErrorKind::FileTooLarge => Exit::Unknown,
+        _ => Exit::Usage,
+    };
+    Failure { error: why, exit }
 }
 
 /// Warns of options that the chosen model does not use. They are no errors, because version 0.1 accepted and
 /// ignored them.
 fn warn_without_effect(args: &Arguments<'_>) {
     let needs = args.model.as_deref().map_or(RequiredInput::History, needs);
-    for (is_ignored, flag, model) in [
-        (args.pattern.is_some() && needs != RequiredInput::Logs, "--pattern", "log-pattern"),
-        (args.records.is_some() && needs != RequiredInput::Records, "--records", "atomicity"),
-    ] {
-        if is_ignored {
-            terminal::warn(&format!("{flag} has no effect: it requires --model {model}"));
-        }
+    if args.pattern.is_some() && needs != RequiredInput::Logs {
+        terminal::warn("--pattern has no effect: it requires --model log-pattern");
+    }
+    if args.records.is_some() && needs != RequiredInput::Records {
+        terminal::warn("--records has no effect: it requires --model atomicity");
     }
 }
 
+/// Checks one file or run directory: with the checkers of a workload if the options or its test.json name
+/// one, and otherwise against a model.
 fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
     if args.model.as_deref().is_some_and(|model| needs(model) == RequiredInput::Logs) {
         return check_logs(args, path);
     }
-    refuse_portable(path).map_err(usage)?;
+    refuse_portable(path).map_err(Failure::usage)?;
 
     let source = pipes::find(path, args.format, args.time_budget).map_err(unread)?;
     // `--format` means a plain history, even if there is a test.json beside it.
-    let test = if args.format.is_none() { source.read_test_file().map_err(usage)? } else { None };
+    let test = if args.format.is_none() { source.read_test_file().map_err(Failure::usage)? } else { None };
     match (&args.model, &args.workload, &args.expect, &test) {
         (None, Some(workload), expect, _) => {
-            let of = test.as_ref().map_or_else(CheckSpec::for_plain_history, CheckSpec::of);
-            let spec = CheckSpec { workload: workload.clone(), expect: expect.clone(), ..of };
+            let recorded = test.as_ref().map_or_else(CheckSpec::for_plain_history, CheckSpec::of);
+            let spec = CheckSpec { workload: workload.clone(), expect: expect.clone(), ..recorded };
             check_run(args, &source, test.as_ref(), &spec)
         }
         (None, None, None, Some(test)) => check_run(args, &source, Some(test), &CheckSpec::of(test)),
@@ -154,7 +155,7 @@ fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
             let spec = CheckSpec { expect: Some(level.clone()), ..CheckSpec::of(test) };
             match spec.workload() {
                 Ok(_) => check_run(args, &source, Some(test), &spec),
-                Err(error) => check_history(args, &source).map_err(|_| usage(error)),
+                Err(error) => check_history(args, &source).map_err(|_| Failure::usage(error)),
             }
         }
         _ => check_history(args, &source),
@@ -165,7 +166,7 @@ fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
 /// fields.
 fn refuse_portable(path: &Path) -> Result<(), HarnessError> {
     // Only this extension is opened here, because a history can be large, or a pipe.
-    let may_be_portable = path.extension().is_some_and(|it| it == "tribunal") && path.is_file();
+    let may_be_portable = path.extension().is_some_and(|extension| extension == "tribunal") && path.is_file();
     if may_be_portable && Portable::read(path)?.is_some() {
         let why = "it is a packed run and no history; `tribunal replay` repeats and checks it";
         return Err(HarnessError::new(format!("check {}", path.display()), why));
@@ -187,64 +188,72 @@ fn check_run(
 ) -> CheckResult {
     let request = request(args)?;
     let time = request.time;
-    let reader = readings::reader(source, &request);
-    let mut reader = reader.map_err(|why| usage(HarnessError::new(format!("read {}", source.name), why)))?;
+    let mut reader = readings::reader(source, &request)
+        .map_err(|why| Failure::usage(HarnessError::new(format!("read {}", source.name), why)))?;
     // The report of a workload has no place for guesses.
     if reader.mapping.take().is_some() {
         let error =
             HarnessError::new(format!("check {}", source.name), "--workload reads neither tables nor --map");
-        return Err(usage(error.advise("Use --model instead.")));
+        return Err(Failure::usage(error.advise("Use --model instead.")));
     }
-    if let Some(run) = source.run.as_ref().filter(|_| test.is_some()) {
-        run.vet(&[CHECKS_FILE]).map_err(usage)?;
+    if let Some(run) = &source.run
+        && test.is_some()
+    {
+        run.vet(&[CHECKS_FILE]).map_err(Failure::usage)?;
     }
 
     let (history, scanned) = read_run(source, &reader, time).map_err(unread)?;
-    // Less memory is available now.
+    // The budget is computed again, because the history has taken some of the memory.
     let bytes = args.memory_budget();
     let torn = truncation_note(&scanned, reader.format);
-    for warning in scanned.warnings.iter() {
+    for warning in &scanned.warnings {
         terminal::warn(warning);
     }
     let naming = Arc::new(Naming { names: scanned.names, events: scanned.labels });
     naming.scope(|| {
-        let analysis = match source.run.as_ref().zip(test) {
-            Some((run, test)) => {
-                let own = checks_again::reports(
-                    run,
-                    test,
-                    &history,
-                    &Budget::new(time, bytes),
-                    args.trusted,
-                    terminal::warn,
-                );
-                rules::analyze_with(own, run, test, spec, &history, &Budget::new(time, bytes))
+        let analysis = match (&source.run, test) {
+            (Some(run), Some(test)) => {
+                let budget = Budget::new(time, bytes);
+                let custom =
+                    checks_again::reports(run, test, &history, &budget, args.trusted, terminal::warn);
+                // The checkers of the workload get the whole time again.
+                rules::analyze_with(custom, run, test, spec, &history, &Budget::new(time, bytes))
             }
-            None => analyze::analyze_history(&history, spec, time, bytes),
+            _ => analyze::analyze_history(&history, spec, time, bytes),
         };
-        let analysis = Analysis { torn, ..analysis.map_err(usage)? };
+        let analysis = Analysis { torn, ..analysis.map_err(Failure::usage)? };
         if let (Some(run), Some(test)) = (&source.run, test)
             && *spec == CheckSpec::of(test)
         {
             keep_verdict(run, test, &analysis, &history);
         }
-        let headline =
-            if args.files.len() > 1 { text::headline(&source.name, &analysis) } else { String::new() };
-        let printed = match (test, args.json) {
-            (_, true) => terminal::print_result(&format!("{}\n", run_line(source, spec, &analysis))),
-            (Some(test), false) => {
-                let directory = source.file.parent().unwrap_or(&source.file);
-                let summary = match other_check(args, directory, test) {
-                    Some(words) => text::summary_of_other_check(&analysis, test, directory, &words),
-                    None => text::summary(&analysis, test, directory),
-                };
-                terminal::print_result(&(headline + &summary))
-            }
-            (None, false) => terminal::print_result(&(headline + &text::analysis(&analysis))),
+
+        let printed = if args.json {
+            terminal::print_result(&format!("{}\n", run_line(source, spec, &analysis)))
+        } else {
+            terminal::print_result(&run_text(args, source, test, &analysis))
         };
         explain(args, source, &analysis, || Ok(Some(history)))?;
         Ok(Exit::from(analysis.verdict).combine(printed))
     })
+}
+
+/// Returns the result of a run as text, below a headline if there are several files.
+fn run_text(
+    args: &Arguments<'_>,
+    source: &HistoryFile,
+    test: Option<&TestFile>,
+    analysis: &Analysis,
+) -> String {
+    let headline = if args.files.len() > 1 { text::headline(&source.name, analysis) } else { String::new() };
+    let Some(test) = test else { return headline + &text::analysis(analysis) };
+
+    let directory = source.file.parent().unwrap_or(&source.file);
+    let summary = match other_check(args, directory, test) {
+        Some(words) => text::summary_of_other_check(analysis, test, directory, &words),
+        None => text::summary(analysis, test, directory),
+    };
+    headline + &summary
 }
 
 /// Returns the arguments that repeat this check of the run in `directory`; `None` if it checks what the test
@@ -258,12 +267,15 @@ fn other_check(args: &Arguments<'_>, directory: &Path, test: &TestFile) -> Optio
         return None;
     }
 
-    // The next run moves the link `latest`.
-    let target = directory.read_link().ok().filter(|_| directory.ends_with("latest"));
-    let directory = target.map_or_else(|| directory.to_owned(), |target| directory.with_file_name(target));
-    let path = Some(directory.display().to_string()).filter(|path| !path.is_empty());
+    // The next run moves the link `latest`, so the command names its target.
+    let directory = match directory.read_link() {
+        Ok(target) if directory.ends_with("latest") => directory.with_file_name(target),
+        _ => directory.to_owned(),
+    };
+    let path =
+        if directory.as_os_str().is_empty() { ".".to_owned() } else { directory.display().to_string() };
 
-    let mut words = vec!["check".to_owned(), path.unwrap_or_else(|| ".".to_owned())];
+    let mut words = vec!["check".to_owned(), path];
     let records = args.records.as_ref().map(|file| file.display().to_string());
     for (flag, value) in [
         ("--workload", &args.workload),
@@ -271,7 +283,9 @@ fn other_check(args: &Arguments<'_>, directory: &Path, test: &TestFile) -> Optio
         ("--expect", &args.expect),
         ("--records", &records),
     ] {
-        words.extend(value.iter().flat_map(|value| [flag.to_owned(), value.clone()]));
+        if let Some(value) = value {
+            words.extend([flag.to_owned(), value.clone()]);
+        }
     }
     if args.trusted {
         words.push("--trust".to_owned());
@@ -282,14 +296,14 @@ fn other_check(args: &Arguments<'_>, directory: &Path, test: &TestFile) -> Optio
 /// Writes the results into the run directory, unless that would replace a decided verdict by `unknown`, for
 /// example because of a smaller budget. The page of a run is drawn again only if the verdict is new.
 fn keep_verdict(run: &RunDirectory, test: &TestFile, analysis: &Analysis, history: &History) {
-    let before = files::read(&run.path, "verdict.json").ok();
-    let before: Option<Value> = before.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let before = before.map(|before| before["verdict"].clone()).unwrap_or_default();
-    let written = if analysis.verdict == Verdict::Unknown && (before == "valid" || before == "invalid") {
+    let before = stored_verdict(run).unwrap_or_default();
+    if analysis.verdict == Verdict::Unknown && (before == "valid" || before == "invalid") {
         terminal::warn("verdict.json keeps the earlier verdict: this check ended with unknown");
         return;
-    } else if before == analysis.verdict.to_string().as_str() && files::open(&run.path, results::PAGE).is_ok()
-    {
+    }
+
+    let is_unchanged = before == analysis.verdict.to_string().as_str();
+    let written = if is_unchanged && files::open(&run.path, results::PAGE).is_ok() {
         run.write_json("verdict.json", analysis)
     } else {
         results::write(run, test, analysis, history)
@@ -299,34 +313,39 @@ fn keep_verdict(run: &RunDirectory, test: &TestFile, analysis: &Analysis, histor
     }
 }
 
+/// Returns the field `verdict` of a run's verdict.json, if the file can be read.
+fn stored_verdict(run: &RunDirectory) -> Option<Value> {
+    let bytes = files::read(&run.path, "verdict.json").ok()?;
+    let analysis: Value = serde_json::from_slice(&bytes).ok()?;
+    Some(analysis["verdict"].clone())
+}
+
 /// Checks node logs without a history.
 fn check_logs(args: &Arguments<'_>, path: &Path) -> CheckResult {
     let request = request(args)?;
-    let logs = extra_input::read_logs(path, request.bytes).map_err(usage)?;
+    let logs = extra_input::read_logs(path, request.bytes).map_err(Failure::usage)?;
     let request = CheckRequest { extra_input: ExtraInput { logs, ..request.extra_input }, ..request };
     let model = args.model.as_deref().unwrap_or_default();
     let source = HistoryFile::at(path.to_owned());
-    let checked = check_file::check_logs(&source.name, model, &request).map_err(usage)?;
+    let checked = check_file::check_logs(&source.name, model, &request).map_err(Failure::usage)?;
     finish(args, &source, &checked, || Ok(None))
 }
 
 /// Builds the request from the command line.
-fn request(args: &Arguments<'_>) -> Result<CheckRequest, (HarnessError, Exit)> {
+fn request(args: &Arguments<'_>) -> Result<CheckRequest, Failure> {
     let time = args.time_budget;
     let bytes = args.memory_budget();
-    let records = args.records.as_deref().map(|path| extra_input::read_records(path, time, bytes));
-    let records = records.transpose().map_err(usage)?;
+    let records = match &args.records {
+        Some(path) => extra_input::read_records(path, time, bytes).map_err(Failure::usage)?,
+        None => Default::default(),
+    };
     Ok(CheckRequest {
         format: args.format,
         model: args.model.clone(),
         expect: args.expect.clone(),
         options: Options { initial: args.initial, nil_is_unknown: args.nil_is_unknown },
         mapping: args.mapping.clone(),
-        extra_input: ExtraInput {
-            records: records.unwrap_or_default(),
-            logs: Vec::new(),
-            pattern: args.pattern.clone(),
-        },
+        extra_input: ExtraInput { records, logs: Vec::new(), pattern: args.pattern.clone() },
         time,
         bytes,
     })
@@ -347,7 +366,8 @@ fn check_history(args: &Arguments<'_>, source: &HistoryFile) -> CheckResult {
     })
 }
 
-/// Prints the result of a file, and writes its explanation if requested.
+/// Prints the result of a file, and writes its explanation if requested. Only then is `history` called, which
+/// may read the file again.
 fn finish(
     args: &Arguments<'_>,
     source: &HistoryFile,
@@ -355,9 +375,10 @@ fn finish(
     history: impl FnOnce() -> Result<Option<History>, HarnessError>,
 ) -> CheckResult {
     checked.naming.scope(|| {
-        let printed = match args.json {
-            true => terminal::print_result(&format!("{}\n", line(source, checked))),
-            false => terminal::print_result(&text::checked_file(&source.name, checked)),
+        let printed = if args.json {
+            terminal::print_result(&format!("{}\n", line(source, checked)))
+        } else {
+            terminal::print_result(&text::checked_file(&source.name, checked))
         };
         explain(args, source, &checked.analysis, history)?;
         Ok(Exit::from(checked.analysis.verdict).combine(printed))
@@ -409,9 +430,14 @@ fn reports(analysis: &Analysis) -> Value {
     json!(reports)
 }
 
+/// Returns the events that the anomalies refer to, numbered as in the input file.
 fn anomaly_events(analysis: &Analysis) -> Value {
-    let event = |event: &analyze::AnomalyEvent| json!({"index": EventNumber(event.index).number(), "at": event.at, "event": event.event});
-    analysis.anomaly_events.iter().map(event).collect()
+    let events = analysis.anomaly_events.iter();
+    events
+        .map(
+            |event| json!({"index": EventNumber(event.index).number(), "at": event.at, "event": event.event}),
+        )
+        .collect()
 }
 
 /// Writes the explanation, a page and a plot of each anomaly to the `--explain` directory.
@@ -420,32 +446,33 @@ fn explain(
     source: &HistoryFile,
     analysis: &Analysis,
     history: impl FnOnce() -> Result<Option<History>, HarnessError>,
-) -> Result<(), (HarnessError, Exit)> {
+) -> Result<(), Failure> {
     let Some(directory) = &args.explain else { return Ok(()) };
-    let failed = |error| (error, Exit::Harness);
     let name = source.name.trim_matches(['/', '.']).replace(['/', ' '], "-");
-    let history = history().map_err(failed)?;
-    let drawn = match &history {
-        Some(history) => anomaly_plots::draw(&analysis.reports, history, directory, &format!("{name}-")),
-        None => Ok(Vec::new()),
-    };
-    let write = |file: String, text: std::io::Result<String>| {
-        let written = files::create_directory(directory, "")
-            .and(text)
-            .and_then(|text| files::replace(directory, &file, text));
-        written.map_err(|error| {
-            failed(HarnessError::new(format!("write {}", directory.join(file).display()), error))
-        })
+    let history = history().map_err(Failure::harness)?;
+    let plots = match &history {
+        Some(history) => anomaly_plots::draw(&analysis.reports, history, directory, &format!("{name}-"))
+            .map_err(Failure::harness)?,
+        None => Vec::new(),
     };
 
     // Users print this file, also in CI.
-    let text = escape::escaped(&text::explanation(analysis, &drawn.map_err(failed)?), false);
-    write(format!("{name}.txt"), Ok(text))?;
+    let text = escape::escaped(&text::explanation(analysis, &plots), false);
+    write_explanation(directory, &format!("{name}.txt"), Ok(text))?;
 
     // Without the history, the text has everything else.
     let Some(history) = history else { return Ok(()) };
     let analysis = Analysis { faults: fault_results::fault_attempts(&history), ..analysis.clone() };
-    write(format!("{name}.html"), page(args, source).map_err(failed)?.render(&analysis, &history))
+    let html = page(args, source).map_err(Failure::harness)?.render(&analysis, &history);
+    write_explanation(directory, &format!("{name}.html"), html)
+}
+
+/// Writes a file into the `--explain` directory. An error in rendering its `text` counts as one in writing.
+fn write_explanation(directory: &Path, file: &str, text: std::io::Result<String>) -> Result<(), Failure> {
+    let written = files::create_directory(directory, "").and_then(|_| files::replace(directory, file, text?));
+    written.map_err(|error| {
+        Failure::harness(HarnessError::new(format!("write {}", directory.join(file).display()), error))
+    })
 }
 
 /// Returns what the page of a history shows besides its events and its verdict.

@@ -1,7 +1,7 @@
 //! `tribunal clean`: removes what killed runs left behind and reverts their faults.
 //!
 //! A run cleans up after itself, also after an error, and network namespaces vanish with their process. If
-//! the controller is killed with SIGKILL, it can leave mounts of lossy disks, containers, control groups,
+//! the controller is killed with SIGKILL, it can leave mounts of lossy disks, containers, cgroups,
 //! processes of the command of `up`, faults of its definition, and faults in containers of the user. The
 //! warden process removes these, unless it was killed too.
 
@@ -14,9 +14,9 @@ use cluster::HarnessError;
 use linux::lineage::{Lineage, Role};
 use linux::process::Process;
 use serde_json::json;
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 
-/// Removes the mounts, control groups, containers and files that ended runs have left, and reverts their
+/// Removes the mounts, cgroups, containers and files that ended runs have left, and reverts their
 /// faults in the user's containers. Returns `Exit::Harness` if a step fails, and `Exit::Usage` if an option
 /// or the list of hosts is invalid.
 pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
@@ -26,56 +26,76 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
         return terminal::fail(&error, Exit::Usage);
     }
 
-    let mut page = String::new();
-    let mut failed = false;
-    let mut report_step = |done: Result<String, String>| match done {
-        Ok(step) => {
-            terminal::data(|| json!({"done": step}));
-            let _ = writeln!(page, "{step}");
-        }
-        Err(why) => {
-            failed = true;
-            terminal::data(|| json!({"error": why}));
-            terminal::warn(&why);
-        }
-    };
-
+    let mut report = Report::default();
     for session in Lineage::orphaned(Role::Session) {
-        report_step(session.end().map(|count| format!("ended {count} processes of the command of `up`")));
+        report.add(session.end().map(|count| format!("ended {count} processes of the command of `up`")));
     }
     match linux::disk::leftovers() {
         Ok(mounts) => {
-            for mount in mounts.iter() {
-                let removed = linux::disk::unmount_leftover(mount)
-                    .map(|()| format!("removed the mount {}", mount.display()));
-                report_step(removed.map_err(|why| why.to_string()));
+            for mount in &mounts {
+                let removed = linux::disk::unmount_leftover(mount);
+                report.add(removed.map(|()| format!("removed the mount {}", mount.display())));
             }
         }
-        Err(why) => report_step(Err(why.to_string())),
+        Err(why) => report.add_failure(why),
     }
     for group in live::clean_groups() {
-        let removed = group.map(|group| format!("removed the cgroup {}", group.display()));
-        report_step(removed.map_err(|why| why.to_string()));
+        report.add(group.map(|group| format!("removed the cgroup {}", group.display())));
     }
     for container in live::clean_external_containers() {
-        report_step(container.map(|name| format!("reverted the faults in the container {name}")));
+        report.add(container.map(|name| format!("reverted the faults in the container {name}")));
     }
-    live::internal::clean_images().into_iter().for_each(&mut report_step);
-    systems::repair_faults(Process::is_gone).into_iter().for_each(&mut report_step);
+    for step in live::internal::clean_images() {
+        report.add(step);
+    }
+    for step in systems::repair_faults(Process::is_gone) {
+        report.add(step);
+    }
     for step in live::kubernetes::clean_recorded() {
-        report_step(step.map_err(|error| error.to_string()));
+        report.add(step);
     }
 
-    for cleaned in options.reachable().into_iter().flat_map(|name| options.target(name).backend().clean()) {
-        match cleaned {
-            Cleaned::Done(step) => report_step(Ok(step)),
-            Cleaned::Failed(why) => report_step(Err(why)),
-            Cleaned::Unchecked(why) => terminal::warn(&why),
+    for name in options.reachable() {
+        for cleaned in options.target(name).backend().clean() {
+            match cleaned {
+                Cleaned::Done(step) => report.add_success(&step),
+                Cleaned::Failed(why) => report.add_failure(why),
+                Cleaned::Unchecked(why) => terminal::warn(&why),
+            }
         }
     }
 
-    terminal::print(if page.is_empty() { "nothing to clean\n" } else { &page });
-    if failed { Exit::Harness } else { Exit::Valid }
+    terminal::print(if report.text.is_empty() { "nothing to clean\n" } else { &report.text });
+    if report.has_failed { Exit::Harness } else { Exit::Valid }
+}
+
+/// The results of the steps so far. Failures are printed at once, and successes at the end.
+#[derive(Default)]
+struct Report {
+    /// A line for each step that has succeeded.
+    text: String,
+    has_failed: bool,
+}
+
+impl Report {
+    fn add(&mut self, step: Result<String, impl Display>) {
+        match step {
+            Ok(step) => self.add_success(&step),
+            Err(why) => self.add_failure(why),
+        }
+    }
+
+    fn add_success(&mut self, step: &str) {
+        terminal::data(|| json!({"done": step}));
+        let _ = writeln!(self.text, "{step}");
+    }
+
+    fn add_failure(&mut self, why: impl Display) {
+        let why = why.to_string();
+        self.has_failed = true;
+        terminal::data(|| json!({"error": why}));
+        terminal::warn(&why);
+    }
 }
 
 /// Refuses options for hosts if no hosts are given, since they would not be cleaned. Options that version 0.1
@@ -100,10 +120,12 @@ fn refuse_without_effect(options: &TargetOptions) -> Result<(), HarnessError> {
         (!options.infrastructure.pods.manifests.is_empty(), "--manifests"),
         (options.infrastructure.pods.selector.is_some(), "--selector"),
     ];
-    for (_, flag) in ignored.iter().filter(|(typed, _)| *typed) {
-        terminal::warn(&format!(
-            "{flag} has no effect: `tribunal clean` reverts the faults in all containers, and removes only its own"
-        ));
+    for (is_typed, flag) in ignored {
+        if is_typed {
+            terminal::warn(&format!(
+                "{flag} has no effect: `tribunal clean` reverts the faults in all containers, and removes only its own"
+            ));
+        }
     }
     Ok(())
 }

@@ -20,7 +20,7 @@ const EXAMPLE: [(&str, &str); 3] = [
     ("client.py", include_str!("../../../targets/systems/examples/kv/client.py")),
 ];
 
-/// The second example: an application with roles, operations and rules of its own.
+/// The second example: an application with roles, custom operations and custom rules.
 const SHOP: [(&str, &str); 2] = [
     ("shop.toml", include_str!("../../../targets/systems/examples/shop/shop.toml")),
     ("shop.py", include_str!("../../../targets/systems/examples/shop/shop.py")),
@@ -37,11 +37,14 @@ const NODES: [(&str, &str); 4] = [
 /// The name of the definition that is written for a Compose file or for pods.
 pub(super) const COMPOSED: &str = "tribunal.toml";
 
+/// The port that a written definition suggests if no service has one.
+const PLACEHOLDER_PORT: u16 = 8080;
+
 /// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise
 /// `Exit::Valid`.
 pub fn show(args: &ShowArgs) -> Exit {
     let name = &args.system;
-    let known = || SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name);
+    let names: Vec<&str> = SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name).collect();
     let why = match compose::find(name, &Target::Auto) {
         Ok(SystemSpec::Defined(definition)) => {
             terminal::print(&definition.source);
@@ -51,10 +54,9 @@ pub fn show(args: &ShowArgs) -> Exit {
             "it is a protocol of the reference node, which has no definition".to_owned()
         }
         Err(error) if systems::names_file(name) => return terminal::fail(&error, Exit::Usage),
-        Err(_) => format!("there is no such system{}", suggest::hint(name, known())),
+        Err(_) => format!("there is no such system{}", suggest::hint(name, names.iter().copied())),
     };
     let error = HarnessError::new(format!("show the definition of {name}"), why);
-    let names: Vec<&str> = known().collect();
     terminal::fail(&error.advise(format!("Available: {}", names.join(", "))), Exit::Usage)
 }
 
@@ -66,66 +68,78 @@ pub fn init(args: &InitArgs, name: &str) -> Exit {
         "maelstrom" => (&NODES[..], "; they need Python, Go and Rust"),
         _ => (&EXAMPLE[..], ""),
     };
-    match write(&args.directory, example) {
-        Ok(()) => {
-            let directory = args.directory.display();
-            let definition = args.directory.join(example[0].0).display().to_string();
-            let command = quote_for_shell(&["tribunal".to_owned(), "test".to_owned(), definition]);
-            let (command, name) =
-                if name == "maelstrom" { (command + " --workload echo", "echo") } else { (command, name) };
-            let files = example.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
-            terminal::print(&format!(
-                "wrote {files} to {directory}{needs}\n\nTest this example, then replace {name}.py by your service:\n\n  {command}\n"
-            ));
-            Exit::Valid
-        }
-        Err(error) => terminal::fail(&error, Exit::Usage),
+    if let Err(error) = write(&args.directory, example) {
+        return terminal::fail(&error, Exit::Usage);
     }
+
+    let files: Vec<&str> = example.iter().map(|(file, _)| *file).collect();
+    let definition = args.directory.join(files[0]).display().to_string();
+    let mut command = quote_for_shell(&["tribunal".to_owned(), "test".to_owned(), definition]);
+    let mut program = name;
+    if name == "maelstrom" {
+        command += " --workload echo";
+        program = "echo";
+    }
+
+    let files = files.join(", ");
+    let directory = args.directory.display();
+    terminal::print(&format!(
+        "wrote {files} to {directory}{needs}\n\nTest this example, then replace {program}.py by your service:\n\n  {command}\n"
+    ));
+    Exit::Valid
 }
 
 /// Writes the definition of a Compose file into a directory. Returns `Exit::Usage` if that fails, otherwise
 /// `Exit::Valid`.
 pub fn init_for_compose(args: &InitArgs, file: &Path) -> Exit {
-    let written = compose::Outline::of(file, &EngineOptions::default().command).and_then(|outline| {
-        let served =
-            outline.services.iter().find_map(|service| Some((&*service.name, *service.ports.first()?)));
-        let (role, port) = served.unwrap_or(("SERVICE", 8080));
-        let rest = include_str!("../../../targets/systems/examples/compose.txt");
-        let rest = rest.replace("SERVICE", role).replace("PORT", &port.to_string());
-        write(
-            &args.directory,
-            &[(COMPOSED, &(outline.text(args.directory.canonicalize().ok().as_deref()) + &rest))],
-        )
-    });
-    announce(written, args, &[])
+    announce(write_for_compose(&args.directory, file), args, &[])
 }
 
-/// The same for manifests of Kubernetes, or for the pods of a namespace.
+fn write_for_compose(directory: &Path, file: &Path) -> Result<(), HarnessError> {
+    let outline = compose::Outline::of(file, &EngineOptions::default().command)?;
+    let (role, port) = match outline.services.iter().find(|service| !service.ports.is_empty()) {
+        Some(service) => (service.name.as_str(), service.ports[0]),
+        None => ("SERVICE", PLACEHOLDER_PORT),
+    };
+    let comments = include_str!("../../../targets/systems/examples/compose.txt");
+    let comments = comments.replace("SERVICE", role).replace("PORT", &port.to_string());
+
+    let text = outline.text(directory.canonicalize().ok().as_deref()) + &comments;
+    write(directory, &[(COMPOSED, &text)])
+}
+
+/// Like [`init_for_compose`], for Kubernetes manifests or for the pods of a namespace.
 pub fn init_for_pods(args: &InitArgs, more: &MoreInitArgs) -> Exit {
+    let mut test_options = vec!["--on", "kubernetes"];
+    if let Some(context) = &more.kube_context {
+        test_options.extend(["--kube-context", context]);
+    }
+    if let Some(namespace) = &more.namespace {
+        test_options.extend(["--namespace", namespace]);
+    }
+    announce(write_for_pods(&args.directory, more), args, &test_options)
+}
+
+fn write_for_pods(directory: &Path, more: &MoreInitArgs) -> Result<(), HarnessError> {
     let options = KubernetesOptions {
         context: more.kube_context.clone(),
         selector: more.selector.clone(),
         ..Default::default()
     };
     let outline = match &more.namespace {
-        Some(namespace) => manifests::Outline::of_namespace(&options, namespace),
-        None => manifests::Outline::of_files(&more.manifests),
+        Some(namespace) => manifests::Outline::of_namespace(&options, namespace)?,
+        None => manifests::Outline::of_files(&more.manifests)?,
     };
 
-    let written = outline.and_then(|outline| {
-        let served = outline.workloads.iter().find_map(|it| Some((&*it.name, *it.ports.first()?)));
-        let (role, port) = served.unwrap_or((&outline.workloads[0].name, 8080));
-        let rest = include_str!("../../../targets/systems/examples/manifests.txt");
-        let rest = rest.replace("ROLE", role).replace("PORT", &port.to_string());
-        write(
-            &args.directory,
-            &[(COMPOSED, &(outline.text(args.directory.canonicalize().ok().as_deref()) + &rest))],
-        )
-    });
+    let (role, port) = match outline.workloads.iter().find(|workload| !workload.ports.is_empty()) {
+        Some(workload) => (&workload.name, workload.ports[0]),
+        None => (&outline.workloads[0].name, PLACEHOLDER_PORT),
+    };
+    let comments = include_str!("../../../targets/systems/examples/manifests.txt");
+    let comments = comments.replace("ROLE", role).replace("PORT", &port.to_string());
 
-    let given = [("--kube-context", &more.kube_context), ("--namespace", &more.namespace)];
-    let given = given.into_iter().filter_map(|(option, value)| Some([option, value.as_deref()?]));
-    announce(written, args, &[["--on", "kubernetes"]].into_iter().chain(given).flatten().collect::<Vec<_>>())
+    let text = outline.text(directory.canonicalize().ok().as_deref()) + &comments;
+    write(directory, &[(COMPOSED, &text)])
 }
 
 /// Prints how to test the definition that was written, with these options.
@@ -134,8 +148,8 @@ fn announce(written: Result<(), HarnessError>, args: &InitArgs, options: &[&str]
         return terminal::fail(&error, Exit::Usage);
     }
 
-    let path = args.directory.join(COMPOSED).display().to_string();
-    let words: Vec<_> = [path].into_iter().chain(options.iter().map(|word| (*word).to_owned())).collect();
+    let mut words = vec![args.directory.join(COMPOSED).display().to_string()];
+    words.extend(options.iter().map(|word| (*word).to_owned()));
     let path = quote_for_shell(&words[..1]);
     let words = quote_for_shell(&words);
     terminal::print(&format!(
@@ -144,6 +158,7 @@ fn announce(written: Result<(), HarnessError>, args: &InitArgs, options: &[&str]
     Exit::Valid
 }
 
+/// Writes new files, each given by its name and its text, into a directory. Scripts become executable.
 pub(super) fn write(directory: &Path, files: &[(&str, &str)]) -> Result<(), HarnessError> {
     fs::create_dir_all(directory)
         .map_err(|error| HarnessError::new(format!("create {}", directory.display()), error))?;

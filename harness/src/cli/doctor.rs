@@ -20,7 +20,7 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
     let options = args.targets.options();
     let targets = match (on, &args.system) {
         (Some(name), _) => vec![name],
-        // A system is tried on only one.
+        // A system is tried on only one target.
         (None, Some(_)) => vec![TargetName::Auto],
         (None, None) => options.reachable(),
     };
@@ -52,8 +52,6 @@ pub fn doctor(args: &DoctorArgs) -> Exit {
 /// Refuses options that would be ignored. Those that version 0.1 ignored only cause a warning, unless there
 /// is a system to try, which version 0.1 could not do.
 fn refuse_without_effect(args: &DoctorArgs, targets: &[TargetName]) -> Result<(), HarnessError> {
-    let refused = |flag: &str, why: String| Err(HarnessError::new(format!("use {flag}"), why));
-
     for option in args.targets.options().misplaced(targets) {
         let flag = option.flag;
         let target = option.target;
@@ -64,23 +62,23 @@ fn refuse_without_effect(args: &DoctorArgs, targets: &[TargetName]) -> Result<()
         // Version 0.1 refused --containers only in tests.
         let was_ignored = option.was_ignored || flag == "--containers";
         if !was_ignored || args.system.is_some() {
-            return refused(flag, why);
+            return Err(HarnessError::new(format!("use {flag}"), why));
         }
         terminal::warn(&format!("{flag} has no effect: {why}"));
     }
 
-    match (&args.system, &args.targets.ssh.hosts) {
-        (None, _) if args.targets.engine.image.is_some() => {
-            refused("--image", "it requires the definition of a system to try".to_owned())
-        }
-        (None, None) if args.nodes.is_some() => {
-            terminal::warn(
-                "--nodes has no effect: it requires --hosts FILE, or the definition of a system to try",
-            );
-            Ok(())
-        }
-        _ => Ok(()),
+    if args.system.is_some() {
+        return Ok(());
     }
+    if args.targets.engine.image.is_some() {
+        return Err(HarnessError::new("use --image", "it requires the definition of a system to try"));
+    }
+    if args.nodes.is_some() && args.targets.ssh.hosts.is_none() {
+        terminal::warn(
+            "--nodes has no effect: it requires --hosts FILE, or the definition of a system to try",
+        );
+    }
+    Ok(())
 }
 
 /// Adds the rows of one target. Returns whether it can be used.
@@ -103,20 +101,28 @@ fn add_rows(mut target: Target, nodes: Option<u16>, page: &mut String) -> bool {
             || json!({"target": name, "host": host, "fault": fault, "supported": why.is_none(), "why": why}),
         );
 
-        let place = host.as_ref().map_or_else(|| format!("{name:7}"), |host| format!("{name} {host:10}"));
+        let place = match host {
+            Some(host) => format!("{name} {host:10}"),
+            None => format!("{name:7}"),
+        };
         let answer = if why.is_none() { "yes" } else { "no" };
         let _ = writeln!(page, "{place} {fault:10} {answer:7} {}", why.unwrap_or_default());
     }
 
     // A host that cannot be reached supports no fault at all.
-    let supports_any = |host: &Option<String>| rows.iter().any(|row| row.host == *host && row.result.is_ok());
-    rows.iter().all(|row| row.host.is_none() || supports_any(&row.host))
+    let mut hosts = rows.iter().filter_map(|row| row.host.as_ref());
+    hosts.all(|host| supports_any_fault(&rows, host))
+}
+
+fn supports_any_fault(rows: &[Support], host: &str) -> bool {
+    rows.iter().any(|row| row.host.as_deref() == Some(host) && row.result.is_ok())
 }
 
 /// Resolves a target, and returns the faults that a cluster of Raft would support there, or why it cannot be
 /// used.
 fn examine(target: &mut Target, nodes: Option<u16>) -> Result<Vec<Support>, String> {
-    *target = target.clone().resolve().map_err(|error| error.to_string())?.0;
+    let (resolved, _) = target.clone().resolve().map_err(|error| error.to_string())?;
+    *target = resolved;
     if let Some(backend) = target.options_mut() {
         backend.look_up().map_err(|error| error.to_string())?;
     }

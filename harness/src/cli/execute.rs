@@ -3,12 +3,12 @@
 use super::exit::Exit;
 use super::terminal::{self, signals};
 use super::test;
-use crate::run::{Test, program};
+use crate::run::{PreparedTest, Test, program};
 use crate::spec::TestSpec;
 use cluster::HarnessError;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
-/// Runs the test that these arguments of the program carry, if they do.
+/// Runs the test that the arguments of the program carry as JSON. Returns `None` if they carry no test.
 pub fn execute(arguments: &[OsString]) -> Option<Exit> {
     let [_, command, store, json] = arguments else { return None };
     let is_inside = command == program::EXECUTE_INSIDE;
@@ -16,20 +16,29 @@ pub fn execute(arguments: &[OsString]) -> Option<Exit> {
         return None;
     }
     terminal::start_logging();
-    let spec = serde_json::from_slice::<TestSpec>(json.as_encoded_bytes());
-    let spec =
-        spec.map_err(|why| HarnessError::new("read the test", why)).and_then(TestSpec::with_files_read);
-    let spec = spec.map(|spec| TestSpec { store: store.into(), ..spec });
+    let spec = read_spec(json, store);
     if is_inside {
         return Some(test::record(spec));
     }
+
     terminal::use_json();
-    let prepared = spec.and_then(|spec| {
-        Test::from(TestSpec { on: spec.on.clone().resolve_for(&spec.system)?.0, ..spec }).prepare()
-    });
-    Some(match prepared.map(|prepared| test::run(prepared, None, true)) {
-        Err(error) => terminal::fail(&error, Exit::Usage),
-        Ok(Err(error)) => terminal::fail(&error, signals::exit_after_error()),
-        Ok(Ok(result)) => test::publish(result, true),
-    })
+    let prepared = match spec.and_then(prepare) {
+        Ok(prepared) => prepared,
+        Err(error) => return Some(terminal::fail(&error, Exit::Usage)),
+    };
+    match test::run(prepared, None, true) {
+        Ok(result) => Some(test::publish(result, true)),
+        Err(error) => Some(terminal::fail(&error, signals::exit_after_error())),
+    }
+}
+
+fn read_spec(json: &OsStr, store: &OsStr) -> Result<TestSpec, HarnessError> {
+    let spec: TestSpec = serde_json::from_slice(json.as_encoded_bytes())
+        .map_err(|why| HarnessError::new("read the test", why))?;
+    Ok(TestSpec { store: store.into(), ..spec.with_files_read()? })
+}
+
+fn prepare(spec: TestSpec) -> Result<PreparedTest, HarnessError> {
+    let (on, _) = spec.on.clone().resolve_for(&spec.system)?;
+    Test::from(TestSpec { on, ..spec }).prepare()
 }

@@ -2,6 +2,7 @@
 
 use crate::explore::Conclusion;
 use checkers::Verdict;
+use cluster::HarnessError;
 use std::process::ExitCode;
 
 /// The exit codes of the program, which are those of Jepsen.
@@ -25,14 +26,17 @@ impl Exit {
     /// `Unknown`, `Valid`.
     #[must_use]
     pub fn combine(self, other: Exit) -> Exit {
-        let rank = |exit| match exit {
+        if other.severity() > self.severity() { other } else { self }
+    }
+
+    fn severity(self) -> u8 {
+        match self {
             Exit::Valid => 0,
             Exit::Unknown => 1,
             Exit::Usage => 2,
             Exit::Harness => 3,
             Exit::Invalid => 4,
-        };
-        if rank(other) > rank(self) { other } else { self }
+        }
     }
 
     /// Returns the exit code for what many runs have shown.
@@ -70,5 +74,23 @@ impl From<Verdict> for Exit {
 impl From<Exit> for ExitCode {
     fn from(exit: Exit) -> ExitCode {
         ExitCode::from(exit.code())
+    }
+}
+
+/// An error, with the exit code that it causes.
+pub(crate) struct Failure {
+    pub error: HarnessError,
+    pub exit: Exit,
+}
+
+impl Failure {
+    /// A mistake on the command line, or in a file that it names.
+    pub fn usage(error: HarnessError) -> Failure {
+        Failure { error, exit: Exit::Usage }
+    }
+
+    /// A failure of Tribunal itself.
+    pub fn harness(error: HarnessError) -> Failure {
+        Failure { error, exit: Exit::Harness }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::cli::args::{ListArgs, TargetName, Topic};
 use crate::cli::exit::Exit;
+use crate::cli::terminal;
 use clap::ValueEnum;
 use history::AwaitedEvent;
 use nemesis::internal::{AT_END, FAULT_TYPES, FaultType, Order};
@@ -9,6 +10,18 @@ use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use serde_json::json;
 use std::fmt::Write;
+
+/// One line of a list.
+struct Row {
+    name: String,
+    about: String,
+}
+
+impl Row {
+    fn new(name: impl Into<String>, about: impl Into<String>) -> Row {
+        Row { name: name.into(), about: about.into() }
+    }
+}
 
 /// Prints the list that `args` selects: systems, workloads, faults, targets, bugs or models; without a
 /// selection, all lists. Always returns `Exit::Valid`.
@@ -23,18 +36,18 @@ pub fn list(args: &ListArgs) -> Exit {
             let _ = writeln!(page, "{}{topic:?}:", if at > 0 { "\n" } else { "" });
         }
         let rows = rows(*topic);
-        let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-        for (name, about) in rows {
+        let width = rows.iter().map(|row| row.name.len()).max().unwrap_or(0);
+        for Row { name, about } in rows {
             let topic = format!("{topic:?}").to_lowercase();
-            crate::cli::terminal::data(|| json!({"topic": topic, "name": name, "about": about}));
+            terminal::data(|| json!({"topic": topic, "name": name, "about": about}));
             let _ = writeln!(page, "  {name:width$}  {about}");
         }
     }
-    crate::cli::terminal::print(&page);
+    terminal::print(&page);
     Exit::Valid
 }
 
-fn rows(topic: Topic) -> Vec<(String, String)> {
+fn rows(topic: Topic) -> Vec<Row> {
     match topic {
         Topic::Systems => PROTOCOLS
             .iter()
@@ -43,85 +56,81 @@ fn rows(topic: Topic) -> Vec<(String, String)> {
             .collect(),
         Topic::Workloads => workloads::WORKLOADS.iter().map(workload).collect(),
         Topic::Nemeses => FAULT_TYPES.iter().flat_map(kind_rows).chain(trigger_and_order_rows()).collect(),
-        Topic::Targets => {
-            let about = |target: &TargetName| {
-                let value = target.to_possible_value()?;
-                Some((value.get_name().to_owned(), value.get_help()?.to_string()))
-            };
-            TargetName::value_variants().iter().filter_map(about).collect()
-        }
+        Topic::Targets => TargetName::value_variants().iter().filter_map(target).collect(),
         Topic::Models => checkers::catalog::MODELS.iter().map(model).collect(),
-        Topic::Bugs => {
-            let about = |bug: &Bug| {
-                let protocols = bug.protocols().join(", ");
-                (bug.name().to_owned(), format!("{protocols}: {} ({})", bug.about(), bug.cite()))
-            };
-            Bug::ALL.iter().map(about).collect()
-        }
+        Topic::Bugs => Bug::ALL.iter().map(bug).collect(),
     }
 }
 
-/// Returns the rows of a kind of fault and its variants.
-fn kind_rows(kind: &FaultType) -> impl Iterator<Item = (String, String)> {
-    let with_parameters = |help: &str, variant: &str| {
-        let parameters = kind.parameters.iter().filter(|parameter| parameter.variants.contains(&variant));
-        let names: Vec<String> = parameters.map(|parameter| format!("{}=", parameter.name)).collect();
-        if names.is_empty() { help.to_owned() } else { format!("{help} [{}]", names.join(" ")) }
-    };
+fn target(target: &TargetName) -> Option<Row> {
+    let value = target.to_possible_value()?;
+    Some(Row::new(value.get_name(), value.get_help()?.to_string()))
+}
 
-    let whole = (kind.name.to_owned(), with_parameters(kind.help, ""));
-    let variants = kind
-        .variants
-        .iter()
-        .map(move |it| (format!("{}:{}", kind.name, it.name), with_parameters(it.help, it.name)));
-    std::iter::once(whole).chain(variants)
+fn bug(bug: &Bug) -> Row {
+    let protocols = bug.protocols().join(", ");
+    Row::new(bug.name(), format!("{protocols}: {} ({})", bug.about(), bug.cite()))
+}
+
+/// Returns the rows of a kind of fault and its variants.
+fn kind_rows(kind: &FaultType) -> Vec<Row> {
+    let mut rows = vec![Row::new(kind.name, with_parameters(kind.help, kind, ""))];
+    for variant in kind.variants {
+        let name = format!("{}:{}", kind.name, variant.name);
+        rows.push(Row::new(name, with_parameters(variant.help, kind, variant.name)));
+    }
+    rows
+}
+
+/// Appends the parameters of a variant to its help. The empty variant stands for the kind as a whole.
+fn with_parameters(help: &str, kind: &FaultType, variant: &str) -> String {
+    let parameters = kind.parameters.iter().filter(|parameter| parameter.variants.contains(&variant));
+    let names: Vec<String> = parameters.map(|parameter| format!("{}=", parameter.name)).collect();
+    if names.is_empty() { help.to_owned() } else { format!("{help} [{}]", names.join(" ")) }
 }
 
 /// Returns the rows of the words that say when faults come.
-fn trigger_and_order_rows() -> impl Iterator<Item = (String, String)> {
-    let events =
-        AwaitedEvent::ALL.map(|event| (format!("…@{event}"), format!("as soon as {}", event.about())));
-    let others = [
-        (
-            "…@received:KIND".to_owned(),
-            "as soon as a node receives such a message, in the simulator".to_owned(),
-        ),
-        (format!("…{AT_END}"), "once, shortly before the final reads".to_owned()),
-    ];
-    events
-        .into_iter()
-        .chain(others)
-        .chain(Order::WORDS.map(|word| (word.name.to_owned(), word.help.to_owned())))
+fn trigger_and_order_rows() -> Vec<Row> {
+    let mut rows = Vec::new();
+    for event in AwaitedEvent::ALL {
+        rows.push(Row::new(format!("…@{event}"), format!("as soon as {}", event.about())));
+    }
+    rows.push(Row::new("…@received:KIND", "as soon as a node receives such a message, in the simulator"));
+    rows.push(Row::new(format!("…{AT_END}"), "once, shortly before the final reads"));
+    for word in Order::WORDS {
+        rows.push(Row::new(word.name, word.help));
+    }
+    rows
 }
 
-fn protocol(entry: &protocols::catalog::ProtocolInfo) -> (String, String) {
+fn protocol(entry: &protocols::catalog::ProtocolInfo) -> Row {
     let claims = if entry.guarantees.is_empty() { "none".to_owned() } else { entry.guarantees.join(" and ") };
     let faults = under(&entry.tolerates.join(", "));
-    (entry.name.to_owned(), format!("{}; documented guarantee: {claims}, {faults}", entry.about))
+    Row::new(entry.name, format!("{}; documented guarantee: {claims}, {faults}", entry.about))
 }
 
-fn defined(system: systems::internal::Description) -> (String, String) {
-    let guarantees =
-        system.guarantees.workloads.iter().map(|(workload, level)| format!("{workload}: {level}"));
-    let guarantees: Vec<String> = guarantees.collect();
+/// Returns the row of a system that has a definition.
+fn defined(system: systems::internal::Description) -> Row {
+    let guarantees: Vec<String> =
+        system.guarantees.workloads.iter().map(|(workload, level)| format!("{workload}: {level}")).collect();
     let faults = under(&system.guarantees.faults.join(", "));
     let claims = if guarantees.is_empty() { "its checks".to_owned() } else { guarantees.join(", ") };
     let about = format!("{}; documented guarantees: {claims}, {faults}", system.about);
-    (system.name, about)
+    Row::new(system.name, about)
 }
 
 fn under(faults: &str) -> String {
     if faults.is_empty() { "without faults".to_owned() } else { format!("under {faults}") }
 }
 
-fn workload(entry: &workloads::WorkloadInfo) -> (String, String) {
+fn workload(entry: &workloads::WorkloadInfo) -> Row {
     let edges: Vec<String> = entry.edges.iter().map(workloads::Edge::to_string).collect();
     let edges = if edges.is_empty() { String::new() } else { format!("; edge cases: {}", edges.join(", ")) };
-    (entry.name.to_owned(), format!("{}{edges}{}", entry.about, expected(&entry.levels())))
+    Row::new(entry.name, format!("{}{edges}{}", entry.about, expected(&entry.levels())))
 }
 
-fn model(entry: &checkers::catalog::ModelInfo) -> (String, String) {
-    (entry.name.to_owned(), format!("{}{}", entry.about, expected(&entry.levels(true))))
+fn model(entry: &checkers::catalog::ModelInfo) -> Row {
+    Row::new(entry.name, format!("{}{}", entry.about, expected(&entry.levels(true))))
 }
 
 /// Returns the levels for `--expect`, if there is more than one.
@@ -136,8 +145,8 @@ mod tests {
     #[test]
     fn a_system_is_listed_with_the_faults_that_it_survives() {
         let about = |name: &str| {
-            let found = rows(Topic::Systems).into_iter().find(|(system, _)| system == name);
-            found.map(|(_, about)| about).unwrap_or_default()
+            let found = rows(Topic::Systems).into_iter().find(|row| row.name == name);
+            found.map(|row| row.about).unwrap_or_default()
         };
         assert!(
             about("raft").contains("strict-serializable, under partition, kill, crash"),

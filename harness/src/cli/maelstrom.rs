@@ -7,6 +7,7 @@ use super::test;
 use crate::run::{RunResult, Test};
 use crate::spec::TestSpec;
 use ::maelstrom::{JOURNAL, Record};
+use cluster::HarnessError;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -15,11 +16,11 @@ use std::path::Path;
 /// The name of the command, and of a link to the program that stands for it.
 pub const NAME: &str = "maelstrom";
 
-/// Returns the command line with the name of such a link as the command. Maelstrom's `serve` is Tribunal's.
+/// Turns `maelstrom …`, as it is called through such a link, into `tribunal maelstrom …`. Maelstrom's `serve`
+/// becomes `tribunal serve`.
 pub fn as_command(mut words: Vec<OsString>) -> Vec<OsString> {
-    if words.first().is_some_and(|program| Path::new(program).ends_with(NAME))
-        && words.get(1).is_none_or(|word| word != NAME)
-    {
+    let is_link = words.first().is_some_and(|program| Path::new(program).ends_with(NAME));
+    if is_link && words.get(1).is_none_or(|word| word != NAME) {
         words.splice(..1, ["tribunal".into(), NAME.into()]);
     }
     if words.get(1..3).is_some_and(|command| *command == [NAME, "serve"]) {
@@ -28,7 +29,7 @@ pub fn as_command(mut words: Vec<OsString>) -> Vec<OsString> {
     words
 }
 
-/// Runs the tests. Returns the exit code of the last.
+/// Runs tests until one is not valid, at most `--test-count`. Returns the exit code of the last.
 pub fn test(args: &MaelstromArgs) -> Exit {
     terminal::start_logging();
     if let Some(word) = args.arguments.iter().find(|word| word.starts_with(['–', '—'])) {
@@ -36,51 +37,73 @@ pub fn test(args: &MaelstromArgs) -> Exit {
             "{word} begins with a dash instead of two hyphens, so it is an argument of the program, not an option"
         ));
     }
-    let resolved = args.spec().and_then(|spec| Ok((spec.on.clone().resolve_for(&spec.system)?, spec)));
-    let ((on, why), spec) = match resolved {
+    let (spec, auto_reason) = match resolved_spec(args) {
         Ok(resolved) => resolved,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
-    let run = |number: u32| {
+
+    for number in 0..args.test_count {
         let seed = spec.seed.map(|seed| seed.wrapping_add(number.into()));
-        match Test::from(TestSpec { on: on.clone(), seed, ..spec.clone() })
-            .prepare()
-            .map(|it| test::run(it, why.as_deref(), false))
-        {
-            Err(error) => github::fail(&spec.system, &error, Exit::Usage),
-            Ok(Err(error)) => github::fail(&spec.system, &error, signals::exit_after_error()),
-            Ok(Ok(result)) => {
-                print_logs(args, &result);
-                test::publish(result, false)
-            }
+        let exit = run_one(args, &TestSpec { seed, ..spec.clone() }, auto_reason.as_deref());
+        if exit != Exit::Valid {
+            return exit;
         }
-    };
-    (0..args.test_count).map(run).find(|exit| *exit != Exit::Valid).unwrap_or(Exit::Valid)
+    }
+    Exit::Valid
 }
 
-fn print_logs(args: &MaelstromArgs, run: &RunResult) {
-    let lines = |name: &str| {
-        let lines =
-            File::open(run.run_directory.path.join(name)).map(|file| BufReader::new(file).split(b'\n'));
-        lines
-            .into_iter()
-            .flatten()
-            .map_while(Result::ok)
-            .map(|line| String::from_utf8_lossy(&line).into_owned())
+/// Returns the test with its target chosen, and the reason if `--on auto` chose local processes.
+fn resolved_spec(args: &MaelstromArgs) -> Result<(TestSpec, Option<String>), HarnessError> {
+    let spec = args.spec()?;
+    let (on, auto_reason) = spec.on.clone().resolve_for(&spec.system)?;
+    Ok((TestSpec { on, ..spec }, auto_reason))
+}
+
+fn run_one(args: &MaelstromArgs, spec: &TestSpec, auto_reason: Option<&str>) -> Exit {
+    let prepared = match Test::from(spec.clone()).prepare() {
+        Ok(prepared) => prepared,
+        Err(error) => return github::fail(&spec.system, &error, Exit::Usage),
     };
-    for (name, number) in run.file.application.nodes.iter().zip(1..).filter(|_| args.log_stderr) {
-        for line in lines(&format!("nodes/n{number}/node.log")) {
+    let result = match test::run(prepared, auto_reason, false) {
+        Ok(result) => result,
+        Err(error) => return github::fail(&spec.system, &error, signals::exit_after_error()),
+    };
+
+    if args.log_stderr {
+        print_node_logs(&result);
+    }
+    if args.log_net_send || args.log_net_recv {
+        print_messages(args, &result);
+    }
+    test::publish(result, false)
+}
+
+fn print_node_logs(run: &RunResult) {
+    for (name, number) in run.file.application.nodes.iter().zip(1..) {
+        for line in lines_of(&run.run_directory.path.join(format!("nodes/n{number}/node.log"))) {
             terminal::print(&format!("{name} {line}\n"));
         }
     }
-    for line in (args.log_net_send || args.log_net_recv).then(|| lines(JOURNAL)).into_iter().flatten() {
+}
+
+/// Prints when each message was sent, when it arrived, or both, as the options say.
+fn print_messages(args: &MaelstromArgs, run: &RunResult) {
+    for line in lines_of(&run.run_directory.path.join(JOURNAL)) {
         let Ok(Record { sent, arrives, src, dest, body }) = serde_json::from_str(&line) else { continue };
-        let times = [
-            ("send", Some(sent).filter(|_| args.log_net_send)),
-            ("recv", arrives.filter(|_| args.log_net_recv)),
-        ];
-        for (verb, time) in times.into_iter().filter_map(|(verb, time)| Some((verb, time?))) {
-            terminal::print(&format!("{time} {verb} {src} → {dest} {body}\n"));
+        if args.log_net_send {
+            terminal::print(&format!("{sent} send {src} → {dest} {body}\n"));
+        }
+        if args.log_net_recv
+            && let Some(arrives) = arrives
+        {
+            terminal::print(&format!("{arrives} recv {src} → {dest} {body}\n"));
         }
     }
+}
+
+/// Returns the lines of a file up to the first error. A missing file has no lines.
+fn lines_of(path: &Path) -> Box<dyn Iterator<Item = String>> {
+    let Ok(file) = File::open(path) else { return Box::new(std::iter::empty()) };
+    let lines = BufReader::new(file).split(b'\n').map_while(Result::ok);
+    Box::new(lines.map(|line| String::from_utf8_lossy(&line).into_owned()))
 }

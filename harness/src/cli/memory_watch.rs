@@ -1,8 +1,8 @@
-//! Ends the program with a message shortly before its control group runs out of memory. The kernel would kill
-//! it without one.
+//! Ends the program with a message shortly before its cgroup runs out of memory. The kernel would kill the
+//! program without a message.
 //!
-//! Budgets cannot ensure that: they count only what the checkers hold, and the user may have given one that
-//! is too large.
+//! Memory budgets cannot prevent that kill: they count only what the checkers hold, and the user may have
+//! given a budget that is too large.
 
 use linux::cgroup::MemoryLimits;
 use std::thread;
@@ -12,11 +12,11 @@ use std::time::Duration;
 const MAX_RESERVE: u64 = 256 << 20;
 /// More bytes than the program can fill in a millisecond.
 const BYTES_PER_MS: u64 = 4 << 20;
-/// The longest time between two looks, in milliseconds.
+/// The longest time between two readings of the memory in use, in milliseconds.
 const MAX_PAUSE_MS: u64 = 200;
 
 /// Calls `end` with the reason, in another thread, when the memory is nearly used up. Does nothing if no
-/// control group has a limit.
+/// cgroup has a limit.
 pub fn start(end: impl FnOnce(String) + Send + 'static) {
     let limits = MemoryLimits::of_this_process();
     let (Some(limit), Some(left)) = (limits.smallest(), limits.left()) else { return };

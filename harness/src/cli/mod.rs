@@ -35,7 +35,7 @@ use crate::run::{program, warden};
 use crate::store::masking;
 use crate::store::run_directory::RunDirectory;
 use args::commands::{self, MaelstromCommand};
-use args::{Command, WardenArgs, typed};
+use args::{Command, InitArgs, MoreInitArgs, WardenArgs, typed};
 use exit::Exit;
 use linux::process::Process;
 use live::warden::WatchedRun;
@@ -59,9 +59,10 @@ pub fn main() -> ExitCode {
     match commands::parse(typed::normalized(maelstrom::as_command(arguments))) {
         Ok(command) => run(command),
         Err(error) => {
-            let usage = error.use_stderr();
+            // Help and the version are errors to clap, but it prints them to standard output.
+            let exit = if error.use_stderr() { Exit::Usage } else { Exit::Valid };
             let _ = error.print();
-            ExitCode::from(if usage { Exit::Usage } else { Exit::Valid })
+            exit.into()
         }
     }
 }
@@ -82,16 +83,7 @@ fn run(command: Command) -> ExitCode {
         Command::Check { args, mapping, trust } => check::check(&args, &mapping, trust.is_given).into(),
         Command::Bench { args, peer } => bench::bench(&args, peer.as_deref()).into(),
         Command::List { args, .. } => list::list(&args).into(),
-        Command::Init { args, more } => match &more.compose {
-            Some(file) => definitions::init_for_compose(&args, file).into(),
-            None if more.namespace.is_some() || !more.manifests.is_empty() => {
-                definitions::init_for_pods(&args, &more).into()
-            }
-            None => more
-                .openapi
-                .map_or_else(|| definitions::init(&args, &more.example), |file| api::init(&args, &file))
-                .into(),
-        },
+        Command::Init { args, more } => init(&args, &more).into(),
         Command::Show(args) => definitions::show(&args).into(),
         Command::Doctor { args, .. } => warden::watching(|| doctor::doctor(&args)).into(),
         Command::Runs { args, .. } => runs::runs(&args).into(),
@@ -114,6 +106,19 @@ fn run(command: Command) -> ExitCode {
     }
 }
 
+/// Runs `tribunal init` for the source that its options name, or else writes an example.
+fn init(args: &InitArgs, more: &MoreInitArgs) -> Exit {
+    if let Some(file) = &more.compose {
+        definitions::init_for_compose(args, file)
+    } else if more.namespace.is_some() || !more.manifests.is_empty() {
+        definitions::init_for_pods(args, more)
+    } else if let Some(file) = &more.openapi {
+        api::init(args, file)
+    } else {
+        definitions::init(args, &more.example)
+    }
+}
+
 /// Runs one reference node, the built-in implementation of protocols such as Raft, until it is stopped.
 /// Returns the exit code of this process.
 pub fn node(args: node::NodeArgs) -> ExitCode {
@@ -131,16 +136,18 @@ pub fn node(args: node::NodeArgs) -> ExitCode {
 fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> ExitCode {
     let run = RunDirectory { path: directory.clone() };
     let owner = Process::of(controller);
-    let repair = |controller| {
-        let results = systems::repair_faults(|owner| owner == controller);
-        results.into_iter().filter_map(Result::err).collect()
-    };
-    let watched =
-        live::warden::watch_and_repair(&WatchedRun { controller, directory, engine: docker_command }, repair);
+    let watched_run = WatchedRun { controller, directory, engine: docker_command };
+    let watched = live::warden::watch_and_repair(&watched_run, repair_faults_of);
 
     let was_killed = owner.is_none_or(|owner| owner.is_gone());
     let is_masked = !was_killed || masking::mask(&run, &warden::secrets()).is_ok();
     if watched.is_ok() && is_masked { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Repairs the custom faults that a controller has left in force. Returns the errors.
+fn repair_faults_of(controller: Process) -> Vec<String> {
+    let results = systems::repair_faults(|owner| owner == controller);
+    results.into_iter().filter_map(Result::err).collect()
 }
 
 /// Returns the test that the words after `tribunal test` describe, without reading files.

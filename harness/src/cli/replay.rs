@@ -16,11 +16,11 @@ use crate::explore::replay::{Replay, summary};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
 use crate::run::RunResult;
-use crate::store::cause::{self, Moment};
+use crate::store::cause::{self, Cause, Moment};
 use cluster::HarnessError;
 use history::Time;
 use serde_json::json;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Repeats a recorded run once or several times. Returns the exit code of the worst repetition. `trusted` is
 /// `--trust`.
@@ -28,29 +28,15 @@ pub fn replay(args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
     terminal::start_logging();
     let bugs = regressions::files_in(&args.run);
     if !bugs.is_empty() {
-        if args.times > 1 || args.until.is_some() || more.cause.is_some() {
-            let error = HarnessError::new(
-                "use --times, --until or --cause",
-                "they apply to one run, not to a directory of bugs",
-            );
-            return terminal::fail(&error, Exit::Usage);
-        }
-        let mut last_code = None;
-        return regressions::run_all(&bugs, &args.store, |file| {
-            let run = open(file, more, trusted)?;
-            if last_code.replace(run.code()) != last_code {
-                terminal::print(&format!("code:       {}\n", run.code()));
-            }
-            Outcome::of(&Replay::of(&run, args.store.clone(), false)?.regression()?, &run.code())
-        });
+        return replay_bugs(&bugs, args, more, trusted);
     }
 
     let run = match open(&args.run, more, trusted).and_then(|run| refuse_without_effect(args, more, run)) {
         Ok(run) => run,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
-    for warning in run.warning().iter() {
-        terminal::warn(warning);
+    if let Some(warning) = run.warning() {
+        terminal::warn(&warning);
     }
     terminal::print(&format!("code:       {}\n", run.code()));
 
@@ -58,15 +44,42 @@ pub fn replay(args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
         .unwrap_or_else(|error| github::fail(&run.test.title(), &error, signals::exit_after_error()))
 }
 
+/// Repeats each of the files in a directory of bugs, as regression tests.
+fn replay_bugs(bugs: &[PathBuf], args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
+    if args.times > 1 || args.until.is_some() || more.cause.is_some() {
+        let error = HarnessError::new(
+            "use --times, --until or --cause",
+            "they apply to one run, not to a directory of bugs",
+        );
+        return terminal::fail(&error, Exit::Usage);
+    }
+
+    let mut last_code = None;
+    regressions::run_all(bugs, &args.store, |file| {
+        let run = open(file, more, trusted)?;
+        let code = Some(run.code());
+        if code != last_code {
+            terminal::print(&format!("code:       {}\n", run.code()));
+            last_code = code;
+        }
+        Outcome::of(&Replay::of(&run, args.store.clone(), false)?.regression()?, &run.code())
+    })
+}
+
+/// Opens a recorded run, and removes its planted bug if `--no-bug` is given.
 fn open(path: &Path, more: &MoreReplayArgs, trusted: bool) -> Result<RecordedRun, HarnessError> {
     let mut run = RecordedRun::open(path, &CommandLine, &User { trusted })?;
     if more.no_bug {
-        run.spec.bug.take().ok_or_else(|| HarnessError::new("use --no-bug", "the run has no planted bug"))?;
+        if run.spec.bug.is_none() {
+            return Err(HarnessError::new("use --no-bug", "the run has no planted bug"));
+        }
+        run.spec.bug = None;
         run.digest = None;
     }
     Ok(run)
 }
 
+/// Returns the run, unless an option does not apply to it.
 fn refuse_without_effect(
     args: &ReplayArgs,
     more: &MoreReplayArgs,
@@ -83,7 +96,7 @@ fn refuse_without_effect(
     if args.branches.is_some() && !replays_exactly {
         return Err(HarnessError::new("use --branches", "it applies only to runs with --on sim or --on vm"));
     }
-    if more.cause.is_some() && (!replays_exactly || has_copies && !run.spec.branch.is_empty()) {
+    if more.cause.is_some() && (!replays_exactly || (has_copies && !run.spec.branch.is_empty())) {
         let why = "it applies only to runs with --on sim, and to runs with --on vm that are no branches";
         return Err(HarnessError::new("use --cause", why));
     }
@@ -106,24 +119,28 @@ fn refuse_without_effect(
     Ok(run)
 }
 
+/// Repeats a run in the way that the options select.
 fn repeat(args: &ReplayArgs, more: &MoreReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
-    let until = args.until.map(|until| until.in_run(run, args.branches.is_some(), &Terminal)).transpose()?;
+    let until = match args.until {
+        Some(until) => Some(until.in_run(run, args.branches.is_some(), &Terminal)?),
+        None => None,
+    };
     let replay = Replay::of(run, args.store.clone(), !args.inexact)?;
 
     match (until, args.branches, args.times) {
         (Some(at), Some(count), _) => branches(&replay, at, count),
         (Some(at), None, _) => look_inside(&replay, at),
         (None, _, 1) => {
-            // It is prepared first, because the repetition takes over the link `latest`.
+            // The regression test is prepared first, because the repetition takes over the link `latest`.
             let is_shrunk = run.spec.operations.is_some() && more.cause.is_none();
-            match is_shrunk.then(|| replay.regression().ok()).flatten() {
-                Some(regression) => once_or_neighbours(&replay, run, &regression, &args.run),
-                None => once(&replay, run, more.cause),
+            if is_shrunk && let Ok(regression) = replay.regression() {
+                once_or_neighbours(&replay, run, &regression, &args.run)
+            } else {
+                once(&replay, run, more.cause)
             }
         }
         (None, _, count) => {
-            let place = run.spec.on.backend().place();
-            for place in place.iter() {
+            if let Some(place) = run.spec.on.backend().place() {
                 terminal::print(&format!("{count} runs in {place}\n"));
             }
             several(&replay, count)
@@ -159,6 +176,7 @@ fn once(replay: &Replay<'_>, run: &RecordedRun, branches: Option<u32>) -> Result
     publish(replay, original, super::test::run(replay.prepare()?, None, false)?, branches)
 }
 
+/// Prints the result of a repetition, how it differs from the original, and the cause if `branches` is given.
 fn publish(
     replay: &Replay<'_>,
     original: Original<'_>,
@@ -166,10 +184,8 @@ fn publish(
     branches: Option<u32>,
 ) -> Result<Exit, HarnessError> {
     let difference = original.compare(&result);
-    let cause = branches.map(|count| {
-        let cause = replay.find_cause(&result, count, &*signals::stop_flag()?, &Terminal)?;
-        result.run_directory.write_json(cause::FILE, &cause).map(|()| cause)
-    });
+    // An error in the search for the cause is returned only after the result has been printed.
+    let cause = branches.map(|count| find_cause(replay, &result, count));
     let exit = super::test::publish(result, false);
 
     match difference.history {
@@ -179,7 +195,7 @@ fn publish(
         }
         Some(HistoryMatch::Different { reason, first_event }) => {
             terminal::warn(&format!("the history differs from the recorded one{reason}"));
-            for lines in first_event.iter() {
+            if let Some(lines) = &first_event {
                 terminal::continue_warning(lines);
             }
         }
@@ -191,7 +207,8 @@ fn publish(
         ));
     }
 
-    if let Some(cause) = cause.transpose()? {
+    if let Some(cause) = cause {
+        let cause = cause?;
         terminal::data(|| json!({"cause": cause}));
         for Moment { time, branches, failed } in &cause.moments {
             terminal::print(&format!(
@@ -205,9 +222,17 @@ fn publish(
     Ok(exit)
 }
 
+/// Searches for the cause of a run's anomaly with so many branches at each moment, and stores it with the
+/// run.
+fn find_cause(replay: &Replay<'_>, result: &RunResult, branches: u32) -> Result<Cause, HarnessError> {
+    let cause = replay.find_cause(result, branches, &*signals::stop_flag()?, &Terminal)?;
+    result.run_directory.write_json(cause::FILE, &cause)?;
+    Ok(cause)
+}
+
 /// Repeats a run on real processes, and prints how often it failed again.
 fn several(replay: &Replay<'_>, count: u32) -> Result<Exit, HarnessError> {
-    let lines = RunLines(|number| format!("{number} of {count}"));
+    let lines = RunLines { name_of: |number| format!("{number} of {count}") };
     let runs = replay.several(count, &*signals::stop_flag()?, &lines);
     let exit = Exit::of(runs.conclusion);
 
@@ -222,7 +247,7 @@ fn several(replay: &Replay<'_>, count: u32) -> Result<Exit, HarnessError> {
 
 /// Continues a run from the time `at` with `count` other seeds, and prints the verdict of each.
 fn branches(replay: &Replay<'_>, at: Time, count: u32) -> Result<Exit, HarnessError> {
-    let lines = RunLines(|number| format!("branch {number}"));
+    let lines = RunLines { name_of: |number| format!("branch {number}") };
     let branches = replay.branches(at, count, &*signals::stop_flag()?, &lines);
 
     terminal::print(&summary::of_branches(&branches));
@@ -244,9 +269,11 @@ fn look_inside(replay: &Replay<'_>, until: Time) -> Result<Exit, HarnessError> {
     Ok(Exit::Valid)
 }
 
-/// Prints a line for each of several runs. It begins with the name that the function gives to the run's
-/// number.
-struct RunLines<F: Fn(u32) -> String>(F);
+/// Prints a line for each of several runs.
+struct RunLines<F: Fn(u32) -> String> {
+    /// Returns the beginning of the line for the run with this number.
+    name_of: F,
+}
 
 impl<F: Fn(u32) -> String + Sync> Listener for RunLines<F> {
     fn warning(&self, text: &str) {
@@ -260,7 +287,7 @@ impl<F: Fn(u32) -> String + Sync> Listener for RunLines<F> {
 
 impl<F: Fn(u32) -> String + Sync> RunListener for RunLines<F> {
     fn ended(&self, number: u32, end: RunEnd<'_>) {
-        let name = (self.0)(number);
+        let name = (self.name_of)(number);
         let (analysis, path) = match end {
             RunEnd::Failed => return terminal::print(&format!("{name}: no verdict\n")),
             RunEnd::Deleted(analysis) => (analysis, None),

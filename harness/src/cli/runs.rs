@@ -17,15 +17,19 @@ use std::fs;
 /// `Exit::Valid`.
 pub fn runs(args: &RunsArgs) -> Exit {
     terminal::start_logging();
-    let done = find(args).and_then(|runs| {
-        if args.delete {
-            return Ok(delete(&runs));
-        }
-        runs.iter().for_each(print_data);
-        let sweeps = if args.sweeps.is_empty() { sweep_table(args)? } else { String::new() };
-        Ok(terminal::print_result(&(table(&runs) + &sweeps)))
-    });
-    done.unwrap_or_else(|error| terminal::fail(&error, Exit::Usage))
+    list_or_delete(args).unwrap_or_else(|error| terminal::fail(&error, Exit::Usage))
+}
+
+fn list_or_delete(args: &RunsArgs) -> Result<Exit, HarnessError> {
+    let runs = find(args)?;
+    if args.delete {
+        return Ok(delete(&runs));
+    }
+    for run in &runs {
+        print_data(run);
+    }
+    let sweeps = if args.sweeps.is_empty() { sweep_table(args)? } else { String::new() };
+    Ok(terminal::print_result(&(table(&runs) + &sweeps)))
 }
 
 /// Returns the runs that `args` selects: those of the given sweeps, or else those in the store that belong to
@@ -73,8 +77,8 @@ fn table(runs: &[ListedRun]) -> String {
     page
 }
 
-/// Returns a line for each sweep in the store that has selected runs. There may be thousands of them, so they
-/// are not listed.
+/// Returns a line for each sweep in the store that has selected runs. A sweep may have thousands of runs, so
+/// they are only counted.
 fn sweep_table(args: &RunsArgs) -> Result<String, HarnessError> {
     let mut page = String::new();
     for sweep in kept_runs::sweeps(&args.store)? {
@@ -92,7 +96,7 @@ fn sweep_table(args: &RunsArgs) -> Result<String, HarnessError> {
 /// Returns the number of runs by verdict as text, such as `17 invalid, 2 unknown`.
 pub fn count_states(runs: &[ListedRun]) -> String {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for run in runs.iter() {
+    for run in runs {
         *counts.entry(run.state()).or_default() += 1;
     }
     let counts: Vec<String> = counts.iter().map(|(state, count)| format!("{count} {state}")).collect();
@@ -117,7 +121,8 @@ fn delete(runs: &[ListedRun]) -> Exit {
         match run.delete() {
             Ok(()) => {
                 print_data(run);
-                (bytes, deleted) = (bytes + run.bytes, deleted + 1);
+                bytes += run.bytes;
+                deleted += 1;
             }
             Err(error) => exit = terminal::fail(&error, Exit::Harness),
         }

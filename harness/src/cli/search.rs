@@ -11,19 +11,27 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// The default of `--time-budget`.
 pub const TIME_BUDGET: Duration = Duration::from_secs(10 * 60);
 
 /// The directory of a corpus.
-pub struct Corpus(PathBuf);
+pub struct Corpus {
+    directory: PathBuf,
+}
 
 impl Corpus {
+    /// Returns the corpus in the `given` directory, or else the one in the store.
     pub fn at(given: Option<&Path>, store: &Path) -> Corpus {
-        Corpus(given.map_or_else(|| store.join(corpus::DIRECTORY), Path::to_owned))
+        let directory = match given {
+            Some(directory) => directory.to_owned(),
+            None => store.join(corpus::DIRECTORY),
+        };
+        Corpus { directory }
     }
 
     /// Returns its records, and warns of damaged files.
     pub fn read(&self) -> Result<Vec<Record>, HarnessError> {
-        corpus::read(&self.0, terminal::warn)
+        corpus::read(&self.directory, terminal::warn)
     }
 
     /// Adds what the search in this directory has learned so far.
@@ -31,16 +39,17 @@ impl Corpus {
         let Some(name) = directory::read_plan(search)?.search else { return Ok(()) };
         let results = results::read(search)?;
         let name = name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
-        corpus::write(&self.0, &name, &results.iter().flat_map(|line| &line.learned).collect::<Vec<_>>())
+        let learned: Vec<_> = results.iter().flat_map(|line| &line.learned).collect();
+        corpus::write(&self.directory, &name, &learned)
     }
 
     /// Adds these searches, and writes a page of what was reached in the systems of their results. Returns
     /// its summary.
     pub fn conclude(&self, searches: &[PathBuf], results: &[TestLine]) -> Result<String, HarnessError> {
-        for search in searches.iter() {
+        for search in searches {
             self.add(search)?;
         }
-        let ledger = Ledger::of(&corpus::read(&self.0, |_| {})?);
+        let ledger = Ledger::of(&corpus::read(&self.directory, |_| {})?);
         let systems: BTreeSet<_> = results.iter().map(|line| &line.subject.system).collect();
         let systems: Vec<_> = systems.into_iter().map(|system| Coverage::of(&ledger, system)).collect();
         let text: String = systems.iter().map(Coverage::text).collect();
@@ -48,6 +57,6 @@ impl Corpus {
         let page = searches[0].join(coverage::PAGE);
         files::replace(&searches[0], coverage::PAGE, coverage::page(&systems))
             .map_err(|error| HarnessError::new(format!("write {}", page.display()), error))?;
-        Ok(format!("{text}\npage:       {}\ncorpus:     {}\n", page.display(), self.0.display()))
+        Ok(format!("{text}\npage:       {}\ncorpus:     {}\n", page.display(), self.directory.display()))
     }
 }

@@ -20,19 +20,23 @@ use std::time::Instant;
 /// `--trust`.
 pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
     terminal::start_logging();
-    match RecordedRun::open(&args.run, &CommandLine, &User { trusted })
-        .and_then(|run| Ok((search(args, &run)?, run)))
-    {
-        // The files of an unpacked run are needed until the end.
-        Ok((search, recorded)) => run(search, recorded.spec.on.backend().place())
-            .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
-        Err(error) => terminal::fail(&error, Exit::Usage),
-    }
+    // The files of an unpacked run exist only as long as `recorded`, and are needed until the end.
+    let recorded = match RecordedRun::open(&args.run, &CommandLine, &User { trusted }) {
+        Ok(recorded) => recorded,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+    let search = match search(args, &recorded) {
+        Ok(search) => search,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+    run(search, recorded.spec.on.backend().place())
+        .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness))
 }
 
+/// Prepares the search for a smaller run.
 fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Shrinker, HarnessError> {
-    for warning in run.warning().iter() {
-        terminal::warn(warning);
+    if let Some(warning) = run.warning() {
+        terminal::warn(&warning);
     }
     let limits = Limits { symptom: None, time: args.time_budget, tries: args.tries, ..Limits::default() };
     let mut search = Shrinker::of_recorded(run, &args.run, args.store.clone(), limits)?;
@@ -42,6 +46,7 @@ fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Shrinker, HarnessError
     Ok(search)
 }
 
+/// Runs the search and prints its result. `place` says where the runs take place, if the target has that.
 fn run(mut search: Shrinker, place: Option<String>) -> Result<Exit, HarnessError> {
     let begun = Instant::now();
     let place = place.map(|place| format!(", in {place}")).unwrap_or_default();
@@ -51,19 +56,19 @@ fn run(mut search: Shrinker, place: Option<String>) -> Result<Exit, HarnessError
     progress::show("");
     if !is_reproduced {
         // After an error, the runs have shown nothing about the anomaly.
-        if search.trials.last_error.is_none() {
-            terminal::warn(&search.why_not_reproduced());
+        if let Some(error) = &search.trials.last_error {
+            return Ok(terminal::fail(error, Exit::Harness));
         }
-        return Ok(search
-            .trials
-            .last_error
-            .map_or(Exit::Unknown, |error| terminal::fail(&error, Exit::Harness)));
+        terminal::warn(&search.why_not_reproduced());
+        return Ok(Exit::Unknown);
     }
 
-    let done = match search.trials.is_over() {
-        true if search.trials.is_interrupted() => " (interrupted)",
-        true => " (stopped before the end)",
-        false => "",
+    let done = if !search.trials.is_over() {
+        ""
+    } else if search.trials.is_interrupted() {
+        " (interrupted)"
+    } else {
+        " (stopped before the end)"
     };
     let seconds = begun.elapsed().as_secs_f64();
     let runs = counted(search.trials.runs, "run", "runs");
@@ -85,8 +90,10 @@ fn publish(search: Shrinker) -> Result<Exit, HarnessError> {
     let directory = result.run_directory.clone();
     let TestSpec { system, on, .. } = result.test.spec.clone();
     let exit = super::test::publish(result, false);
-    Ok(pack(&directory, &system, &on)
-        .map_or_else(|error| exit.combine(terminal::fail(&error, Exit::Harness)), |()| exit))
+    match pack(&directory, &system, &on) {
+        Ok(()) => Ok(exit),
+        Err(error) => Ok(exit.combine(terminal::fail(&error, Exit::Harness))),
+    }
 }
 
 /// Writes a run into one file, or prints why that would be of no use.
@@ -95,14 +102,14 @@ fn pack(run: &RunDirectory, system: &str, on: &Target) -> Result<(), HarnessErro
         terminal::warn(&format!("no {} was written: {why}; share the run directory instead", portable::FILE));
         return Ok(());
     }
-    let own = Portable::write(run, system)?.files_of_user().join(", ");
+    let user_files = Portable::write(run, system)?.files_of_user().join(", ");
     terminal::print(&format!(
         "portable:   {} (tribunal replay FILE)\n",
         run.path.join(portable::FILE).display()
     ));
-    if !own.is_empty() {
+    if !user_files.is_empty() {
         terminal::print(&format!(
-            "            (contains {own}; other programs of the system must be installed)\n"
+            "            (contains {user_files}; other programs of the system must be installed)\n"
         ));
     }
     Ok(())

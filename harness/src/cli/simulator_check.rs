@@ -49,13 +49,13 @@ pub fn try_twice(
     if api::of_test(&spec, system).is_some() {
         spec.concurrency = Some("1".to_owned());
     } else {
-        (spec.time_limit, spec.rate) = (TIME, RATE);
+        spec.time_limit = TIME;
+        spec.rate = RATE;
     }
     let mut warnings = Warnings::default();
-    let mut run = || Test::from(spec.clone()).prepare()?.run(&mut warnings, &*signals::stop_flag()?);
 
     let begin = Instant::now();
-    let first = succeeded(run()?)?;
+    let first = run_successfully(&spec, &mut warnings)?;
     step("definition", "valid");
     let nodes = counted(first.file.nodes, "node", "nodes");
     let tally = &first.analysis.tally;
@@ -63,7 +63,8 @@ pub fn try_twice(
     let simulated = first.history.entries().last().map_or(0.0, |last| last.time.0 as f64 / 1e9);
     step("speed", &format!("{simulated:.1} s simulated in {:.1} s", begin.elapsed().as_secs_f64()));
 
-    if succeeded(run()?)?.analysis.digest != first.analysis.digest {
+    let second_digest = run_successfully(&spec, &mut warnings)?.analysis.digest;
+    if second_digest != first.analysis.digest {
         let usual = "a program may use something that differs from run to run, such as a file outside its data directory";
         let why = warnings.0.first().map_or(usual, String::as_str);
         return Err(HarnessError::new("repeat the test exactly", why).advise("Use --on vm for exact runs."));
@@ -72,13 +73,17 @@ pub fn try_twice(
     Ok(())
 }
 
-fn succeeded(mut run: RunResult) -> Result<RunResult, HarnessError> {
+/// Runs the test. A failure is an error, and so is the reason for a verdict other than valid.
+fn run_successfully(spec: &TestSpec, warnings: &mut Warnings) -> Result<RunResult, HarnessError> {
+    let mut run = Test::from(spec.clone()).prepare()?.run(warnings, &*signals::stop_flag()?)?;
     if let Some(error) = run.failure.take() {
         return Err(error);
     }
-    match run.reason().filter(|_| run.verdict() != Verdict::Valid) {
-        None => Ok(run),
-        Some(why) => Err(HarnessError::new("pass a test without faults", why)
-            .advise("Try the same without --on sim, which checks the definition step by step.")),
+    if let Some(why) = run.reason()
+        && run.verdict() != Verdict::Valid
+    {
+        return Err(HarnessError::new("pass a test without faults", why)
+            .advise("Try the same without --on sim, which checks the definition step by step."));
     }
+    Ok(run)
 }

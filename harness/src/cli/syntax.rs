@@ -24,6 +24,7 @@ impl Syntax for CommandLine {
     fn resolve(&self, words: &[String]) -> Result<TestSpec, HarnessError> {
         let args =
             TestArgs::parse(words).map_err(|why| HarnessError::new("use the options of the test", why))?;
-        args.resolved()?.0.spec()
+        let (args, _) = args.resolved()?;
+        args.spec()
     }
 }

@@ -3,6 +3,7 @@
 use crate::backends::Request;
 use crate::check::analyze::DEFAULT_MEMORY_LIMIT;
 use crate::check::rules::{conclude, live::LiveChecks};
+use crate::cli::api::{self, workload_error};
 use crate::cli::args::{DoctorArgs, TargetName};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
@@ -41,11 +42,13 @@ const NOT_READY: &str = "If the nodes need longer before they serve clients, giv
 /// A value that no register holds.
 const NEVER_WRITTEN: Value = Value(9);
 /// The largest number of operations with which a workload of the definition is tried.
-const OWN_OPERATIONS: u64 = 200;
+const CUSTOM_OPERATIONS: u64 = 200;
 /// How long a membership change may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The same for a fault of the definition, each step of which has its own limit.
-const OWN_FAULT_TIMEOUT: Duration = Duration::from_secs(3600);
+/// How long a custom fault may take. It is generous, because each step of the fault has its own limit.
+const CUSTOM_FAULT_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The pause before a refused operation is repeated.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Starts a cluster of the system, lets one client execute the operations of each documented workload, and
 /// prints what works. At the first step that fails, prints the reason and returns `Exit::Unknown`.
@@ -58,7 +61,7 @@ pub fn check(name: &str, args: &DoctorArgs) -> Exit {
 
 fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
     let mut system = compose::find(name, &args.targets.options().target(TargetName::Docker))?;
-    // As in a repeated run. Client programs have no options.
+    // The password comes from the environment, as in a repeated run. Only drivers have options.
     if matches!(&system, SystemSpec::Defined(definition) if definition.client.driver.is_some())
         && let Ok(password) = passwords::client_option("password=…")
     {
@@ -97,37 +100,30 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     let directory =
         tempfile::tempdir().map_err(|error| HarnessError::new("create a temporary directory", error))?;
     let rules = Rules::of(definition).unwrap_or_default();
-    let first =
-        rules.workloads.keys().next().map(String::as_str).or(guarantees.first().map(|(it, _)| it.name));
+    let first_workload = match rules.workloads.keys().next() {
+        Some(custom) => Some(custom.as_str()),
+        None => guarantees.first().map(|(workload, _)| workload.name),
+    };
     let request = Request {
-        run: RunFacts { workload: first.map(str::to_owned), seed: Some(1) },
+        run: RunFacts { workload: first_workload.map(str::to_owned), seed: Some(1) },
         clients: Some(1),
         ..Request::new(system.clone(), nodes, spares, directory.path().to_owned())
     };
     let mut cluster = backend.deploy(&request)?.into_cluster()?;
-    faults::check_leader(&system, &faults::tolerated_faults(&system, &FaultSupport::of(cluster.as_ref()))?)?;
+    let tolerated = faults::tolerated_faults(&system, &FaultSupport::of(cluster.as_ref()))?;
+    faults::check_leader(&system, &tolerated)?;
     step("definition", "valid");
 
     let begin = Instant::now();
     cluster.start()?;
     let seconds = begin.elapsed().as_secs_f64();
-    step(
-        "cluster",
-        &format!(
-            "{} on {} after {seconds:.1} s",
-            counted(cluster.nodes().len(), "node", "nodes"),
-            target.name()
-        ),
-    );
+    let node_count = counted(cluster.nodes().len(), "node", "nodes");
+    step("cluster", &format!("{node_count} on {} after {seconds:.1} s", target.name()));
 
-    try_workloads(
-        cluster.as_mut(),
-        definition,
-        &guarantees,
-        &RunDirectory { path: directory.path().to_owned() },
-    )?;
-    // A definition with other workloads has this one as an extra, which takes long.
-    if first.is_none() {
+    let run = RunDirectory { path: directory.path().to_owned() };
+    try_workloads(cluster.as_mut(), definition, &guarantees, &run)?;
+    // Workloads for any API take long, so they are tried only if the definition has no others.
+    if first_workload.is_none() {
         try_apis(cluster.as_mut(), definition, &rules)?;
     } else {
         for name in rules.apis.keys() {
@@ -135,7 +131,7 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
         }
     }
     change_members(cluster.as_mut())?;
-    try_own_faults(cluster.as_mut(), &system)?;
+    try_custom_faults(cluster.as_mut(), &system)?;
     cluster.stop()
 }
 
@@ -169,23 +165,21 @@ fn try_workloads(
     let rules = Rules::of(definition).unwrap_or_default();
     let unstopped = AtomicBool::new(false);
     let first = rules.workloads.iter().next();
-    let is_tried = |check: &Check| {
-        let has_operations = first.is_some_and(|(name, _)| check.applies_to(name));
-        let needs_none = check.is_live()
-            && !matches!(check.method, Method::Output(When::Eventually, _) | Method::Progress(..));
-        (has_operations || needs_none)
-            && !matches!(check.method, Method::Assertions { .. } | Method::TestCommands { .. })
-    };
-    let (checks, untried): (Vec<Check>, Vec<Check>) = rules.checks.iter().cloned().partition(is_tried);
+    let first_name = first.map(|(name, _)| name.as_str());
+    let (checks, untried): (Vec<Check>, Vec<Check>) =
+        rules.checks.iter().cloned().partition(|check| can_be_tried(check, first_name));
+
     let live = LiveChecks::start(&checks, definition, cluster, &run.path, (&Arc::default(), &unstopped))?;
     let client = &mut Client { warm_up_end: Some(cluster.now() + WARM_UP) };
-    let history = first
-        .map_or(Ok(History::new()), |(name, workload)| try_own_workload(cluster, client, name, workload))?;
+    let history = match first {
+        Some((name, workload)) => try_custom_workload(cluster, client, name, workload)?,
+        None => History::new(),
+    };
     run.write_json(CHECKS_FILE, &live.finish(&history, None, cluster, &unstopped))?;
+
     let budget = Budget::new(CHANGE_TIMEOUT, DEFAULT_MEMORY_LIMIT);
-    for (check, report) in
-        checks.iter().zip(conclude(&checks, definition, run, &history, (&budget, &unstopped)))
-    {
+    let reports = conclude(&checks, definition, run, &history, (&budget, &unstopped));
+    for (check, report) in checks.iter().zip(reports) {
         if report.verdict != Verdict::Valid {
             return Err(HarnessError::new(
                 format!("use the check {:?} in {}", check.name, check.place),
@@ -194,11 +188,12 @@ fn try_workloads(
         }
         step("check", &format!("{}: holds", check.name));
     }
-    for check in untried.iter() {
+    for check in &untried {
         step("check", &format!("{}: not tried, because it needs a whole run", check.name));
     }
+
     for (name, workload) in rules.workloads.iter().skip(1) {
-        try_own_workload(cluster, client, name, workload)?;
+        try_custom_workload(cluster, client, name, workload)?;
     }
     for (key, (workload, _)) in (0..).map(Key).zip(guarantees) {
         try_workload(cluster, client, workload, key)?;
@@ -206,9 +201,21 @@ fn try_workloads(
     Ok(())
 }
 
+/// Returns whether a check can be tried without a whole run, with only some operations of this `workload`.
+fn can_be_tried(check: &Check, workload: Option<&str>) -> bool {
+    if matches!(check.method, Method::Assertions { .. } | Method::TestCommands { .. }) {
+        return false;
+    }
+    let has_operations = workload.is_some_and(|name| check.applies_to(name));
+    let needs_no_operations = check.is_live()
+        && !matches!(check.method, Method::Output(When::Eventually, _) | Method::Progress(..));
+    has_operations || needs_no_operations
+}
+
+/// Tries each workload for any API with one client.
 fn try_apis(cluster: &mut dyn Cluster, definition: &Description, rules: &Rules) -> Result<(), HarnessError> {
-    for named @ (name, _) in &rules.apis {
-        let report = super::api::try_serially(cluster, definition, named)?;
+    for (name, workload) in &rules.apis {
+        let report = api::try_serially(cluster, definition, name, workload)?;
         for (label, remark) in &report.measures {
             step(label, remark);
         }
@@ -230,13 +237,13 @@ fn try_workload(
     key: Key,
 ) -> Result<(), HarnessError> {
     let nodes = cluster.client_nodes();
+    // The fencing token of the last lock that was acquired.
     let mut token = 0;
     let mut untried = workload.calls.to_vec();
     for call in samples(key).into_iter().filter(|call| workload.calls.contains(&call.kind())) {
-        let call = if let Call::Guarded { key, value, .. } = call {
-            Call::Guarded { key, value, token }
-        } else {
-            call
+        let call = match call {
+            Call::Guarded { key, value, .. } => Call::Guarded { key, value, token },
+            other => other,
         };
         let outcome = client.execute(cluster, &nodes, &call)?;
         if let Outcome::Ok(Reply::Held(Some(held))) = outcome {
@@ -262,71 +269,80 @@ fn try_workload(
 
 /// Executes operations of a workload of the definition, one after the other, until each has succeeded.
 /// Returns their history.
-fn try_own_workload(
+fn try_custom_workload(
     cluster: &mut dyn Cluster,
     client: &mut Client,
     name: &str,
-    own: &OwnWorkload,
+    custom: &OwnWorkload,
 ) -> Result<History, HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("execute the workload {name}"), why);
-    let settings = Settings { ops: Some(OWN_OPERATIONS), ..Settings::default() };
-    let workload = own.workload(name, &settings, &Rng::new(1)).map_err(failed)?;
+    let settings = Settings { ops: Some(CUSTOM_OPERATIONS), ..Settings::default() };
+    let workload = custom.workload(name, &settings, &Rng::new(1)).map_err(|why| workload_error(name, why))?;
     let nodes = cluster.client_nodes();
     let process = ProcessId(0);
     let mut generators = [workload.main, workload.finale];
+    // The operations that have not succeeded yet, each with its last result.
     let mut untried: BTreeMap<String, String> =
-        own.names().into_iter().map(|it| (it, "it was never drawn".to_owned())).collect();
+        custom.names().into_iter().map(|operation| (operation, "it was never drawn".to_owned())).collect();
     let mut history = History::new();
+
     for phase in 0..generators.len() {
         let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes };
-        // Checks may rely on the final operations.
-        while (phase > 0 || !untried.is_empty())
+        // All final operations are executed, because checks may rely on them.
+        let is_finale = phase > 0;
+        while (is_finale || !untried.is_empty())
             && let GeneratorStep::Call { call, .. } = generators[phase].next(&context)
         {
             let outcome = client.execute(cluster, &nodes, &call)?;
-            let operation = call.own_text().unwrap_or_default().0;
-            let result = format!("{call}: {outcome}");
-            if outcome.is_ok() && untried.remove(&operation).is_some() {
-                step(name, &result);
+            let (operation, _) = call.own_text().unwrap_or_default();
+            if let Some(last_result) = untried.get_mut(&operation) {
+                *last_result = format!("{call}: {outcome}");
+                if outcome.is_ok() {
+                    step(name, last_result);
+                    untried.remove(&operation);
+                }
             }
-            untried.entry(operation).and_modify(|last| *last = result);
+
             for event in
                 [Event::Invoke { process, node: nodes[0], call }, Event::Complete { process, outcome }]
             {
-                for generator in generators.iter_mut() {
+                for generator in &mut generators {
                     generator.observe(&event);
                 }
-                let time = history
-                    .entries()
-                    .last()
-                    .map_or(cluster.now(), |last| cluster.now().max(Time(last.time.0 + 1)));
-                history.push(time, event).map_err(|error| failed(error.to_string()))?;
+                let time = time_of_next_event(&history, cluster.now());
+                history.push(time, event).map_err(|error| workload_error(name, error.to_string()))?;
             }
         }
     }
-    untried.pop_first().map_or(Ok(history), |(operation, why)| {
-        Err(client.advised(failed(format!("no {operation} succeeded: {why}"))))
-    })
+
+    if let Some((operation, why)) = untried.pop_first() {
+        return Err(client.advised(workload_error(name, format!("no {operation} succeeded: {why}"))));
+    }
+    Ok(history)
+}
+
+/// Returns `now`, or a later time if that is needed to come after the last event of the history.
+fn time_of_next_event(history: &History, now: Time) -> Time {
+    match history.entries().last() {
+        Some(last) => now.max(Time(last.time.0 + 1)),
+        None => now,
+    }
 }
 
 /// Lets a spare node join, and the cluster return to its size. Does nothing if there is no spare node.
 fn change_members(cluster: &mut dyn Cluster) -> Result<(), HarnessError> {
     let Some(spare) = cluster.spares().first().copied() else { return Ok(()) };
     let join = Fault::Members { join: vec![spare], leave: Vec::new() };
+    try_fault(cluster, "members", &format!("add {spare} to the cluster"), join, CHANGE_TIMEOUT)?;
     let restore = Fault::Repair { kind: FaultKind::Members };
-    for (fault, doing) in
-        [(join, format!("add {spare} to the cluster")), (restore, "restore the cluster's size".to_owned())]
-    {
-        try_fault(cluster, ("members", doing), fault, CHANGE_TIMEOUT)?;
-    }
-    Ok(())
+    try_fault(cluster, "members", "restore the cluster's size", restore, CHANGE_TIMEOUT)
 }
 
 /// Injects and repairs each fault of the definition.
-fn try_own_faults(cluster: &mut dyn Cluster, system: &SystemSpec) -> Result<(), HarnessError> {
+fn try_custom_faults(cluster: &mut dyn Cluster, system: &SystemSpec) -> Result<(), HarnessError> {
     for name in system.application().own.faults().into_keys() {
-        let failed = |why: String| HarnessError::new(format!("inject {name}"), why);
-        let specs = faults::registry(system).parse(&name).map_err(|error| failed(error.to_string()))?;
+        let injecting = format!("inject {name}");
+        let specs =
+            faults::registry(system).parse(&name).map_err(|why| HarnessError::new(&injecting, why))?;
         faults::check_leader(system, &specs)?;
 
         let nodes = cluster.nodes();
@@ -334,20 +350,22 @@ fn try_own_faults(cluster: &mut dyn Cluster, system: &SystemSpec) -> Result<(), 
         let rng = &mut Rng::new(1);
         let context =
             nemesis::ResolveContext { nodes: &nodes, spares: &[], primaries: &primaries, subject: None };
-        for (_, fault) in specs[0].draw_once(rng).resolve(&context, rng).map_err(failed)? {
+        let resolved = specs[0].draw_once(rng).resolve(&context, rng);
+        for (_, fault) in resolved.map_err(|why| HarnessError::new(&injecting, why))? {
             let fault = Fault::from(fault);
             let repair = fault.repair();
-            try_fault(cluster, ("fault", format!("inject {name}")), fault, OWN_FAULT_TIMEOUT)?;
-            try_fault(cluster, ("fault", format!("repair {name}")), repair, OWN_FAULT_TIMEOUT)?;
+            try_fault(cluster, "fault", &injecting, fault, CUSTOM_FAULT_TIMEOUT)?;
+            try_fault(cluster, "fault", &format!("repair {name}"), repair, CUSTOM_FAULT_TIMEOUT)?;
         }
     }
     Ok(())
 }
 
-/// Injects a fault, which must be installed within `limit`. `doing` completes "cannot …".
+/// Injects a fault, which must be installed within `limit`, as the step `name`. `doing` completes "cannot …".
 fn try_fault(
     cluster: &mut dyn Cluster,
-    (name, doing): (&str, String),
+    name: &str,
+    doing: &str,
     fault: Fault,
     limit: Duration,
 ) -> Result<(), HarnessError> {
@@ -384,12 +402,14 @@ impl Client {
     ) -> Result<Outcome, HarnessError> {
         loop {
             let outcome = execute(cluster, nodes, call).map_err(|error| self.advised(error))?;
-            self.warm_up_end.take_if(|_| outcome.is_ok());
+            if outcome.is_ok() {
+                self.warm_up_end = None;
+            }
             if self.warm_up_end.is_none_or(|end| cluster.now() >= end) {
                 return Ok(outcome);
             }
 
-            let until = cluster.now() + Duration::from_millis(100);
+            let until = cluster.now() + RETRY_PAUSE;
             while let Some(event) = cluster.next(until)? {
                 if let ClusterEvent::Exited { node, how } = event {
                     return Err(exited(call, node, &how));
@@ -398,6 +418,7 @@ impl Client {
         }
     }
 
+    /// Adds the advice for nodes that are not ready, if no operation has succeeded yet.
     fn advised(&self, error: HarnessError) -> HarnessError {
         if self.warm_up_end.is_some() { error.advise(NOT_READY) } else { error }
     }
@@ -411,7 +432,7 @@ fn exited(call: &Call, node: NodeId, how: &str) -> HarnessError {
 fn execute(cluster: &mut dyn Cluster, nodes: &[NodeId], call: &Call) -> Result<Outcome, HarnessError> {
     let mut last = None;
     for node in nodes {
-        let doing = || format!("execute {call} on {node}");
+        let doing = format!("execute {call} on {node}");
         cluster.invoke(ProcessId(0), *node, call.clone(), TIMEOUT)?;
         let until = cluster.now() + 2 * TIMEOUT;
         while let Some(event) = cluster.next(until)? {
@@ -427,8 +448,8 @@ fn execute(cluster: &mut dyn Cluster, nodes: &[NodeId], call: &Call) -> Result<O
         match &last {
             Some(Outcome::Ok(_)) => break,
             Some(Outcome::Fail(_)) => {}
-            Some(Outcome::Unknown(why)) => return Err(HarnessError::new(doing(), why)),
-            None => return Err(HarnessError::new(doing(), "the node did not respond")),
+            Some(Outcome::Unknown(why)) => return Err(HarnessError::new(doing, why)),
+            None => return Err(HarnessError::new(doing, "the node did not respond")),
         }
     }
     last.ok_or_else(|| HarnessError::new(format!("execute {call}"), "the cluster has no node"))
@@ -462,6 +483,7 @@ fn samples(key: Key) -> Vec<Call> {
     ]
 }
 
+/// Prints the result of a step.
 fn step(name: &str, result: &str) {
     terminal::data(|| json!({"step": name, "result": result}));
     terminal::print(&format!("{name:12} {result}\n"));

@@ -5,13 +5,12 @@ use super::exit::Exit;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, github, signals};
 use crate::check::rules;
-
 use crate::report::text;
 use crate::run::{PreparedTest, RunResult, Test};
 use crate::spec::{TestSpec, command, setup};
 use checkers::Verdict;
 use cluster::HarnessError;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Runs `tribunal test`. Returns the exit code for the verdict, or for the error that prevented one.
 pub fn test(args: TestArgs) -> Exit {
@@ -22,47 +21,56 @@ pub fn test(args: TestArgs) -> Exit {
 
     let quiet = args.quiet;
     let system = args.system.clone();
-    let prepared = spec_of(args).and_then(|(spec, why)| {
-        // Without a run there is no banner that gives the reason.
-        let explain = |_: &HarnessError| {
-            for why in why.iter() {
-                terminal::warn(&format!("--on auto chose local: {why}"));
-            }
-        };
-        Ok((Test::from(spec).prepare().inspect_err(explain)?, why))
-    });
-    match prepared {
-        Err(error) => github::fail(&system, &error, Exit::Usage),
-        Ok((test, why)) => run(test, why.as_deref(), quiet).map_or_else(
-            |error| github::fail(&system, &error, signals::exit_after_error()),
-            |run| publish(run, quiet),
-        ),
+    let (test, auto_reason) = match prepare(args) {
+        Ok(prepared) => prepared,
+        Err(error) => return github::fail(&system, &error, Exit::Usage),
+    };
+    match run(test, auto_reason.as_deref(), quiet) {
+        Ok(result) => publish(result, quiet),
+        Err(error) => github::fail(&system, &error, signals::exit_after_error()),
     }
+}
+
+/// Returns the prepared test, and the reason if `--on auto` chose local processes.
+fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessError> {
+    let (spec, auto_reason) = spec_of(args)?;
+    let prepared = Test::from(spec).prepare();
+    // Without a run there is no banner that gives the reason.
+    if prepared.is_err()
+        && let Some(why) = &auto_reason
+    {
+        terminal::warn(&format!("--on auto chose local: {why}"));
+    }
+    Ok((prepared?, auto_reason))
 }
 
 /// Prints what a test would do to its cluster. Returns the exit code of the test if that would be refused.
 fn preview(args: TestArgs) -> Exit {
-    match spec_of(args).and_then(|(spec, _)| spec.on.backend().preview(&setup::system(&spec)?)) {
-        Ok((text, refusal)) => {
-            let printed = terminal::print_result(&text);
-            refusal.map_or(printed, |error| terminal::fail(&error, Exit::Harness))
-        }
-        Err(error) => terminal::fail(&error, Exit::Usage),
+    let preview = spec_of(args).and_then(|(spec, _)| spec.on.backend().preview(&setup::system(&spec)?));
+    let (text, refusal) = match preview {
+        Ok(preview) => preview,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+    let printed = terminal::print_result(&text);
+    match refusal {
+        Some(error) => terminal::fail(&error, Exit::Harness),
+        None => printed,
     }
 }
 
-/// Returns the test that the arguments describe, with its target chosen, and why that is local processes.
+/// Returns the test that the arguments describe, with its target chosen, and the reason if `--on auto` chose
+/// local processes.
 ///
 /// # Errors
-/// If they are invalid.
+/// If the arguments are invalid.
 pub fn spec_of(args: TestArgs) -> Result<(TestSpec, Option<String>), HarnessError> {
-    let (args, why) = args.resolved()?;
+    let (args, auto_reason) = args.resolved()?;
     let (args, warnings) = without_effect::without_ignored_options(args);
-    for warning in warnings.iter() {
+    for warning in &warnings {
         terminal::warn(warning);
     }
     without_effect::warn_without_effect(&args);
-    Ok((args.spec()?, why))
+    Ok((args.spec()?, auto_reason))
 }
 
 /// Runs a test inside a virtual machine. The host checks the history, so the exit code only says whether it
@@ -73,7 +81,10 @@ pub fn record(spec: Result<TestSpec, HarnessError>) -> Exit {
         let mut progress = Progress::new(spec.time_limit, vm::is_guest());
         Test::from(spec).prepare()?.record_inside(&mut progress, &*signals::stop_flag()?)
     });
-    recorded.map_or_else(|error| terminal::fail(&error, Exit::Harness), |()| Exit::Valid)
+    match recorded {
+        Ok(()) => Exit::Valid,
+        Err(error) => terminal::fail(&error, Exit::Harness),
+    }
 }
 
 /// Runs a test until it ends or is interrupted. Prints its configuration and progress, unless it is `quiet`.
@@ -100,31 +111,42 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
         terminal::print(&text::summary(&run.analysis, &run.file, &run.run_directory.path));
     }
     let error = run.failure.as_ref().or(written.as_ref().err()).map(ToString::to_string);
-    terminal::data(|| {
-        let path = run.run_directory.path.display().to_string();
-        let analysis = &run.analysis;
-        let mut line = json!({"verdict": analysis.verdict, "reason": run.reason(), "run": path, "reproduce": run.file.reproduce, "error": error, "analysis": analysis, "reach": run.reach});
-        let assertions = rules::assertions_held(&run.run_directory.path, run.file.nodes);
-        if !assertions.is_empty() {
-            line["assertions"] = json!(assertions);
-        }
-        line["signs"] = json!(run.signs());
-        for explored in run.explored.iter() {
-            line["explored"] = json!(explored);
-        }
-        line
-    });
+    terminal::data(|| json_line(&run, error));
+
     let reproduce = format!("tribunal {}", command::quote_for_shell(&run.file.reproduce));
     github::publish(&run.file.title(), &run.analysis, Some(&reproduce));
-    for error in run.failure.iter() {
+    if let Some(error) = &run.failure {
         github::publish_error(&run.file.title(), error);
     }
-    for remark in run.remark.iter() {
+    if let Some(remark) = &run.remark {
         terminal::warn(remark);
     }
+
     match run.verdict() {
         Verdict::Invalid => Exit::Invalid,
         _ if run.failure.is_some() || written.is_err() => Exit::Harness,
         verdict => verdict.into(),
     }
+}
+
+/// Returns the result of a run for `--json`.
+fn json_line(run: &RunResult, error: Option<String>) -> Value {
+    let mut line = json!({
+        "verdict": run.analysis.verdict,
+        "reason": run.reason(),
+        "run": run.run_directory.path.display().to_string(),
+        "reproduce": run.file.reproduce,
+        "error": error,
+        "analysis": run.analysis,
+        "reach": run.reach,
+    });
+    let assertions = rules::assertions_held(&run.run_directory.path, run.file.nodes);
+    if !assertions.is_empty() {
+        line["assertions"] = json!(assertions);
+    }
+    line["signs"] = json!(run.signs());
+    if let Some(explored) = &run.explored {
+        line["explored"] = json!(explored);
+    }
+    line
 }

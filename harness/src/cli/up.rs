@@ -12,6 +12,8 @@ use crate::spec::{Faults, Input, TestSpec, setup};
 use cluster::HarnessError;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::io;
+
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::sync::atomic::Ordering;
@@ -19,18 +21,18 @@ use systems::NodeVariables;
 use systems::internal::SystemSpec;
 
 /// Runs a cluster until Ctrl-C, or until the command after `--` has ended. Returns the exit code of the
-/// verdict, or `Exit::Invalid` if the command has failed, and never `Exit::Valid` if it was cut off, or if a
-/// fault was without effect and no caller has received that result.
+/// verdict, or `Exit::Invalid` if the command has failed. The code is never `Exit::Valid` if the command was
+/// cut off, or if a fault had no effect and no caller of `tribunal fault` has received that result.
 pub fn up(mut args: TestArgs) -> Exit {
     terminal::start_logging();
 
     // Here the command is no suite of the test: it runs beside the cluster.
     let command = std::mem::take(&mut args.command);
-    let (mut test, why) = match prepare(args) {
+    let (mut test, auto_reason) = match prepare(args) {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
-    terminal::print(&text::banner(&test.test_file(), why.as_deref(), &test.run_directory.path));
+    terminal::print(&text::banner(&test.test_file(), auto_reason.as_deref(), &test.run_directory.path));
 
     let session = match signals::stop_flag_at_terminal() {
         Ok(stop) => Session { command, stop, ..Session::default() },
@@ -48,8 +50,8 @@ pub fn up(mut args: TestArgs) -> Exit {
     }
 }
 
-/// Returns the exit code for so many faults that were skipped or doubtful. Results that a caller has received
-/// are left to it.
+/// Returns the exit code for so many faults that were skipped or doubtful. A fault does not count if a caller
+/// of `tribunal fault` has received its result.
 fn exit_of_faults(session: &Session, without_effect: usize) -> Exit {
     let unreported = without_effect.saturating_sub(session.reported_without_effect.load(Ordering::Relaxed));
     if unreported == 0 {
@@ -64,46 +66,46 @@ fn exit_of_faults(session: &Session, without_effect: usize) -> Exit {
 /// Returns the exit code for the end of the user's command, and prints why it is not 0.
 fn exit_of_command(session: &Session) -> Exit {
     let Some(program) = session.command.first() else { return Exit::Valid };
-    let failed = |why: String, exit| terminal::fail(&HarnessError::new(format!("run {program}"), why), exit);
+    let running = format!("run {program}");
 
     match session.status.get() {
-        Some(Err(why)) => failed(why.to_string(), Exit::Usage),
+        Some(Err(why)) => terminal::fail(&HarnessError::new(running, why), Exit::Usage),
         Some(Ok(status)) if !session.is_cut_off.load(Ordering::Relaxed) => {
             terminal::data(|| json!({"command": {"passed": status.success(), "code": status.code()}}));
             if status.success() {
-                Exit::Valid
-            } else {
-                terminal::fail(
-                    &HarnessError::new("pass the test", format!("{program} has failed with {status}")),
-                    Exit::Invalid,
-                )
+                return Exit::Valid;
             }
+            let why = format!("{program} has failed with {status}");
+            terminal::fail(&HarnessError::new("pass the test", why), Exit::Invalid)
         }
-        _ => failed(
-            "a signal, --time-limit or an error has ended the cluster first, so it has not passed".to_owned(),
-            Exit::Unknown,
-        ),
+        _ => {
+            let why = "a signal, --time-limit or an error has ended the cluster first, so it has not passed";
+            terminal::fail(&HarnessError::new(running, why), Exit::Unknown)
+        }
     }
 }
 
+/// Returns a test without planned faults, and the reason if `--on auto` chose local processes.
 fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessError> {
-    let (spec, why) = test::spec_of(args)?;
-    let refused = |why| Err(HarnessError::new("give faults by hand", why));
+    let (spec, auto_reason) = test::spec_of(args)?;
     if spec.faults != Faults::Default || spec.swarm || spec.disk_model.is_some() || spec.first_start.is_some()
     {
-        return refused("`up` takes its faults from `tribunal fault`; for planned ones, use `tribunal test`");
+        let why = "`up` takes its faults from `tribunal fault`; for planned ones, use `tribunal test`";
+        return Err(HarnessError::new("give faults by hand", why));
     }
     if spec.on.is_deterministic()
         || crate::spec::programs::is_program(&spec.system)
         || matches!(setup::system(&spec)?, SystemSpec::Protocol(_))
     {
-        return refused("that needs a system with a definition, on netns, local, docker, kubernetes or ssh");
+        let why = "that needs a system with a definition, on netns, local, docker, kubernetes or ssh";
+        return Err(HarnessError::new("give faults by hand", why));
     }
+
     let workload = spec.workload.clone().or_else(|| Some(workloads::own::NONE.to_owned()));
     let faults = Faults::Plan(Input::Value(nemesis::Plan::default()));
     // Also in CI, the cluster stays for as long as the user's command needs it.
     let fail_fast = spec.fail_fast.or(Some(false));
-    Ok((Test::from(TestSpec { workload, faults, fail_fast, ..spec }).prepare()?, why))
+    Ok((Test::from(TestSpec { workload, faults, fail_fast, ..spec }).prepare()?, auto_reason))
 }
 
 /// Prints the addresses. A line of progress would be in the way of the user's command.
@@ -117,8 +119,9 @@ impl Reporter for Announcer {
     }
 
     fn services(&mut self, environment: &[(String, String)]) {
-        terminal::data(|| json!({"environment": BTreeMap::from_iter(environment.iter().cloned())}));
-        for (name, value) in environment.iter() {
+        let variables: BTreeMap<_, _> = environment.iter().cloned().collect();
+        terminal::data(|| json!({"environment": variables}));
+        for (name, value) in environment {
             terminal::print(&format!("  {name}={value}\n"));
         }
     }
@@ -134,10 +137,11 @@ impl Reporter for Announcer {
                 "Only the command after -- reaches them, and root by: nsenter --net={namespace} COMMAND\n"
             ));
         }
-        terminal::print(match self.has_command {
-            true => "Up until the command ends.\n",
-            false => "Up until Ctrl-C. Try: tribunal fault kill:one; tribunal fault heal\n",
-        });
+        if self.has_command {
+            terminal::print("Up until the command ends.\n");
+        } else {
+            terminal::print("Up until Ctrl-C. Try: tribunal fault kill:one; tribunal fault heal\n");
+        }
     }
 }
 
@@ -145,53 +149,63 @@ impl Reporter for Announcer {
 /// force. With a command, it runs that under the faults, repairs them, and returns its exit code.
 pub fn fault(args: &FaultArgs) -> ExitCode {
     let run = args.run.clone().unwrap_or_else(|| args.store.join("latest"));
-    let unreachable = |why: std::io::Error| {
-        let error = HarnessError::new(format!("send a fault to {}", run.display()), why);
-        let advice = "Start the cluster with `tribunal up`, as the same user; if that is elsewhere, name its directory with --run.";
-        terminal::fail(&error.advise(advice), Exit::Usage)
-    };
     let mut connection = match Connection::open(&run, &args.faults, !args.command.is_empty()) {
         Ok(connection) => connection,
-        Err(why) => return unreachable(why).into(),
+        Err(why) => return fail_to_reach(&run, why).into(),
     };
 
-    let exit = connection.responses().map_or_else(unreachable, |responses| print_all(&responses));
-    let Some((program, arguments)) = args.command.split_first().filter(|_| exit == Exit::Valid) else {
-        return exit.into();
-    };
+    let injected = print_responses(&run, connection.responses());
+    if injected != Exit::Valid {
+        return injected.into();
+    }
+    let Some((program, arguments)) = args.command.split_first() else { return Exit::Valid.into() };
     let status = Command::new(program).args(arguments).status();
-    let repaired = connection.repair().map_or_else(unreachable, |responses| print_all(&responses));
+    let repaired = print_responses(&run, connection.repair());
 
-    match status.map(|status| status.code().and_then(|code| u8::try_from(code).ok())) {
-        Err(why) => terminal::fail(&HarnessError::new(format!("run {program}"), why), Exit::Usage).into(),
+    let status = match status {
+        Ok(status) => status,
+        Err(why) => {
+            return terminal::fail(&HarnessError::new(format!("run {program}"), why), Exit::Usage).into();
+        }
+    };
+    match status.code().and_then(|code| u8::try_from(code).ok()) {
         // A command that has passed has shown nothing if its fault had no effect.
-        Ok(Some(0)) => repaired.into(),
-        Ok(code) => code.map_or(Exit::Invalid.into(), ExitCode::from),
+        Some(0) => repaired.into(),
+        Some(code) => ExitCode::from(code),
+        None => Exit::Invalid.into(),
     }
 }
 
-/// Prints the results of faults. Returns `Exit::Unknown` unless all of them are in force.
-fn print_all(responses: &[Response]) -> Exit {
-    let print = |response: &Response| {
-        let (line, exit) = match response {
-            Response::Installed { fault, evidence } => {
-                (format!("{fault}: installed: {evidence}"), Exit::Valid)
-            }
-            Response::Waiting { fault } => {
-                (format!("{fault}: in force, but nothing was sent there yet"), Exit::Valid)
-            }
-            Response::Skipped { fault, evidence } => (format!("{fault}: skipped: {evidence}"), Exit::Unknown),
-            Response::Doubtful { fault, evidence } => {
-                (format!("{fault}: doubtful: {evidence}"), Exit::Unknown)
-            }
-            Response::Refused { error } => {
-                return terminal::fail(&HarnessError::new("inject this", error), Exit::Usage);
-            }
-            Response::Done => return Exit::Valid,
-        };
-        terminal::data(|| json!(response));
-        terminal::print(&(line + "\n"));
-        exit
+/// Prints why the cluster with the run directory `run` cannot be reached.
+fn fail_to_reach(run: &Path, why: io::Error) -> Exit {
+    let error = HarnessError::new(format!("send a fault to {}", run.display()), why);
+    let advice = "Start the cluster with `tribunal up`, as the same user; if that is elsewhere, name its directory with --run.";
+    terminal::fail(&error.advise(advice), Exit::Usage)
+}
+
+/// Prints the results of faults, or why there are none. Returns the worst of their exit codes.
+fn print_responses(run: &Path, responses: io::Result<Vec<Response>>) -> Exit {
+    match responses {
+        Ok(responses) => responses.iter().map(print_response).fold(Exit::Valid, Exit::combine),
+        Err(why) => fail_to_reach(run, why),
+    }
+}
+
+/// Prints the result of a fault. Returns `Exit::Unknown` if the fault was skipped or is doubtful.
+fn print_response(response: &Response) -> Exit {
+    let (line, exit) = match response {
+        Response::Installed { fault, evidence } => (format!("{fault}: installed: {evidence}"), Exit::Valid),
+        Response::Waiting { fault } => {
+            (format!("{fault}: in force, but nothing was sent there yet"), Exit::Valid)
+        }
+        Response::Skipped { fault, evidence } => (format!("{fault}: skipped: {evidence}"), Exit::Unknown),
+        Response::Doubtful { fault, evidence } => (format!("{fault}: doubtful: {evidence}"), Exit::Unknown),
+        Response::Refused { error } => {
+            return terminal::fail(&HarnessError::new("inject this", error), Exit::Usage);
+        }
+        Response::Done => return Exit::Valid,
     };
-    responses.iter().map(print).fold(Exit::Valid, Exit::combine)
+    terminal::data(|| json!(response));
+    terminal::print(&(line + "\n"));
+    exit
 }

@@ -24,26 +24,45 @@ const UNITS: [(&str, u64); 17] = [
 /// Parses a positive size such as `2GiB`, `512 MB`, `1.5g` or `1000000`. Returns whole bytes, rounded down.
 ///
 /// # Errors
-/// If it is no size, or too large for this machine.
+/// If the text is no size, or the size is too large for this machine.
 pub fn parse(text: &str) -> Result<usize, String> {
-    let wrong = || format!("{text:?} is not a number of bytes such as 512MiB, 2GB or 1000000");
     let trimmed = text.trim();
-    let (number, unit) = trimmed.split_at(trimmed.find(char::is_alphabetic).unwrap_or(trimmed.len()));
-    let unit = unit.to_ascii_lowercase();
-    let (_, unit) = UNITS.into_iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?;
-    let (whole, fraction) = number.trim_end().split_once('.').unwrap_or((number.trim_end(), "0"));
-    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    let unit_start = trimmed.find(char::is_alphabetic).unwrap_or(trimmed.len());
+    let (number, unit) = trimmed.split_at(unit_start);
+    let Some(unit) = bytes_of_unit(unit) else { return Err(not_a_size(text)) };
+
+    let number = number.trim_end();
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
     if !is_digits(whole) || !is_digits(fraction) {
-        return Err(wrong());
+        return Err(not_a_size(text));
     }
-    let fraction: f64 = format!("0.{fraction}").parse().map_err(|_| wrong())?;
-    let bytes = whole.parse::<u64>().ok().and_then(|whole| whole.checked_mul(unit));
-    let bytes = bytes.and_then(|bytes| bytes.checked_add((fraction * unit as f64) as u64));
-    match bytes.and_then(|bytes| usize::try_from(bytes).ok()) {
-        Some(0) => Err(wrong()),
+    let fraction: f64 = format!("0.{fraction}").parse().map_err(|_| not_a_size(text))?;
+
+    match total_bytes(whole, fraction, unit) {
+        Some(0) => Err(not_a_size(text)),
         Some(bytes) => Ok(bytes),
         None => Err(format!("{text:?} is more than this machine can address")),
     }
+}
+
+fn bytes_of_unit(unit: &str) -> Option<u64> {
+    let (_, bytes) = UNITS.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?;
+    Some(bytes)
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Multiplies a number, given as its whole part and its fraction, by a unit. Returns `None` on overflow.
+fn total_bytes(whole: &str, fraction: f64, unit: u64) -> Option<usize> {
+    let of_whole = whole.parse::<u64>().ok()?.checked_mul(unit)?;
+    let of_fraction = (fraction * unit as f64) as u64;
+    usize::try_from(of_whole.checked_add(of_fraction)?).ok()
+}
+
+fn not_a_size(text: &str) -> String {
+    format!("{text:?} is not a number of bytes such as 512MiB, 2GB or 1000000")
 }
 
 #[cfg(test)]

@@ -265,6 +265,8 @@ impl Command {
     }
 }
 
+/// Makes the directory of `tribunal init` optional, with the default `.`, if an option names a source for the
+/// definition.
 fn optional_with_source(directory: Arg) -> Arg {
     const SOURCES: [&str; 4] = ["openapi", "compose", "manifests", "namespace"];
     let here = SOURCES.map(|source| (source, ArgPredicate::IsPresent, "."));
@@ -273,12 +275,12 @@ fn optional_with_source(directory: Arg) -> Arg {
 
 /// Returns the whole command line of the program.
 pub fn command() -> clap::Command {
-    let adapted = |command: clap::Command| match command.get_name() {
+    let program = Program::command().mut_subcommands(|command| match command.get_name() {
         "up" => test::for_up(command),
         "steps" => test::for_steps(command),
         _ => command,
-    };
-    help::laid_out(Program::command().mut_subcommands(adapted))
+    });
+    help::laid_out(program)
 }
 
 /// Parses the words of a command line, which begin with the name of the program.
@@ -299,10 +301,11 @@ fn with_owners_of_option(mut error: clap::Error) -> clap::Error {
     };
     let typed = typed.to_string();
     let program = command();
-    let is_it =
-        |it: &clap::Arg| !it.is_hide_set() && it.get_long().is_some_and(|long| typed == format!("--{long}"));
-    let owners = program.get_subcommands().filter(|it| !it.is_hide_set() && it.get_arguments().any(is_it));
-    let owners = Vec::from_iter(owners.map(clap::Command::get_name));
+    let owners: Vec<&str> = program
+        .get_subcommands()
+        .filter(|command| !command.is_hide_set() && shows_option(command, &typed))
+        .map(clap::Command::get_name)
+        .collect();
 
     // A sweep takes the options of a test after `--`, so clap's hint may be right for those.
     if !owners.is_empty() && !owners.contains(&"test") {
@@ -310,6 +313,12 @@ fn with_owners_of_option(mut error: clap::Error) -> clap::Error {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
     }
     error
+}
+
+/// Returns whether a command has the option `flag`, such as `--jobs`, and does not hide it.
+fn shows_option(command: &clap::Command, flag: &str) -> bool {
+    let mut visible = command.get_arguments().filter(|option| !option.is_hide_set());
+    visible.any(|option| option.get_long().is_some_and(|long| flag == format!("--{long}")))
 }
 
 /// Replaces the hint about an unknown command, for which clap also considers the hidden ones.
@@ -328,14 +337,16 @@ fn with_public_hint(mut error: clap::Error) -> clap::Error {
     };
 
     let program = command();
-    let mut names = if let Some(ContextValue::Strings(names)) = error.remove(ContextKind::SuggestedSubcommand)
-    {
-        names
-    } else {
-        Vec::new()
+    let mut names = match error.remove(ContextKind::SuggestedSubcommand) {
+        Some(ContextValue::Strings(names)) => names,
+        _ => Vec::new(),
     };
-    names.retain(|name| program.get_subcommands().any(|it| it.get_name() == name && !it.is_hide_set()));
-    let names = meant.map_or(names, |meant| vec![meant.to_owned()]);
+    names.retain(|name| {
+        program.get_subcommands().any(|command| command.get_name() == name && !command.is_hide_set())
+    });
+    if let Some(meant) = meant {
+        names = vec![meant.to_owned()];
+    }
     if !names.is_empty() {
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
     }

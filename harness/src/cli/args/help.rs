@@ -114,11 +114,11 @@ pub fn laid_out(program: Command) -> Command {
     program
         .help_template(template)
         .after_help(AFTER_COMMANDS)
-        .mut_subcommands(|command| shortened(with_own_defaults(command)))
+        .mut_subcommands(|command| shortened(with_search_defaults(command)))
 }
 
 /// Gives `search` its own defaults for the options that it shares with `sweep`.
-fn with_own_defaults(command: Command) -> Command {
+fn with_search_defaults(command: Command) -> Command {
     if command.get_name() != "search" {
         return command;
     }
@@ -133,23 +133,30 @@ fn with_own_defaults(command: Command) -> Command {
     })
 }
 
-/// Leaves the rare options and the examples of a command to `--help`.
+/// Returns the options that a table such as [`RARE_OPTIONS`] lists for a command.
+fn listed_for<'t>(table: &[(&str, &'t [&'t str])], command: &Command) -> &'t [&'t str] {
+    match table.iter().find(|(name, _)| *name == command.get_name()) {
+        Some((_, options)) => options,
+        None => &[],
+    }
+}
+
+fn is_among(option: &Arg, names: &[&str]) -> bool {
+    option.get_long().is_some_and(|name| names.contains(&name))
+}
+
+/// Leaves the rare options and the examples of a command to `--help`, and hides its unused options.
 fn shortened(command: Command) -> Command {
-    let rare =
-        RARE_OPTIONS.iter().find(|(name, _)| *name == command.get_name()).map_or(&[][..], |(_, rare)| rare);
-    let is_rare = |option: &Arg| {
-        option.get_help_heading().is_some_and(|heading| RARE_HEADINGS.contains(&heading))
-            || option.get_long().is_some_and(|name| rare.contains(&name))
-    };
-    let command =
-        command.mut_args(|option| if is_rare(&option) { option.hide_short_help(true) } else { option });
-    let unused = UNUSED_OPTIONS
-        .iter()
-        .find(|(name, _)| *name == command.get_name())
-        .map_or(&[][..], |(_, unused)| unused);
-    let command = command.mut_args(|it| {
-        if it.get_long().is_some_and(|name| unused.contains(&name)) { it.hide(true) } else { it }
+    let rare = listed_for(&RARE_OPTIONS, &command);
+    let command = command.mut_args(|option| {
+        let has_rare_heading =
+            option.get_help_heading().is_some_and(|heading| RARE_HEADINGS.contains(&heading));
+        if has_rare_heading || is_among(&option, rare) { option.hide_short_help(true) } else { option }
     });
+
+    let unused = listed_for(&UNUSED_OPTIONS, &command);
+    let command =
+        command.mut_args(|option| if is_among(&option, unused) { option.hide(true) } else { option });
 
     let after = command.get_after_help().map(ToString::to_string);
     let has_examples = after.as_ref().is_some_and(|text| text.starts_with("Examples:"));

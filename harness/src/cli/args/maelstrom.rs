@@ -104,98 +104,147 @@ pub struct MaelstromArgs {
     store: PathBuf,
 }
 
+/// The heading of the options that Maelstrom does not have.
 const BEYOND: &str = "Beyond Maelstrom";
 
+/// The number of nodes if no option names or counts them.
+const DEFAULT_NODES: u16 = 5;
+
+/// Durations must be shorter than this many seconds, about 34 years.
+const MAX_SECONDS: u64 = 1 << 30;
+
+/// Parses a positive number of seconds, such as `20` or `0.5s`.
 fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds = text
-        .trim()
-        .trim_end_matches('s')
-        .parse()
-        .ok()
-        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    seconds
-        .filter(|it| !it.is_zero() && it.as_secs() < 1 << 30)
-        .ok_or_else(|| "use a positive number of seconds".to_owned())
+    if let Ok(seconds) = text.trim().trim_end_matches('s').parse()
+        && let Ok(duration) = Duration::try_from_secs_f64(seconds)
+        && !duration.is_zero()
+        && duration.as_secs() < MAX_SECONDS
+    {
+        return Ok(duration);
+    }
+    Err("use a positive number of seconds".to_owned())
+}
+
+/// Returns words as an array in TOML; `None` if there are no words.
+fn toml_array(words: &[String]) -> Option<String> {
+    if words.is_empty() {
+        return None;
+    }
+    Some(toml::Value::from(words.to_vec()).to_string())
+}
+
+fn isolation_error(why: impl std::fmt::Display) -> HarnessError {
+    HarnessError::new("use --consistency-models", why)
 }
 
 impl MaelstromArgs {
     /// Returns the test. Its target may still be [`spec::Target::Auto`].
     ///
     /// # Errors
-    /// If the program is none, or the isolation levels cannot be checked together.
+    /// If `--bin` names no program, or the isolation levels cannot be checked together.
     pub fn spec(&self) -> Result<TestSpec, HarnessError> {
-        let system = if self.bin.contains('/') { self.bin.clone() } else { format!("./{}", self.bin) };
-        if !spec::programs::is_program(&system) {
-            let why = std::fs::metadata(&system)
-                .map_or_else(|error| error.to_string(), |_| "it is no program for Linux".to_owned());
-            return Err(HarnessError::new(format!("run {}", self.bin), why)
-                .advise("Name an executable for Linux, or a script that is executable (chmod +x)."));
-        }
-        let mut spec = TestSpec::new(system);
-        let names = match self.node_count {
-            None if self.nodes.is_empty() => {
-                history::NodeId::all(5).iter().map(ToString::to_string).collect()
-            }
-            _ => self.nodes.iter().map(|name| name.trim().to_owned()).collect::<Vec<_>>(),
-        };
-        let list =
-            |words: &[String]| (!words.is_empty()).then(|| toml::Value::from(words.to_vec()).to_string());
-        let number = |number: Option<f64>| number.map(|number| number.to_string());
-        let settings = [
-            ("args", list(&self.arguments)),
-            ("names", list(&names)),
-            ("latency", number(self.latency)),
-            ("latency_dist", self.latency_dist.clone()),
-            ("topology", self.topology.clone()),
-            ("availability", self.availability.clone()),
-            ("max_messages_per_op", number(self.max_messages_per_op)),
-            ("max_median_latency", number(self.max_median_latency)),
-            ("max_latency", number(self.max_latency)),
-        ];
-        spec.set = settings
-            .into_iter()
-            .filter_map(|(name, value)| Some(Setting::new(format!("{name}={}", value?))))
-            .collect();
-        spec.nodes = self.node_count.or(Some(names.len() as u16));
-        (spec.workload, spec.expect) = (Some(history::typed::name(&self.workload)), self.isolation()?);
-        let timeout_ms = if spec.workload.as_deref() == Some("lin-kv") {
-            (10.0 * self.latency.unwrap_or(0.0)).clamp(1e3, 1e9)
+        let mut spec = TestSpec::new(self.program()?);
+        let names = self.node_names();
+        spec.set = self.settings(&names);
+        spec.nodes = Some(self.node_count.unwrap_or(names.len() as u16));
+
+        let workload = history::typed::name(&self.workload);
+        spec.timeout = Some(self.timeout(&workload));
+        spec.workload = Some(workload);
+        spec.expect = self.isolation()?;
+        spec.time_limit = self.time_limit;
+        spec.concurrency = Some(self.concurrency.clone());
+        if self.rate == 0.0 {
+            // For Maelstrom this rate means no requests, but for Tribunal it means no limit.
+            spec.operations = Some(Input::Value(Operations::default()));
         } else {
-            5e3
-        };
-        spec.timeout = Some(Duration::from_millis(timeout_ms as u64));
-        (spec.time_limit, spec.concurrency) = (self.time_limit, Some(self.concurrency.clone()));
-        match self.rate == 0.0 {
-            true => spec.operations = Some(Input::Value(Operations::default())),
-            false => spec.rate = self.rate,
+            spec.rate = self.rate;
         }
+        spec.keys = self.key_count;
+        spec.ops_per_key = self.max_writes_per_key.map(|writes| writes.saturating_mul(2));
+        spec.txn_length = self.max_txn_length.map(|most| TxnLength(1, most));
+
         spec.faults = Faults::List(super::typed::names(&self.nemesis.join(",")));
         spec.nemesis_interval = Some(self.nemesis_interval);
-        (spec.keys, spec.ops_per_key) =
-            (self.key_count, self.max_writes_per_key.map(|writes| writes.saturating_mul(2)));
-        spec.txn_length = self.max_txn_length.map(|most| TxnLength(1, most));
+
         spec.on = match self.on {
             TargetName::Auto => spec::Target::Auto,
             TargetName::Sim => spec::Target::sim(),
             TargetName::Local => spec::Target::Local,
             other => return Err(HarnessError::new(format!("use --on {}", other.name()), "use sim or local")),
         };
-        (spec.seed, spec.store) = (self.seed, self.store.clone());
+        spec.seed = self.seed;
+        spec.store = self.store.clone();
         Ok(spec)
+    }
+
+    /// Returns the path of `--bin`, with a slash so that it is not taken for the name of a system.
+    fn program(&self) -> Result<String, HarnessError> {
+        let path = if self.bin.contains('/') { self.bin.clone() } else { format!("./{}", self.bin) };
+        if spec::programs::is_program(&path) {
+            return Ok(path);
+        }
+        let why = match std::fs::metadata(&path) {
+            Ok(_) => "it is no program for Linux".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(HarnessError::new(format!("run {}", self.bin), why)
+            .advise("Name an executable for Linux, or a script that is executable (chmod +x)."))
+    }
+
+    /// Returns the names of the nodes. With `--node-count`, the list is empty.
+    fn node_names(&self) -> Vec<String> {
+        if self.node_count.is_none() && self.nodes.is_empty() {
+            return history::NodeId::all(DEFAULT_NODES).iter().map(ToString::to_string).collect();
+        }
+        self.nodes.iter().map(|name| name.trim().to_owned()).collect()
+    }
+
+    /// Returns the options that `tribunal test` takes as `--set NAME=VALUE`.
+    fn settings(&self, node_names: &[String]) -> Vec<Setting> {
+        let values = [
+            ("args", toml_array(&self.arguments)),
+            ("names", toml_array(node_names)),
+            ("latency", self.latency.map(|ms| ms.to_string())),
+            ("latency_dist", self.latency_dist.clone()),
+            ("topology", self.topology.clone()),
+            ("availability", self.availability.clone()),
+            ("max_messages_per_op", self.max_messages_per_op.map(|count| count.to_string())),
+            ("max_median_latency", self.max_median_latency.map(|ms| ms.to_string())),
+            ("max_latency", self.max_latency.map(|ms| ms.to_string())),
+        ];
+        let mut settings = Vec::new();
+        for (name, value) in values {
+            if let Some(value) = value {
+                settings.push(Setting::new(format!("{name}={value}")));
+            }
+        }
+        settings
+    }
+
+    /// Returns the timeout of an operation: for `lin-kv` ten mean delays but at least a second, and otherwise
+    /// five seconds.
+    fn timeout(&self, workload: &str) -> Duration {
+        if workload != "lin-kv" {
+            return Duration::from_secs(5);
+        }
+        let timeout_ms = (10.0 * self.latency.unwrap_or(0.0)).clamp(1e3, 1e9);
+        Duration::from_millis(timeout_ms as u64)
     }
 
     /// Returns the level of `--consistency-models` that implies all others.
     fn isolation(&self) -> Result<Option<String>, HarnessError> {
-        let refused = |why: String| HarnessError::new("use --consistency-models", why);
-        let parse = |name: &String| {
-            history::typed::name(name).parse::<Level>().map_err(|why| refused(why.to_string()))
-        };
-        let levels: Vec<Level> = self.consistency_models.iter().map(parse).collect::<Result<_, _>>()?;
+        let mut levels = Vec::new();
+        for name in &self.consistency_models {
+            levels.push(history::typed::name(name).parse::<Level>().map_err(isolation_error)?);
+        }
+        if levels.is_empty() {
+            return Ok(None);
+        }
+
         match levels.iter().find(|level| levels.iter().all(|other| level.implies(*other))) {
-            None if !levels.is_empty() => {
-                Err(refused("none of them implies all others: run a test for each".to_owned()))
-            }
-            strongest => Ok(strongest.map(|level| level.name().to_owned())),
+            Some(strongest) => Ok(Some(strongest.name().to_owned())),
+            None => Err(isolation_error("none of them implies all others: run a test for each")),
         }
     }
 }

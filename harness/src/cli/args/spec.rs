@@ -9,12 +9,13 @@ use std::path::PathBuf;
 impl TestArgs {
     /// Returns the test that the words of a stored or typed command line describe, without reading its files.
     pub(crate) fn outline_of(words: &[String]) -> Result<TestSpec, String> {
-        let args = without_ignored_options(TestArgs::parse(words)?).0;
-        args.refuse_ignored().map(|()| args.outline()).map_err(|error| error.to_string())
+        let (args, _warnings) = without_ignored_options(TestArgs::parse(words)?);
+        args.refuse_ignored().map_err(|error| error.to_string())?;
+        Ok(args.outline())
     }
 
-    /// Refuses the options that a run would ignore. `tribunal test` takes `--dry-run` out before, and every
-    /// other command would run.
+    /// Refuses the options that a run would ignore. That includes `--dry-run`: `tribunal test` has removed it
+    /// by now, and every other command would really run the test.
     fn refuse_ignored(&self) -> Result<(), HarnessError> {
         if self.dry_run {
             return Err(HarnessError::new(
@@ -25,11 +26,12 @@ impl TestArgs {
         refuse_without_effect(self)
     }
 
-    /// Returns the arguments with their target chosen and usable, and why that is local processes. The
-    /// process must have a single thread, because an unprivileged user may enter a new user namespace.
+    /// Returns the arguments with a target that is chosen and usable. If `--on auto` chose local processes,
+    /// it also returns the reason. The process must have a single thread, because an unprivileged user may
+    /// enter a new user namespace.
     pub(crate) fn resolved(self) -> Result<(TestArgs, Option<String>), HarnessError> {
-        let (on, why) = self.target_options().target(self.on).resolve_for(&self.system)?;
-        Ok((TestArgs { on: TargetName::of(&on), ..self }, why))
+        let (on, auto_reason) = self.target_options().target(self.on).resolve_for(&self.system)?;
+        Ok((TestArgs { on: TargetName::of(&on), ..self }, auto_reason))
     }
 
     /// Returns the test, with the contents of the files that the options name.
@@ -111,7 +113,15 @@ impl TestArgs {
     }
 }
 
+/// Returns the faults of `--plan`, `--nemesis-file` or `--nemesis`, without reading a file.
 fn faults(plan: Option<PathBuf>, file: Option<PathBuf>, list: Option<String>) -> Faults {
-    let file = file.map(|file| Faults::File { file, text: String::new() });
-    plan.map(Input::unread).map(Faults::Plan).or(file).or(list.map(Faults::List)).unwrap_or_default()
+    if let Some(plan) = plan {
+        Faults::Plan(Input::unread(plan))
+    } else if let Some(file) = file {
+        Faults::File { file, text: String::new() }
+    } else if let Some(list) = list {
+        Faults::List(list)
+    } else {
+        Faults::default()
+    }
 }

@@ -32,7 +32,7 @@ pub enum TargetName {
 }
 
 impl TargetName {
-    /// Returns it as `--on` accepts it, such as `netns`.
+    /// Returns the name as `--on` accepts it, such as `netns`.
     pub fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
@@ -100,6 +100,7 @@ pub struct ExaminedArgs {
 }
 
 impl ExaminedArgs {
+    /// Returns the options of all targets, with defaults for those that `doctor` does not have.
     pub fn options(&self) -> TargetOptions {
         let ExaminedArgs { ssh, engine, pods, kernel, on: _ } = self.clone();
         TargetOptions {
@@ -202,14 +203,15 @@ pub struct PodArgs {
     pub allow: Vec<String>,
 }
 
-/// Refuses what is no name of a namespace. An empty one, as from an unset variable, would stand for the
-/// default of kubectl.
+/// Parses the name of a namespace. It refuses an empty name, as from an unset variable, which kubectl would
+/// take for its default namespace.
 pub(super) fn namespace(name: &str) -> Result<String, String> {
     let is_label =
         !name.is_empty() && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-    is_label
-        .then(|| name.to_owned())
-        .ok_or_else(|| "a namespace consists of small letters, digits and hyphens".to_owned())
+    if !is_label {
+        return Err("a namespace consists of small letters, digits and hyphens".to_owned());
+    }
+    Ok(name.to_owned())
 }
 
 impl PodArgs {
@@ -288,6 +290,18 @@ pub struct MisplacedOption {
     pub was_ignored: bool,
 }
 
+impl MisplacedOption {
+    /// An option that is an error without its target.
+    fn refused(flag: &'static str, target: TargetName) -> MisplacedOption {
+        MisplacedOption { flag, target, was_ignored: false }
+    }
+
+    /// An option that causes only a warning without its target.
+    fn tolerated(flag: &'static str, target: TargetName) -> MisplacedOption {
+        MisplacedOption { flag, target, was_ignored: true }
+    }
+}
+
 /// The options of all targets, as one command line has them.
 pub struct TargetOptions {
     pub machine: MachineArgs,
@@ -329,12 +343,15 @@ impl TargetOptions {
     /// Returns the targets that can be examined or cleaned with these options. Hosts and clusters are
     /// contacted only if they are named.
     pub fn reachable(&self) -> Vec<TargetName> {
-        let is_reachable = |name: &TargetName| match name {
-            TargetName::Auto => false,
-            TargetName::Ssh | TargetName::Kubernetes => self.point_to(*name),
-            _ => true,
-        };
-        TargetName::value_variants().iter().copied().filter(is_reachable).collect()
+        TargetName::value_variants()
+            .iter()
+            .copied()
+            .filter(|name| match name {
+                TargetName::Auto => false,
+                TargetName::Ssh | TargetName::Kubernetes => self.point_to(*name),
+                _ => true,
+            })
+            .collect()
     }
 
     /// Reads the files that list the nodes of these targets.
@@ -343,7 +360,7 @@ impl TargetOptions {
     /// If one is invalid.
     pub fn validate(&self) -> Result<(), HarnessError> {
         for name in self.reachable() {
-            self.target(name).backend().default_nodes().map(drop)?;
+            self.target(name).backend().default_nodes()?;
         }
         Ok(())
     }
@@ -371,41 +388,49 @@ impl TargetOptions {
             &self.infrastructure.engine;
         let PodArgs { kube_context, manifests, namespace, selector, tribunal_image, unprivileged, allow } =
             &self.infrastructure.pods;
-        let types_image =
+        let is_image_typed =
             tribunal_image.is_some() && *tribunal_image != env::var(kubernetes::IMAGE_VARIABLE).ok();
 
         // Virtual machines can have the files of an image.
         let unpacks_image = image.is_some() && targets.contains(&Vm);
         let options = [
-            (hosts.is_some(), "--hosts", Ssh, true),
-            (ssh_user.is_some(), "--ssh-user", Ssh, true),
-            (ssh_port.is_some(), "--ssh-port", Ssh, true),
-            (ssh_config.is_some(), "--ssh-config", Ssh, false),
-            (key.is_some(), "--key", Ssh, true),
-            (*password != env::var(SSH_PASSWORD_VARIABLE).ok(), "--password", Ssh, true),
-            (known_hosts.is_some(), "--known-hosts", Ssh, true),
-            (*accept_new_hosts, "--accept-new-hosts", Ssh, true),
-            (*sudo, "--sudo", Ssh, true),
-            (remote_dir != REMOTE_DIR, "--remote-dir", Ssh, true),
-            (!containers.is_empty(), "--containers", Docker, false),
-            (compose.is_some(), "--compose", Docker, false),
-            (docker_command != "docker" && !unpacks_image, "--docker-command", Docker, true),
-            (image.is_some() && !unpacks_image, "--image", Docker, false),
-            (self.machine.kernel.is_some(), "--kernel", Vm, false),
-            (kube_context.is_some(), "--kube-context", Kubernetes, false),
-            (!manifests.is_empty(), "--manifests", Kubernetes, false),
-            (namespace.is_some(), "--namespace", Kubernetes, false),
-            (selector.is_some(), "--selector", Kubernetes, false),
-            (types_image, "--tribunal-image", Kubernetes, false),
-            (*unprivileged, "--unprivileged", Kubernetes, false),
-            (!allow.is_empty(), "--allow", Kubernetes, false),
+            (hosts.is_some(), MisplacedOption::tolerated("--hosts", Ssh)),
+            (ssh_user.is_some(), MisplacedOption::tolerated("--ssh-user", Ssh)),
+            (ssh_port.is_some(), MisplacedOption::tolerated("--ssh-port", Ssh)),
+            (ssh_config.is_some(), MisplacedOption::refused("--ssh-config", Ssh)),
+            (key.is_some(), MisplacedOption::tolerated("--key", Ssh)),
+            (
+                *password != env::var(SSH_PASSWORD_VARIABLE).ok(),
+                MisplacedOption::tolerated("--password", Ssh),
+            ),
+            (known_hosts.is_some(), MisplacedOption::tolerated("--known-hosts", Ssh)),
+            (*accept_new_hosts, MisplacedOption::tolerated("--accept-new-hosts", Ssh)),
+            (*sudo, MisplacedOption::tolerated("--sudo", Ssh)),
+            (remote_dir != REMOTE_DIR, MisplacedOption::tolerated("--remote-dir", Ssh)),
+            (!containers.is_empty(), MisplacedOption::refused("--containers", Docker)),
+            (compose.is_some(), MisplacedOption::refused("--compose", Docker)),
+            (
+                docker_command != "docker" && !unpacks_image,
+                MisplacedOption::tolerated("--docker-command", Docker),
+            ),
+            (image.is_some() && !unpacks_image, MisplacedOption::refused("--image", Docker)),
+            (self.machine.kernel.is_some(), MisplacedOption::refused("--kernel", Vm)),
+            (kube_context.is_some(), MisplacedOption::refused("--kube-context", Kubernetes)),
+            (!manifests.is_empty(), MisplacedOption::refused("--manifests", Kubernetes)),
+            (namespace.is_some(), MisplacedOption::refused("--namespace", Kubernetes)),
+            (selector.is_some(), MisplacedOption::refused("--selector", Kubernetes)),
+            (is_image_typed, MisplacedOption::refused("--tribunal-image", Kubernetes)),
+            (*unprivileged, MisplacedOption::refused("--unprivileged", Kubernetes)),
+            (!allow.is_empty(), MisplacedOption::refused("--allow", Kubernetes)),
         ];
 
-        let misplaced =
-            options.into_iter().filter(|(typed, _, target, _)| *typed && !targets.contains(target));
+        let mut misplaced = Vec::new();
+        for (is_typed, option) in options {
+            if is_typed && !targets.contains(&option.target) {
+                misplaced.push(option);
+            }
+        }
         misplaced
-            .map(|(_, flag, target, was_ignored)| MisplacedOption { flag, target, was_ignored })
-            .collect()
     }
 
     /// Refuses the options that a test on this target would ignore.
@@ -413,19 +438,16 @@ impl TargetOptions {
     /// # Errors
     /// If there is one.
     pub fn refuse_misplaced(&self, on: TargetName) -> Result<(), HarnessError> {
-        let refused = |flag: &str, why: &str| Err(HarnessError::new(format!("use {flag}"), why));
-
         if let Some(MisplacedOption { flag, target, .. }) = self.misplaced(&[on]).first() {
-            return refused(
-                flag,
-                &format!("it requires --on {}, but this run uses --on {}", target.name(), on.name()),
-            );
+            let why = format!("it requires --on {}, but this run uses --on {}", target.name(), on.name());
+            return Err(HarnessError::new(format!("use {flag}"), why));
         }
         if self.machine.black_box && on != TargetName::Sim {
-            return refused("--black-box", "it requires --on sim; only there are invariants checked");
+            let why = "it requires --on sim; only there are invariants checked";
+            return Err(HarnessError::new("use --black-box", why));
         }
         if self.machine.snapshot_every.is_some() && on != TargetName::Sim {
-            return refused("--snapshot-every", "it requires --on sim");
+            return Err(HarnessError::new("use --snapshot-every", "it requires --on sim"));
         }
         Ok(())
     }

@@ -4,8 +4,8 @@ use super::commands::{self, Command, Output};
 use super::targets::{InfrastructureArgs, MachineArgs, TargetName, TargetOptions};
 use super::{DEFAULT_RATE, STORE, TxnLength, store};
 use crate::spec::{Branch, ChosenDefaults, DEFAULT_TIME_LIMIT, passwords};
+use clap::ArgMatches;
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches};
 use linux::disk::internal::DiskModel;
 use live::internal::FirstStart;
 use std::ffi::OsString;
@@ -32,8 +32,8 @@ pub struct TestArgs {
     /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, a Compose file, or
     /// Kubernetes manifests
     pub system: String,
-    // It must come before the options that it looks at, because clap removes each from the matches when it
-    // reads it.
+    // This field must come before `rate` and `time_limit`, whose sources it reads, because clap removes each
+    // option from the matches when it fills its field.
     #[command(flatten)]
     pub chosen_defaults: ChosenDefaults,
     /// Change the setting KEY in the `[settings]` section of the system's definition, or one of a protocol,
@@ -250,9 +250,8 @@ impl TestArgs {
     /// If they are invalid, or those of another command.
     pub fn parse(words: impl IntoIterator<Item = impl AsRef<str>>) -> Result<TestArgs, String> {
         let words = words.into_iter().map(|word| OsString::from(word.as_ref()));
-        match commands::parse(["tribunal".into()].into_iter().chain(words))
-            .map_err(|error| error.to_string())?
-        {
+        let line = ["tribunal".into()].into_iter().chain(words);
+        match commands::parse(line).map_err(|error| error.to_string())? {
             Command::Test(args) => Ok(*args),
             _ => Err("they are not options of `tribunal test`".to_owned()),
         }
@@ -266,20 +265,26 @@ impl TestArgs {
 
 impl clap::FromArgMatches for ChosenDefaults {
     fn from_arg_matches(matches: &ArgMatches) -> Result<ChosenDefaults, clap::Error> {
-        let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
         Ok(ChosenDefaults {
-            rate: is_typed("rate") && matches.get_one("rate") == Some(&DEFAULT_RATE),
-            time_limit: is_typed("time_limit") && matches.get_one("time_limit") == Some(&DEFAULT_TIME_LIMIT),
+            rate: is_typed(matches, "rate") && matches.get_one("rate") == Some(&DEFAULT_RATE),
+            time_limit: is_typed(matches, "time_limit")
+                && matches.get_one("time_limit") == Some(&DEFAULT_TIME_LIMIT),
             others: false,
         })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        ChosenDefaults::from_arg_matches(matches).map(|chosen| *self = chosen)
+        *self = ChosenDefaults::from_arg_matches(matches)?;
+        Ok(())
     }
 }
 
-// It has no options of its own.
+/// Returns whether the value of an option is from the command line, and not its default.
+fn is_typed(matches: &ArgMatches, id: &str) -> bool {
+    matches.value_source(id) == Some(ValueSource::CommandLine)
+}
+
+// `ChosenDefaults` adds no options: it only observes others.
 impl clap::Args for ChosenDefaults {
     fn augment_args(command: clap::Command) -> clap::Command {
         command
@@ -292,12 +297,14 @@ impl clap::Args for ChosenDefaults {
 
 /// Turns the options of `test` into those of `up`, which plans no faults.
 pub fn for_up(up: clap::Command) -> clap::Command {
-    let is_unused = |option: &Arg| matches!(option.get_help_heading(), Some("Faults" | "Randomness"));
     let command = "Command to run where clients run, such as a test suite that calls `tribunal fault`; the cluster ends with it";
 
     // `mut_arg` also moves an option to the end, where the manual lists it.
     up.after_long_help(None::<&str>)
-        .mut_args(|option| if is_unused(&option) { option.hide(true) } else { option })
+        .mut_args(|option| match option.get_help_heading() {
+            Some("Faults" | "Randomness") => option.hide(true),
+            _ => option,
+        })
         .mut_arg("time_limit", |option| option.default_value("24h").help("Time after which the cluster ends"))
         .mut_arg("workload", |option| option.help("Workload to run meanwhile [default: none]"))
         .mut_arg("command", |option| option.help(command))

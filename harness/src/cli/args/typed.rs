@@ -5,55 +5,74 @@
 use clap::{Arg, Command};
 use history::typed;
 use std::any::TypeId;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 /// The options whose values are names or lists of names, besides those that list their possible values.
 const NAMES: [&str; 6] = ["bug", "concurrency", "expect", "format", "key_dist", "verdict"];
 /// The options that can be repeated, with the separator by which their values are joined.
 const LISTS: [(&str, &str); 2] = [("nemesis", ","), ("compose", ":")];
+/// The parameters of faults whose values are free text.
+const TEXT_PARAMETERS: [&str; 5] = ["path", "headers", "body", "command", "file"];
 
 /// Returns the command line, which begins with the program's name, in normal form. What is not understood
 /// stays as it is, for clap to refuse.
 pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
     let program = super::command();
-    let command = words.get(1).and_then(|name| {
-        program.find_subcommand(if name == "up" || name == "steps" { "test".as_ref() } else { &**name })
-    });
-    let is_rewritten =
-        |command: &&Command| !command.is_hide_set() && !["fault", "maelstrom"].contains(&command.get_name());
-    let Some(command) = command.filter(is_rewritten) else { return words };
-    let mut last = words.iter().position(|word| word == "--").map_or_else(Vec::new, |at| words.split_off(at));
-    let own = words.split_off(2);
-    // Sweeps take Compose files as a test does.
-    let with_compose = if is_of_many_runs(command) {
-        Some(command.clone().arg(Arg::new("compose").long("compose")))
-    } else {
-        None
+    let Some(command) = words.get(1).and_then(|name| rewritten_command(&program, name)) else { return words };
+
+    // The line is `tribunal COMMAND ARGUMENTS [-- TRAILING]`.
+    let trailing = match words.iter().position(|word| word == "--") {
+        Some(at) => words.split_off(at),
+        None => Vec::new(),
     };
-    words.extend(options(with_compose.as_ref().unwrap_or(command), own));
-    // After `test`, these are the words of a command.
+    let arguments = words.split_off(2);
+
+    if is_of_many_runs(command) {
+        // Sweeps take Compose files as a test does.
+        let with_compose = command.clone().arg(Arg::new("compose").long("compose"));
+        words.extend(options(&with_compose, arguments));
+    } else {
+        words.extend(options(command, arguments));
+    }
+
+    // The trailing words of `test` are a command to run. Those of other commands are options of `test`.
     let has_test_options = command.get_name() != "test" && command.get_arguments().any(Arg::is_last_set);
-    words.extend(match program.find_subcommand("test") {
-        Some(test) if has_test_options => {
-            // The options of tests may be followed by a command, which needs no second `--` if it stands
-            // alone.
-            let is_command =
-                |it: &OsString| !it.as_encoded_bytes().starts_with(b"-") && is_of_many_runs(command);
-            if last.get(1).is_some_and(is_command) {
-                last.insert(0, "--".into());
-            }
-            let command =
-                last.split_off(last.iter().skip(1).position(|it| it == "--").map_or(last.len(), |at| at + 1));
-            [options(test, last), command].concat()
-        }
-        _ => last,
-    });
+    match program.find_subcommand("test") {
+        Some(test) if has_test_options => words.extend(trailing_test_options(command, test, trailing)),
+        _ => words.extend(trailing),
+    }
     words
+}
+
+/// Returns the command whose options apply to the words after `name`; `None` if these words stay as they are.
+fn rewritten_command<'p>(program: &'p Command, name: &OsStr) -> Option<&'p Command> {
+    let name = if name == "up" || name == "steps" { OsStr::new("test") } else { name };
+    let command = program.find_subcommand(name)?;
+    if command.is_hide_set() || ["fault", "maelstrom"].contains(&command.get_name()) {
+        return None;
+    }
+    Some(command)
+}
+
+/// Returns the trailing words of `command` in normal form. They are `-- OPTIONS [-- SUITE]`, with options of
+/// `test`.
+fn trailing_test_options(command: &Command, test: &Command, mut words: Vec<OsString>) -> Vec<OsString> {
+    // A suite without options before it needs no second `--`.
+    if is_of_many_runs(command) && words.get(1).is_some_and(|word| !starts_with(word, "-")) {
+        words.insert(0, "--".into());
+    }
+    let second_separator = (1..words.len()).find(|&at| words[at] == "--");
+    let suite = words.split_off(second_separator.unwrap_or(words.len()));
+    [options(test, words), suite].concat()
 }
 
 fn is_of_many_runs(command: &Command) -> bool {
     ["sweep", "search"].contains(&command.get_name())
+}
+
+fn starts_with(word: &OsStr, prefix: &str) -> bool {
+    word.as_encoded_bytes().starts_with(prefix.as_bytes())
 }
 
 /// Returns arguments of `tribunal test` in normal form.
@@ -62,134 +81,218 @@ pub fn of_test(words: &[String]) -> Vec<String> {
     normalized(line).iter().skip(2).map(|word| word.to_string_lossy().into_owned()).collect()
 }
 
+/// Returns the arguments of a command in normal form.
 fn options(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
     let mut normal: Vec<OsString> = Vec::new();
     // Where the value of each of the `LISTS` is in `normal`.
-    let mut lists: [Option<usize>; LISTS.len()] = [None; LISTS.len()];
-    let mut words = words.into_iter().peekable();
+    let mut list_positions: [Option<usize>; LISTS.len()] = [None; LISTS.len()];
     let mut has_positional = false;
+
+    let mut words = words.into_iter().peekable();
     while let Some(word) = words.next() {
         let Some((arg, attached)) = word.to_str().and_then(|word| option(command, word)) else {
-            let positional =
-                command.get_positionals().next().zip(word.to_str().filter(|word| !word.starts_with('-')));
-            has_positional |= !word.as_encoded_bytes().starts_with(b"-");
-            normal.push(positional.map_or(word.clone(), |(arg, text)| value(arg, text).into()));
+            if starts_with(&word, "-") {
+                normal.push(word);
+            } else {
+                has_positional = true;
+                normal.push(positional(command, word));
+            }
             continue;
         };
-        let flag = format!("--{}", arg.get_long().unwrap_or_default());
-        let is_value =
-            |next: &OsString| !next.as_encoded_bytes().starts_with(b"--") && !arg.is_require_equals_set();
-        let Some(given) = attached.map(OsString::from).or_else(|| words.next_if(is_value)) else {
+
+        let given = match attached {
+            Some(text) => Some(OsString::from(text)),
+            None if arg.is_require_equals_set() => None,
+            None => words.next_if(|next| !starts_with(next, "--")),
+        };
+        let Some(given) = given else {
             normal.push(word);
             continue;
         };
-        let given = given.to_str().map_or(given.clone(), |text| value(arg, text).into());
-        let sizes = given.to_str().filter(|text| arg.get_id() == "nodes" && text.contains('='));
-        if let Some(sizes) = sizes.filter(|_| command.get_arguments().any(|arg| arg.get_id() == "set")) {
+        let given = value_of_word(arg, given);
+
+        if let Some(sizes) = role_sizes(command, arg, &given) {
             // The size of a role is a setting of the definition.
-            normal.extend(
-                sizes.split(',').map(|size| format!("--set={}{}", systems::NODES_OF, size.trim()).into()),
-            );
+            for size in sizes.split(',') {
+                normal.push(format!("--set={}{}", systems::NODES_OF, size.trim()).into());
+            }
             continue;
         }
+
+        // The value of a repeated option joins the first value.
         let list = LISTS.iter().position(|(id, _)| arg.get_id() == *id);
-        match list.and_then(|list| lists[list].zip(Some(LISTS[list].1))) {
-            Some((at, separator)) => {
-                [separator.into(), given].iter().for_each(|part: &OsString| normal[at].push(part))
-            }
-            None if attached.is_some() => {
-                normal.push([OsString::from(flag + "="), given].into_iter().collect())
-            }
-            None => normal.extend([flag.into(), given]),
+        if let Some(list) = list
+            && let Some(at) = list_positions[list]
+        {
+            let (_, separator) = LISTS[list];
+            normal[at].push(separator);
+            normal[at].push(given);
+            continue;
+        }
+
+        let flag = format!("--{}", arg.get_long().unwrap_or_default());
+        if attached.is_some() {
+            let mut joined = OsString::from(flag + "=");
+            joined.push(given);
+            normal.push(joined);
+        } else {
+            normal.extend([flag.into(), given]);
         }
         if let Some(list) = list {
-            lists[list].get_or_insert(normal.len() - 1);
+            list_positions[list] = Some(normal.len() - 1);
         }
     }
+
     // Without another system, the Compose file is the system.
-    let compose = normal
-        .iter()
-        .position(|word| word == "--compose" || word.to_string_lossy().starts_with("--compose="));
-    let is_system = !has_positional && command.get_name() == "test" || is_of_many_runs(command);
-    if let Some(at) = compose.filter(|_| is_system) {
-        let file =
-            normal.remove(at).to_str().and_then(|word| word.strip_prefix("--compose=")).map(OsString::from);
-        normal.splice(at..at, file);
+    if (command.get_name() == "test" && !has_positional) || is_of_many_runs(command) {
+        make_compose_file_positional(&mut normal);
     }
     normal
 }
 
+/// Returns a positional argument of a command in normal form.
+fn positional(command: &Command, word: OsString) -> OsString {
+    match command.get_positionals().next() {
+        Some(arg) => value_of_word(arg, word),
+        None => word,
+    }
+}
+
+/// Returns the value of `--nodes` if it has the sizes of roles, such as `app=3,db=1`, and the command has
+/// `--set`.
+fn role_sizes<'w>(command: &Command, arg: &Arg, given: &'w OsStr) -> Option<&'w str> {
+    let text = given.to_str()?;
+    let has_sizes = arg.get_id() == "nodes" && text.contains('=');
+    if has_sizes && command.get_arguments().any(|other| other.get_id() == "set") { Some(text) } else { None }
+}
+
+/// Replaces `--compose FILE` or `--compose=FILE` by `FILE`.
+fn make_compose_file_positional(words: &mut Vec<OsString>) {
+    let Some(at) = words.iter().position(|word| word == "--compose" || starts_with(word, "--compose="))
+    else {
+        return;
+    };
+    let option = words.remove(at);
+    if let Some(file) = option.to_str().and_then(|option| option.strip_prefix("--compose=")) {
+        words.insert(at, file.into());
+    }
+}
+
 /// Returns the option that a word names, if it takes a value; and that value, if it is part of the word.
 fn option<'c, 'w>(command: &'c Command, word: &'w str) -> Option<(&'c Arg, Option<&'w str>)> {
-    let (flag, attached) = word.split_once('=').map_or((word, None), |(flag, value)| (flag, Some(value)));
-    let is_named = |arg: &&Arg| match flag.strip_prefix("--") {
-        Some(long) => {
-            let mut names = arg.get_long().into_iter().chain(arg.get_all_aliases().unwrap_or_default());
-            names.any(|name| name == typed::name(long))
-        }
-        None => arg.get_short().is_some_and(|short| flag == format!("-{short}")),
+    let (flag, attached) = match word.split_once('=') {
+        Some((flag, value)) => (flag, Some(value)),
+        None => (word, None),
     };
-    let arg = command.get_arguments().find(is_named).filter(|arg| arg.get_action().takes_values())?;
-    Some((arg, attached))
+    let arg = command.get_arguments().find(|arg| has_flag(arg, flag))?;
+    if arg.get_action().takes_values() { Some((arg, attached)) } else { None }
+}
+
+/// Returns whether `flag` is the short name of an option, or its long name or an alias in any spelling.
+fn has_flag(arg: &Arg, flag: &str) -> bool {
+    let Some(long) = flag.strip_prefix("--") else {
+        return arg.get_short().is_some_and(|short| flag == format!("-{short}"));
+    };
+    let long = typed::name(long);
+    arg.get_long() == Some(long.as_str())
+        || arg.get_all_aliases().unwrap_or_default().contains(&long.as_str())
+}
+
+/// Like [`value`], but a word that is not UTF-8 stays as it is.
+fn value_of_word(arg: &Arg, word: OsString) -> OsString {
+    match word.to_str() {
+        Some(text) => value(arg, text).into(),
+        None => word,
+    }
 }
 
 /// Returns the value of an argument in normal form.
 fn value(arg: &Arg, text: &str) -> String {
-    let integers = [
+    match arg.get_id().as_str() {
+        "system" | "systems" => system(text),
+        "workload" => text.split(',').map(workload).collect::<Vec<_>>().join(","),
+        "concurrency" | "seeds" if typed::whole_number(text).is_some() => number(text),
+        "nemesis" => text.split(',').map(fault).collect::<Vec<_>>().join(","),
+        id if NAMES.contains(&id) || !arg.get_possible_values().is_empty() => names(text),
+        _ if takes_number(arg) => number(text),
+        _ => text.to_owned(),
+    }
+}
+
+fn takes_number(arg: &Arg) -> bool {
+    let numbers = [
         TypeId::of::<u16>(),
         TypeId::of::<u32>(),
         TypeId::of::<u64>(),
         TypeId::of::<i64>(),
         TypeId::of::<f64>(),
     ];
-    // Maelstrom's names mean workloads of their own if the system speaks its protocol.
-    let known = |name: &str| match workloads::maelstrom::lookup(name) {
-        Ok(_) => typed::name(name),
-        Err(_) => workloads::lookup(name).map_or(name, |workload| workload.name).to_owned(),
-    };
-    match arg.get_id().as_str() {
-        // Anything else is a file.
-        "system" | "systems" => systems::names()
-            .find(|name| *name == protocols::internal::name_in_catalog(&typed::name(text)))
-            .unwrap_or(text)
-            .to_owned(),
-        "workload" => text.split(',').map(known).collect::<Vec<_>>().join(","),
-        "concurrency" | "seeds" if typed::whole_number(text).is_some() => number(text),
-        "nemesis" => text.split(',').map(fault).collect::<Vec<_>>().join(","),
-        id if NAMES.contains(&id) || !arg.get_possible_values().is_empty() => names(text),
-        _ if integers.iter().any(|integer| arg.get_value_parser().type_id() == *integer) => number(text),
-        _ => text.to_owned(),
+    numbers.iter().any(|number| arg.get_value_parser().type_id() == *number)
+}
+
+/// Returns the name of a known system in normal form. Any other text is a file, and keeps its spelling.
+fn system(text: &str) -> String {
+    let known =
+        systems::names().find(|name| *name == protocols::internal::name_in_catalog(&typed::name(text)));
+    known.unwrap_or(text).to_owned()
+}
+
+/// Returns the name of a known workload in normal form. Any other text keeps its spelling.
+fn workload(text: &str) -> String {
+    // Maelstrom's names are not translated: they mean other workloads if the system speaks its protocol.
+    if workloads::maelstrom::lookup(text).is_ok() {
+        return typed::name(text);
+    }
+    match workloads::lookup(text) {
+        Ok(workload) => workload.name.to_owned(),
+        Err(_) => text.to_owned(),
     }
 }
 
+/// Returns a whole number such as `50.0` in normal form. Any other text keeps its spelling.
 fn number(text: &str) -> String {
-    typed::whole_number(text).map_or_else(|| text.to_owned(), |number| number.to_string())
+    match typed::whole_number(text) {
+        Some(number) => number.to_string(),
+        None => text.to_owned(),
+    }
 }
 
 /// Returns a fault in normal form. Places, paths and the texts of a status keep their spelling.
 fn fault(text: &str) -> String {
-    let place = text.split_once('@').and_then(|(_, trigger)| trigger.split_once(':'));
-    let place = place.filter(|(kind, _)| history::internal::PLACES_IN_CODE.contains(&&*typed::name(kind)));
-    let name = place.map_or("", |(_, name)| name);
-    let word = |word: &str| match word.split_once('=') {
-        Some((key, value))
-            if ["path", "headers", "body", "command", "file"].contains(&&*typed::name(key)) =>
-        {
-            format!("{}={value}", typed::name(key))
+    let place = place_in_code(text).unwrap_or_default();
+    let before_place = &text[..text.len() - place.len()];
+    before_place.split_inclusive([':', '@']).map(part_of_fault).collect::<String>() + place
+}
+
+/// Returns the name of the place in the code that triggers a fault: `flush` for `kill@function:flush`.
+fn place_in_code(fault: &str) -> Option<&str> {
+    let (_, trigger) = fault.split_once('@')?;
+    let (kind, name) = trigger.split_once(':')?;
+    if history::internal::PLACES_IN_CODE.contains(&typed::name(kind).as_str()) { Some(name) } else { None }
+}
+
+/// Returns one of the parts of a fault, which `:` and `@` separate, in normal form.
+fn part_of_fault(part: &str) -> String {
+    if let Some((key, value)) = part.split_once('=') {
+        let key = typed::name(key);
+        if TEXT_PARAMETERS.contains(&key.as_str()) {
+            return format!("{key}={value}");
         }
-        _ => names(word),
-    };
-    text[..text.len() - name.len()].split_inclusive([':', '@']).map(word).collect::<String>() + name
+    }
+    names(part)
 }
 
 /// Returns a name in normal form, or each name in a list such as `Kill:Primaries, pause@new_leader`.
 pub(super) fn names(text: &str) -> String {
     const SEPARATORS: [char; 5] = [',', ':', '@', '+', '='];
-    let piece = |piece: &str| {
+    let mut normal = String::new();
+    for piece in text.trim_start_matches(':').split_inclusive(SEPARATORS) {
         let name = piece.trim_end_matches(SEPARATORS);
-        typed::name(name) + &piece[name.len()..]
-    };
-    text.trim_start_matches(':').split_inclusive(SEPARATORS).map(piece).collect()
+        let separator = &piece[name.len()..];
+        normal += &typed::name(name);
+        normal += separator;
+    }
+    normal
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Decides what the client of a request may do.
 //!
-//! The printed address has a key as the first part of its path. It is not kept in a cookie, because browsers
-//! send those to all ports of a host, also to the servers of other users. A client without the key is judged
-//! by its user.
+//! The printed address has a key as the first part of its path. The key is not kept in a cookie, because
+//! browsers send cookies to all ports of a host, also to the servers of other users. For a client without the
+//! key, the user that it runs as decides.
 
 use super::peer::Connection;
 use crate::store::files;
@@ -14,8 +14,9 @@ use std::path::Path;
 
 /// The number of hexadecimal digits of a key.
 const KEY_LENGTH: usize = 32;
-/// The permissions with which the group and all others may read a file, and enter a directory.
+/// The permissions with which the group and all others may read a file.
 const READ: u32 = 0o044;
+/// The permissions with which the group and all others may enter a directory.
 const ENTER: u32 = 0o011;
 
 /// The keys of one server: one for all pages, and one for each run.
@@ -44,12 +45,8 @@ impl Keys {
 
     fn key(&self, scope: &str) -> String {
         let digest = self.0.clone().chain_update(scope).finalize().into_bytes();
-        digest.iter().take(KEY_LENGTH / 2).flat_map(|byte| [byte >> 4, byte & 15]).filter_map(hex).collect()
+        digest.iter().take(KEY_LENGTH / 2).map(|byte| format!("{byte:02x}")).collect()
     }
-}
-
-fn hex(digit: u8) -> Option<char> {
-    char::from_digit(digit.into(), 16)
 }
 
 /// Returns whether a part of a path has the form of a key.
@@ -69,16 +66,17 @@ pub enum Admission {
     Key,
     /// It runs as the same user as the server, or as root.
     Owner,
-    /// It may read what it has asked for, but delete nothing.
+    /// It may read what it has requested, but delete nothing.
     Reader,
 }
 
 impl Admission {
-    /// Judges a request with this `key`, which asks for the run at `place` or for something else. Returns
-    /// `None` to refuse it.
+    /// Decides on a request with this `key`, which is for the run at `place` or for something else. Returns
+    /// `None` to refuse the request.
     pub fn of(
         keys: &Keys,
-        (key, place): (&str, Option<&str>),
+        key: &str,
+        place: Option<&str>,
         connection: Connection,
         store: &Path,
     ) -> Option<Admission> {
@@ -99,8 +97,12 @@ impl Admission {
 
 /// Returns whether every user of this machine may read all that the pages show of a store.
 fn is_public(store: &Path) -> bool {
-    let may_enter = |path: &Path| path.metadata().is_ok_and(|found| found.mode() & ENTER == ENTER);
-    store.canonicalize().is_ok_and(|store| store.ancestors().all(may_enter) && is_readable(&store))
+    let Ok(store) = store.canonicalize() else { return false };
+    store.ancestors().all(may_be_entered) && is_readable(&store)
+}
+
+fn may_be_entered(directory: &Path) -> bool {
+    directory.metadata().is_ok_and(|found| found.mode() & ENTER == ENTER)
 }
 
 /// Returns whether every user may read all at and below `path`, apart from the data of nodes.
@@ -115,11 +117,13 @@ fn is_readable(path: &Path) -> bool {
     // Of a node's directory, pages show only the logs. Databases keep their data private.
     let run = path.parent().filter(|above| above.ends_with("nodes")).and_then(Path::parent);
     let is_of_node = run.is_some_and(|run| files::metadata(run, "test.json").is_ok());
-    let is_shown = |name: &&std::path::PathBuf| !is_of_node || name.to_string_lossy().contains("log");
+    if found.mode() & (READ | ENTER) != READ | ENTER {
+        return false;
+    }
 
-    found.mode() & (READ | ENTER) == READ | ENTER
-        && files::list(path, "")
-            .is_ok_and(|names| names.iter().filter(is_shown).all(|name| is_readable(&path.join(name))))
+    let Ok(names) = files::list(path, "") else { return false };
+    let mut shown = names.iter().filter(|name| !is_of_node || name.to_string_lossy().contains("log"));
+    shown.all(|name| is_readable(&path.join(name)))
 }
 
 #[cfg(test)]
@@ -134,7 +138,7 @@ mod tests {
         let others = Keys::new().unwrap();
         let end = |text: &str| text.parse().unwrap();
         let connection = Connection { client: end("192.0.2.1:40000"), server: end("192.0.2.2:8474") };
-        let judge = |key: &str, place| Admission::of(&keys, (key, place), connection, Path::new("store"));
+        let judge = |key: &str, place| Admission::of(&keys, key, place, connection, Path::new("store"));
 
         assert!(is_key(&keys.of_store()));
         assert_eq!(judge(&keys.of_store(), Some("a/1")), Some(Admission::Key));

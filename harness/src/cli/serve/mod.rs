@@ -25,7 +25,8 @@ use cluster::HarnessError;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderValue, LOCATION, ORIGIN, REFRESH,
+    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName, HeaderValue, LOCATION,
+    ORIGIN, REFRESH,
 };
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -34,6 +35,7 @@ use hyper_util::rt::TokioIo;
 use pages::Site;
 use peer::Connection;
 use std::convert::Infallible;
+use std::error::Error;
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -138,33 +140,42 @@ async fn answer(
     let query = head.uri.query().unwrap_or_default().to_owned();
     // Reading a store and drawing a page would block other connections.
     let page =
-        tokio::task::spawn_blocking(move || admit(&server, connection, (&path, &query), form.as_deref()));
+        tokio::task::spawn_blocking(move || admit(&server, connection, &path, &query, form.as_deref()));
     let failed = "this page could not be created; `tribunal serve` has printed the error";
     Ok(page.await.unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, failed)))
 }
 
 /// Refuses requests on behalf of other sites.
 fn check_site(headers: &HeaderMap) -> Result<(), &'static str> {
-    let value = |name| headers.get(name).and_then(|value| value.to_str().ok());
-    let host = value(HOST).unwrap_or_default();
-    let name = host.rsplit_once(':').filter(|(_, port)| port.bytes().all(|c| c.is_ascii_digit()));
-    let name = name.map_or(host, |(name, _)| name).trim_matches(['[', ']']);
+    let host = header_text(headers, HOST).unwrap_or_default();
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+        _ => host,
+    };
+    let name = name.trim_matches(['[', ']']);
     if name != "localhost" && name.parse::<IpAddr>().is_err() {
         return Err("open this page by its address, such as http://127.0.0.1:8474/, not by a name");
     }
-    match value(ORIGIN) {
+    match header_text(headers, ORIGIN) {
         Some(origin) if origin != format!("http://{host}") => Err("the request comes from another site"),
         _ => Ok(()),
     }
 }
 
-/// What a path asks for.
+fn header_text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+    headers.get(name)?.to_str().ok()
+}
+
+/// What a path requests.
 enum Route<'p> {
     List,
     Compare,
     Delete,
     /// The page of the run at a place, or one of its files.
-    Run(String, Option<&'p str>),
+    Run {
+        place: String,
+        file: Option<&'p str>,
+    },
     Unknown,
 }
 
@@ -177,8 +188,10 @@ fn route(path: &str) -> (&str, Route<'_>) {
         [] => Route::List,
         ["compare"] => Route::Compare,
         ["delete"] => Route::Delete,
-        ["run", place @ .., file] if FILES.contains(file) => Route::Run(place.join("/"), Some(file)),
-        ["run", place @ ..] => Route::Run(place.join("/"), None),
+        ["run", place @ .., file] if FILES.contains(file) => {
+            Route::Run { place: place.join("/"), file: Some(file) }
+        }
+        ["run", place @ ..] => Route::Run { place: place.join("/"), file: None },
         _ => Route::Unknown,
     };
     (key, route)
@@ -188,14 +201,15 @@ fn route(path: &str) -> (&str, Route<'_>) {
 fn admit(
     server: &Server,
     connection: Connection,
-    (path, query): (&str, &str),
+    path: &str,
+    query: &str,
     form: Option<&[u8]>,
 ) -> PageResponse {
     let Server { args, keys } = server;
     let path = pages::decoded(path);
     let (key, route) = route(&path);
-    let place = if let Route::Run(place, _) = &route { Some(place.as_str()) } else { None };
-    let Some(admission) = Admission::of(keys, (key, place), connection, &args.store) else {
+    let place = if let Route::Run { place, .. } = &route { Some(place.as_str()) } else { None };
+    let Some(admission) = Admission::of(keys, key, place, connection, &args.store) else {
         return text(StatusCode::FORBIDDEN, "open the whole address that `tribunal serve` has printed");
     };
 
@@ -206,7 +220,7 @@ fn admit(
         (_, Some(_)) => Ok(not_allowed("only /delete accepts POST; open other pages with GET")),
         (Route::List, None) => list(&site, query),
         (Route::Compare, None) => compare(&site, query),
-        (Route::Run(place, file), None) => find(args, &place).map(|run| match (run, file) {
+        (Route::Run { place, file }, None) => find(args, &place).map(|run| match (run, file) {
             (Some(run), Some(file)) => run_file(&run, file),
             (Some(run), None) => run_page(&run),
             (None, _) => missing(),
@@ -221,31 +235,33 @@ fn list(site: &Site<'_>, query: &str) -> Result<PageResponse, HarnessError> {
     let args = site.args;
     if let Some((_, name)) = form_urlencoded::parse(query.as_bytes()).find(|(field, _)| field == "sweep") {
         let Some(sweep) = find_sweep(args, &name)? else { return Ok(missing()) };
-        return Ok(html(pages::list(
-            &kept_runs::of_sweep(&sweep)?,
-            &[],
-            query,
-            site,
-            &pages::findings(&sweep, site),
-        )));
+        let runs = kept_runs::of_sweep(&sweep)?;
+        let findings = pages::findings(&sweep, site);
+        return Ok(html(pages::list(&runs, &[], query, site, &findings)));
     }
+
     let runs = runs::all(&args.store)?;
-    let sweeps = kept_runs::sweeps(&args.store)?;
-    let sweeps = sweeps
-        .into_iter()
-        .map(|sweep| kept_runs::of_sweep(&sweep).map(|runs| (sweep, runs)))
-        .collect::<Result<Vec<_>, _>>()?;
-    Ok(match runs.is_empty() && sweeps.is_empty() {
-        true => reloaded(html(pages::no_runs(args))),
-        false => html(pages::list(&runs, &sweeps, query, site, "")),
-    })
+    let mut sweeps = Vec::new();
+    for directory in kept_runs::sweeps(&args.store)? {
+        let runs = kept_runs::of_sweep(&directory)?;
+        sweeps.push((directory, runs));
+    }
+    if runs.is_empty() && sweeps.is_empty() {
+        return Ok(reloaded(html(pages::no_runs(args))));
+    }
+    Ok(html(pages::list(&runs, &sweeps, query, site, "")))
 }
 
 /// Returns the two runs that `query` names, side by side.
 fn compare(site: &Site<'_>, query: &str) -> Result<PageResponse, HarnessError> {
     let chosen = form_urlencoded::parse(query.as_bytes()).filter(|(field, _)| field == "run").take(2);
-    let runs = chosen.map(|(_, place)| find(site.args, &place)).collect::<Result<Vec<_>, _>>()?;
-    Ok(html(pages::comparison(&runs.into_iter().flatten().collect::<Vec<_>>(), site)))
+    let mut runs = Vec::new();
+    for (_, place) in chosen {
+        if let Some(run) = find(site.args, &place)? {
+            runs.push(run);
+        }
+    }
+    Ok(html(pages::comparison(&runs, site)))
 }
 
 /// Finds a run by its place in the store, also one of a sweep.
@@ -274,36 +290,44 @@ fn run_file(run: &ListedRun, name: &str) -> PageResponse {
 /// Returns the report of a run; of a run in progress, a new one that is loaded again every few seconds.
 fn run_page(run: &ListedRun) -> PageResponse {
     let directory = &run.run_directory.path;
-    match run.verdict.map(|_| files::read(directory, results::PAGE)) {
-        Some(Ok(bytes)) => {
-            // The file may be from a stranger. With an origin of its own, its scripts can neither read nor
-            // delete other runs.
-            let mut response = respond(StatusCode::OK, "text/html; charset=utf-8", bytes);
-            let sandbox = HeaderValue::from_static("sandbox allow-scripts");
-            response.headers_mut().append(CONTENT_SECURITY_POLICY, sandbox);
-            return response;
+    if run.verdict.is_some() {
+        match files::read(directory, results::PAGE) {
+            Ok(bytes) => return stored_page(bytes),
+            Err(error) if files::is_refusal(&error) => return refused(&error),
+            Err(_) => {}
         }
-        Some(Err(error)) if files::is_refusal(&error) => return refused(&error),
-        _ => {}
     }
 
-    let history = files::open_large(directory, HISTORY_FILE).err().filter(files::is_refusal);
-    if let Some(error) = history.or_else(|| files::vet(directory, CHECKS_FILE).err()) {
+    if let Err(error) = files::open_large(directory, HISTORY_FILE)
+        && files::is_refusal(&error)
+    {
         return refused(&error);
     }
-    let checked = analyze::read_recorded(&run.run_directory).and_then(|(history, torn)| {
-        let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, LIVE_BUDGET)?;
-        Ok((Analysis { torn, ..analysis }, history))
-    });
-    let page = checked.map_err(|error| error.to_string()).and_then(|(analysis, history)| {
-        let page = results::page(&run.run_directory, &run.test).render(&analysis, &history);
-        page.map_err(|error| error.to_string())
-    });
-    let response = match page {
+    if let Err(error) = files::vet(directory, CHECKS_FILE) {
+        return refused(&error);
+    }
+    let response = match check_and_render(run) {
         Ok(page) => html(page),
         Err(why) => text(StatusCode::OK, &format!("There is nothing to show yet: {why}")),
     };
     if run.verdict.is_none() { reloaded(response) } else { response }
+}
+
+/// Returns a report page from a run directory. The file may be from a stranger, so it gets an origin of its
+/// own, from which its scripts can neither read nor delete other runs.
+fn stored_page(bytes: Vec<u8>) -> PageResponse {
+    let mut response = respond(StatusCode::OK, "text/html; charset=utf-8", bytes);
+    let sandbox = HeaderValue::from_static("sandbox allow-scripts");
+    response.headers_mut().append(CONTENT_SECURITY_POLICY, sandbox);
+    response
+}
+
+/// Checks the history that a run has recorded so far, and returns a new report page.
+fn check_and_render(run: &ListedRun) -> Result<String, Box<dyn Error>> {
+    let (history, torn) = analyze::read_recorded(&run.run_directory)?;
+    let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, LIVE_BUDGET)?;
+    let analysis = Analysis { torn, ..analysis };
+    Ok(results::page(&run.run_directory, &run.test).render(&analysis, &history)?)
 }
 
 fn refused(error: &io::Error) -> PageResponse {
@@ -374,7 +398,7 @@ fn respond(status: StatusCode, kind: &'static str, bytes: Vec<u8>) -> PageRespon
         // The address of the list may have the key, which the page of a run must not learn.
         (hyper::header::REFERRER_POLICY, "strict-origin"),
         (hyper::header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (hyper::header::HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
+        (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }

@@ -13,6 +13,8 @@ use std::path::{self, Path, PathBuf};
 
 /// The title of the list of runs.
 const TITLE: &str = "Runs of Tribunal";
+/// The fields of test.json that the comparison of two runs leaves out.
+const UNCOMPARED_FIELDS: [&str; 4] = ["argv", "again", "spec", "started"];
 
 /// What the pages for one client depend on.
 pub struct Site<'s> {
@@ -45,7 +47,7 @@ fn run_address(place: &str, site: &Site<'_>) -> String {
 
 /// Returns the path of an address without percent-encoding.
 pub fn decoded(path: &str) -> String {
-    // These have a meaning only in forms.
+    // The decoder is that of forms, in which these three characters would have a meaning.
     let field = path.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
     form_urlencoded::parse(field.as_bytes()).map(|(name, _)| name.into_owned()).collect()
 }
@@ -82,28 +84,21 @@ pub fn list(
     above: &str,
 ) -> String {
     let wanted: BTreeMap<String, String> = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
-    let wants = |field: &str, value: &str| {
-        wanted.get(field).is_none_or(|wanted| wanted.is_empty() || wanted == value)
-    };
     let since = wanted.get("since").map(|date| date.replace('-', "")).unwrap_or_default();
     let shown = runs.iter().filter(|run| {
-        wants("system", &run.test.system)
-            && wants("workload", &run.test.workload)
-            && wants("verdict", &run.state())
+        passes_filter(&wanted, "system", &run.test.system)
+            && passes_filter(&wanted, "workload", &run.test.workload)
+            && passes_filter(&wanted, "verdict", &run.state())
             && run.test.started >= since
     });
-    let values = |value: fn(&ListedRun) -> String| runs.iter().map(value).collect::<BTreeSet<String>>();
-    let filters = [
-        ("system", values(|run| run.test.system.clone())),
-        ("workload", values(|run| run.test.workload.clone())),
-        ("verdict", values(ListedRun::state)),
+    let filters: [(&str, BTreeSet<String>); 3] = [
+        ("system", runs.iter().map(|run| run.test.system.clone()).collect()),
+        ("workload", runs.iter().map(|run| run.test.workload.clone()).collect()),
+        ("verdict", runs.iter().map(ListedRun::state).collect()),
     ];
-    let sweep = |(store, runs): &(PathBuf, Vec<ListedRun>)| {
-        let size = megabytes(runs.iter().map(|run| run.bytes).sum());
-        context! { size, states => count_states(runs), address => list_address(store, site), place => place(store, site.args) }
-    };
+
     let runs: Vec<_> = shown.map(|run| row(run, site)).collect();
-    let sweeps: Vec<_> = sweeps.iter().map(sweep).collect();
+    let sweeps: Vec<_> = sweeps.iter().map(|(directory, runs)| sweep_row(directory, runs, site)).collect();
     let list = markup::filled(
         include_str!("list.html"),
         context! { wanted, filters, runs, sweeps, base => site.base(), can_delete => site.args.allow_delete && site.may_delete },
@@ -111,15 +106,34 @@ pub fn list(
     markup::framed(TITLE, &format!("{above}{list}"))
 }
 
+/// Returns whether the fields of a query allow this value. A missing or empty field allows every value.
+fn passes_filter(query: &BTreeMap<String, String>, field: &str, value: &str) -> bool {
+    query.get(field).is_none_or(|wanted| wanted.is_empty() || wanted == value)
+}
+
+/// Returns what the list shows of the sweep in `directory`.
+fn sweep_row(directory: &Path, runs: &[ListedRun], site: &Site<'_>) -> minijinja::Value {
+    let size = megabytes(runs.iter().map(|run| run.bytes).sum());
+    context! {
+        size,
+        states => count_states(runs),
+        address => list_address(directory, site),
+        place => place(directory, site.args),
+    }
+}
+
 /// Returns the findings of a sweep, which may be in progress, as its own page has them.
 pub fn findings(sweep: &Path, site: &Site<'_>) -> String {
     let mut triage = Triage::read(&[sweep.to_owned()]);
-    let link = |run: &Path| Some(run_address(&place(run, site.args), site));
-    let found = results::read(sweep).map(|results| {
-        triage.recognise(&results);
-        Report::new(&results, &triage).html(&link, &triage.places)
-    });
-    found.unwrap_or_else(|error| markup::escaped(&error.to_string())) + "<h2>Runs</h2>"
+    let findings = match results::read(sweep) {
+        Ok(results) => {
+            triage.recognise(&results);
+            let report = Report::new(&results, &triage);
+            report.html(&|run: &Path| Some(run_address(&place(run, site.args), site)), &triage.places)
+        }
+        Err(error) => markup::escaped(&error.to_string()),
+    };
+    findings + "<h2>Runs</h2>"
 }
 
 /// Returns what the templates show of a run.
@@ -140,20 +154,36 @@ fn row(run: &ListedRun, site: &Site<'_>) -> minijinja::Value {
 /// Returns the web page with two runs side by side and the differences of their configurations; without two
 /// runs, the page asks for them.
 pub fn comparison(runs: &[ListedRun], site: &Site<'_>) -> String {
-    let fields = [0, 1]
-        .map(|side| runs.get(side).and_then(|run| serde_json::to_value(&run.test).ok()).unwrap_or_default());
-    let names: BTreeSet<&String> = fields.iter().filter_map(Value::as_object).flat_map(Map::keys).collect();
-    let text = |value: &Value| if value.is_null() { String::new() } else { value.to_string() };
-    let names =
-        names.into_iter().filter(|name| !["argv", "again", "spec", "started"].contains(&name.as_str()));
-    let settings = names.map(|name| (name, text(&fields[0][name]), text(&fields[1][name])));
-    let settings: Vec<_> = settings.filter(|(_, left, right)| left != right).collect();
+    let left = configuration(runs.first());
+    let right = configuration(runs.get(1));
+    let names: BTreeSet<&String> =
+        [&left, &right].into_iter().filter_map(Value::as_object).flat_map(Map::keys).collect();
+
+    let mut settings = Vec::new();
+    for name in names {
+        let left_text = cell_text(&left[name]);
+        let right_text = cell_text(&right[name]);
+        if left_text != right_text && !UNCOMPARED_FIELDS.contains(&name.as_str()) {
+            settings.push((name, left_text, right_text));
+        }
+    }
+
     let runs: Vec<_> = runs.iter().map(|run| row(run, site)).collect();
     page(
         "Compare two runs",
         include_str!("comparison.html"),
         context! { settings, runs, base => site.base() },
     )
+}
+
+/// Returns the test.json of a run; `null` without a run.
+fn configuration(run: Option<&ListedRun>) -> Value {
+    let Some(run) = run else { return Value::Null };
+    serde_json::to_value(&run.test).unwrap_or_default()
+}
+
+fn cell_text(value: &Value) -> String {
+    if value.is_null() { String::new() } else { value.to_string() }
 }
 
 #[cfg(test)]

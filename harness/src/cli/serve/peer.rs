@@ -6,7 +6,7 @@ use std::path::Path;
 
 /// The kernel's lists of the TCP sockets in this network namespace (`proc_net(5)`).
 const TABLES: [&str; 2] = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
-/// How often they are read. A reading can miss a socket if others are closed meanwhile.
+/// How often the tables are read. A reading can miss a socket if others are closed meanwhile.
 const READINGS: usize = 3;
 
 /// The two ends of a connection.
@@ -31,22 +31,36 @@ impl Connection {
     fn user_in(self, line: &str) -> Option<u32> {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let [_, local, remote, _, _, _, _, user, _, inode, ..] = fields[..] else { return None };
-        let is = |text, end: SocketAddr| address(text) == Some((end.ip().to_canonical(), end.port()));
-
+        if !is_address(local, self.client) || !is_address(remote, self.server) {
+            return None;
+        }
         // A socket that its process has closed has no inode, and is listed as one of root.
-        (is(local, self.client) && is(remote, self.server) && inode != "0").then(|| user.parse().ok())?
+        if inode == "0" {
+            return None;
+        }
+        user.parse().ok()
     }
+}
+
+/// Returns whether a field of a table is the address `expected`.
+fn is_address(field: &str, expected: SocketAddr) -> bool {
+    address(field) == Some((expected.ip().to_canonical(), expected.port()))
 }
 
 /// Parses an address such as `0100007F:211A`, which consists of words of 32 bits in the byte order of this
 /// machine.
 fn address(text: &str) -> Option<(IpAddr, u16)> {
     let (host, port) = text.split_once(':')?;
-    let word = |at| Some(u32::from_str_radix(host.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
-    let bytes = (0..host.len()).step_by(8).map(word).collect::<Option<Vec<_>>>()?.concat();
+    let mut bytes = Vec::new();
+    for start in (0..host.len()).step_by(8) {
+        let word = u32::from_str_radix(host.get(start..start + 8)?, 16).ok()?;
+        bytes.extend(word.to_ne_bytes());
+    }
 
-    let short = <[u8; 4]>::try_from(&bytes[..]).map(IpAddr::from);
-    let host = short.or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from)).ok()?;
+    let host = match <[u8; 4]>::try_from(&bytes[..]) {
+        Ok(ipv4) => IpAddr::from(ipv4),
+        Err(_) => IpAddr::from(<[u8; 16]>::try_from(&bytes[..]).ok()?),
+    };
     Some((host.to_canonical(), u16::from_str_radix(port, 16).ok()?))
 }
 

@@ -10,17 +10,19 @@ use std::io::{self, Write};
 const COLOURS: [&str; 4] = ["\x1b[1;31m", "\x1b[1;32m", "\x1b[1;33m", "\x1b[0m"];
 
 /// Returns text without control characters, and without commands of GitHub Actions or Azure Pipelines. With
-/// `colours`, those of verdicts remain.
+/// `colours`, the colours of verdicts remain.
 pub fn escaped(text: &str, colours: bool) -> String {
     let text = escape_controls(text, if colours { &COLOURS } else { &[] });
-    let line = |line: &str| {
-        let rest = line.trim_start().strip_prefix("::").unwrap_or_default();
-        let is_command = rest.contains("::") && !rest.starts_with(|first: char| first.is_ascii_digit());
-        if is_command { line.replacen(':', "\\u003a", 1) } else { line.to_owned() }
-    };
-    let text: String = text.split_inclusive('\n').map(line).collect();
-    // These count anywhere in a line.
+    let text: String = text.split_inclusive('\n').map(escape_github_command).collect();
+    // These prefixes begin a command anywhere in a line.
     text.replace("##[", "#\\u0023[").replace("##vso[", "#\\u0023vso[")
+}
+
+/// Escapes the first colon of a line that GitHub Actions would take for a command, such as `::error::text`.
+fn escape_github_command(line: &str) -> String {
+    let rest = line.trim_start().strip_prefix("::").unwrap_or_default();
+    let is_command = rest.contains("::") && !rest.starts_with(|first: char| first.is_ascii_digit());
+    if is_command { line.replacen(':', "\\u003a", 1) } else { line.to_owned() }
 }
 
 /// Returns text in which line feeds and tabs are the only control characters.
@@ -28,6 +30,7 @@ pub fn without_controls(text: &str) -> String {
     escape_controls(text, &[])
 }
 
+/// Escapes control characters, except line feeds, tabs, and the `allowed` escape sequences.
 fn escape_controls(text: &str, allowed: &[&str]) -> String {
     let mut safe = String::with_capacity(text.len());
     for (at, letter) in text.char_indices() {

@@ -55,6 +55,7 @@ pub fn fail(name: &str, error: &HarnessError, exit: Exit) -> Exit {
     terminal::fail(error, exit)
 }
 
+/// Returns whether this program runs in GitHub Actions.
 fn is_here() -> bool {
     env::var("GITHUB_ACTIONS").as_deref() == Ok("true")
 }
@@ -90,6 +91,7 @@ fn line(level: &str, title: &str, text: &str) -> String {
     format!("::{level} title={title}::{}\n", escaped(text))
 }
 
+/// Returns the reports that decide the verdict.
 fn worst(analysis: &Analysis) -> impl Iterator<Item = &Report> {
     analysis.reports.iter().filter(|report| report.verdict == analysis.verdict)
 }
@@ -133,7 +135,7 @@ fn code_block(text: &str) -> String {
     format!("{fence}text\n{}\n{fence}\n", text.trim_end_matches('\n'))
 }
 
-/// Returns text as code within a line, or as a block if it could end that.
+/// Returns text as code within a line, or as a block if it has a character that would end such a span.
 fn code_span(text: &str) -> String {
     if text.contains(['\n', '`']) { format!("\n\n{}", code_block(text)) } else { format!("`{text}`") }
 }

@@ -45,7 +45,9 @@ pub fn use_json() {
 pub fn data(value: impl FnOnce() -> Value) {
     if IS_JSON.load(Ordering::Relaxed) {
         let written = writeln!(stdout(), "{}", escape::escaped(&value().to_string(), false));
-        if let Some(error) = written.err().filter(|error| error.kind() != ErrorKind::BrokenPipe) {
+        if let Err(error) = written
+            && error.kind() != ErrorKind::BrokenPipe
+        {
             warn(&format!("cannot write the result to standard output: {error}"));
         }
     }

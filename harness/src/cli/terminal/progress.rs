@@ -16,15 +16,30 @@ pub fn show(line: &str) {
 
 /// The progress line of a run on a terminal, redrawn at most five times a second.
 pub struct Progress {
+    /// When the line was last drawn.
     drawn: Option<Instant>,
+    /// The planned duration of the main phase.
     limit: Duration,
     main_began: Option<Time>,
-    last: (Time, u64, u64, u64),
+    /// The counts of the last line, from which the rates follow.
+    last: Counts,
     wanted: bool,
+    /// Whether the line is wanted and standard error is a terminal.
     enabled: bool,
 }
 
+/// The numbers of operations with each outcome up to a time.
+#[derive(Clone, Copy)]
+struct Counts {
+    time: Time,
+    ok: u64,
+    fail: u64,
+    unknown: u64,
+}
+
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
+/// The width of the line if `COLUMNS` is not set.
+const DEFAULT_WIDTH: usize = 100;
 
 impl Progress {
     /// Creates the line for a run; `limit` is the duration of its main phase. Prints only warnings unless it
@@ -34,7 +49,7 @@ impl Progress {
             drawn: None,
             limit,
             main_began: None,
-            last: (Time::ZERO, 0, 0, 0),
+            last: Counts { time: Time::ZERO, ok: 0, fail: 0, unknown: 0 },
             wanted,
             enabled: wanted && stderr().is_terminal(),
         }
@@ -48,17 +63,19 @@ impl Progress {
         }
         self.drawn = Some(Instant::now());
         let line = self.line(now, tally);
-        let width = std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok()).unwrap_or(100);
+        let width =
+            std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok()).unwrap_or(DEFAULT_WIDTH);
         let line: String = line.chars().take(width).collect();
         show(&line);
     }
 
     fn line(&mut self, now: Time, tally: &Tally) -> String {
-        let (then, ok, fail, unknown) = self.last;
-        let span = now.since(then).as_secs_f64().max(1e-3);
-        let rate = |count: u64, before: u64| (count - before) as f64 / span;
-        let rates = [rate(tally.ok, ok), rate(tally.fail, fail), rate(tally.unknown, unknown)];
-        self.last = (now, tally.ok, tally.fail, tally.unknown);
+        let seconds = now.since(self.last.time).as_secs_f64().max(1e-3);
+        let ok = (tally.ok - self.last.ok) as f64 / seconds;
+        let fail = (tally.fail - self.last.fail) as f64 / seconds;
+        let unknown = (tally.unknown - self.last.unknown) as f64 / seconds;
+        self.last = Counts { time: now, ok: tally.ok, fail: tally.fail, unknown: tally.unknown };
+
         let phase = match tally.phase {
             None => "deploying".to_owned(),
             Some(Phase::Main) => {
@@ -71,7 +88,6 @@ impl Progress {
         let active_faults: Vec<&str> = tally.active_faults.values().map(String::as_str).collect();
         let active_faults =
             if active_faults.is_empty() { "no faults".to_owned() } else { active_faults.join("; ") };
-        let [ok, fail, unknown] = rates;
         format!(
             "{phase} · {} ok ({ok:.0}/s, fail {fail:.0}/s, unknown {unknown:.0}/s) · {active_faults}",
             tally.ok

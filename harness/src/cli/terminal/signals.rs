@@ -12,6 +12,9 @@ use std::{process, thread};
 
 static STOP: OnceLock<Arc<AtomicBool>> = OnceLock::new();
 
+/// A process that ends because of a signal exits with this code plus the signal's number, as in shells.
+const SIGNAL_EXIT_BASE: i32 = 128;
+
 /// Returns a flag that becomes true at the first Ctrl-C or SIGTERM, so that a run can end cleanly. All runs
 /// of this process share it.
 pub fn stop_flag() -> Result<Arc<AtomicBool>, HarnessError> {
@@ -30,11 +33,12 @@ fn install() -> io::Result<Arc<AtomicBool>> {
     let is_second: Arc<AtomicBool> = Arc::default();
     for signal in [SIGINT, SIGTERM] {
         // The order matters: the second signal finds the flag set and exits. Nodes exit with this process.
-        flag::register_conditional_shutdown(signal, 128 + signal, Arc::clone(&is_second))?;
+        flag::register_conditional_shutdown(signal, SIGNAL_EXIT_BASE + signal, Arc::clone(&is_second))?;
         flag::register(signal, Arc::clone(&is_second))?;
         flag::register(signal, Arc::clone(&stop))?;
     }
-    // Another process of this program ends a run with it, and may send it twice.
+    // Another process of this program ends a run with this signal. It may come twice, so it never exits at
+    // once.
     flag::register(vm::STOP_SIGNAL, Arc::clone(&stop))?;
     Ok(stop)
 }
@@ -63,7 +67,7 @@ pub fn on_signal(last: impl FnOnce() + Send + 'static) -> io::Result<()> {
     thread::spawn(move || {
         if let Some(signal) = signals.forever().next() {
             last();
-            process::exit(128 + signal);
+            process::exit(SIGNAL_EXIT_BASE + signal);
         }
     });
     Ok(())

@@ -9,7 +9,7 @@ use std::os::fd::AsFd;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The pause after a line grows from the first of these to the second.
+/// The pause after a line is a fifth of the time so far, within these limits.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// How long a pipe gets no line, because a program that captures a short sweep wants only its warnings.
@@ -20,7 +20,7 @@ pub struct SweepProgress {
     begun: Instant,
     /// How long after the beginning the first line of each stage may be printed.
     first: Duration,
-    /// The same for the next line.
+    /// How long after the beginning the next line may be printed.
     next: Mutex<Duration>,
 }
 
