@@ -12,16 +12,17 @@ use systems::internal::{Description, SystemSpec};
 use workloads::Workload;
 use workloads::api::{ApiWorkload, Conditions, MAX_DOCUMENT};
 
-/// The defaults of `settle` and of `--timeout`.
+/// The default of `settle`.
 const SETTLE: Duration = Duration::from_secs(2);
+/// The default of `--timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
 
 fn speaks_redis(definition: &Description) -> bool {
     definition.client.driver.as_deref() == Some("redis")
 }
 
-/// Returns these workloads of a definition. A name in `writes` or `reads` becomes the request of its section
-/// `[client.NAME]`.
+/// Returns a definition's workloads for any API. A name in `writes` or `reads` becomes the request of its
+/// section `[client.NAME]`.
 ///
 /// # Errors
 /// If one is invalid: where, and why.
@@ -30,24 +31,36 @@ pub fn of(definition: &Description) -> Result<BTreeMap<String, ApiWorkload>, Str
     for (name, api) in &mut all {
         for line in api.writes.iter_mut().chain(&mut api.reads) {
             if let Some(section) = definition.client.options.get(line.as_str()) {
-                let [request, body] = ["request", "body"]
-                    .map(|key| section.get(key).and_then(|it| it.as_str()).unwrap_or_default());
-                let headers = headers(section.get("headers"))
-                    .into_iter()
-                    .map(|(name, it)| format!(" {}:{it}", name.to_uppercase()));
-                *line = format!("{request}{} {body}", String::from_iter(headers));
+                *line = request_line(section);
             }
         }
-        let checked = api.check(speaks_redis(definition)).and(settle(api));
+        let checked = api.check(speaks_redis(definition)).and_then(|_| settle(api));
         checked.map_err(|why| format!("[workloads.{name}] {why}"))?;
     }
     Ok(all)
 }
 
-fn headers(table: Option<&toml::Value>) -> BTreeMap<String, String> {
-    table.and_then(|it| it.clone().try_into().ok()).unwrap_or_default()
+/// Returns the request of a section `[client.NAME]` as one line: the method and path, the headers, the body.
+fn request_line(section: &toml::Value) -> String {
+    let request = section.get("request").and_then(toml::Value::as_str).unwrap_or_default();
+    let body = section.get("body").and_then(toml::Value::as_str).unwrap_or_default();
+    let headers: String = headers(section.get("headers"))
+        .iter()
+        .map(|(name, value)| format!(" {}:{value}", name.to_uppercase()))
+        .collect();
+    format!("{request}{headers} {body}")
 }
 
+/// Reads a table of headers. A missing or malformed table has none.
+fn headers(table: Option<&toml::Value>) -> BTreeMap<String, String> {
+    let Some(table) = table else { return BTreeMap::new() };
+    table.clone().try_into().unwrap_or_default()
+}
+
+/// Returns the duration `settle` of a workload, or its default.
+///
+/// # Errors
+/// If it is no duration, or too long.
 pub fn settle(api: &ApiWorkload) -> Result<Duration, String> {
     let settle = rules::duration("settle", toml::Value::try_from(&api.settle).ok().as_ref(), SETTLE)?;
     // The final phase waits five times as long.
@@ -77,32 +90,24 @@ pub fn workload(
     definition: &Description,
     rng: Rng,
 ) -> Result<Workload, String> {
-    let TestSpec { keys, key_dist, ops_per_key, txn_length, lease, .. } = spec;
-    let has_level = spec.expect.as_deref().is_some_and(|it| it != workloads::SINGLE_LEVEL);
-    if keys.or(*ops_per_key).is_some()
-        || key_dist.is_some()
-        || txn_length.is_some()
-        || lease.is_some()
-        || has_level
-    {
+    let has_level = spec.expect.as_deref().is_some_and(|level| level != workloads::SINGLE_LEVEL);
+    if spec.shapes_operations() || has_level {
         return Err(
             "it has no consistency models, keys, transactions or locks, so options for these do not apply"
                 .to_owned(),
         );
     }
 
-    let given = spec.operations.as_ref().map(|it| Operations::of_input(it, u32::MAX, u16::MAX)).transpose();
-    let given = given.map_err(|error| error.to_string())?.map(|it| [it.main, it.finale].concat());
-    let file = api
-        .openapi
-        .as_ref()
-        .filter(|it| given.is_none() && (!it.starts_with('/') || Path::new(it).is_file()));
-    let document = file.map(|name| {
-        let read = read_document(&definition.home.clone().unwrap_or_default().join(name));
-        read.map_err(|why| {
-            format!("cannot read the document {name}: {why}; a path on the nodes begins with a slash")
-        })
-    });
+    let given = match &spec.operations {
+        Some(input) => {
+            let operations =
+                Operations::of_input(input, u32::MAX, u16::MAX).map_err(|error| error.to_string())?;
+            Some([operations.main, operations.finale].concat())
+        }
+        None => None,
+    };
+    let settle = settle(api)?;
+    let document = if given.is_none() { local_document(api, definition)? } else { None };
 
     let mut headers = headers(definition.client.options.get("headers"));
     for value in headers.values_mut() {
@@ -112,10 +117,10 @@ pub fn workload(
         headers.insert("Authorization".to_owned(), "Basic ${credentials}".to_owned());
     }
     let conditions = Conditions {
-        rate: (spec.rate > 0.0).then_some(spec.rate),
+        rate: spec.rate_limit(),
         time_limit: spec.time_limit,
-        settle: settle(api)?,
-        document: document.transpose()?,
+        settle,
+        document,
         speaks_redis: speaks_redis(definition),
         headers,
         given,
@@ -123,9 +128,27 @@ pub fn workload(
     api.workload(name, conditions, rng)
 }
 
-/// Returns the workload of a test, if it is of this kind.
+/// Returns the text of a workload's OpenAPI document, if that is a file on this machine.
+fn local_document(api: &ApiWorkload, definition: &Description) -> Result<Option<String>, String> {
+    let Some(name) = &api.openapi else { return Ok(None) };
+    let is_on_nodes = name.starts_with('/') && !Path::new(name).is_file();
+    if is_on_nodes {
+        return Ok(None);
+    }
+    match read_document(&definition.home.clone().unwrap_or_default().join(name)) {
+        Ok(text) => Ok(Some(text)),
+        Err(why) => {
+            Err(format!("cannot read the document {name}: {why}; a path on the nodes begins with a slash"))
+        }
+    }
+}
+
+/// Returns the workload of a test, if it is a workload for any API.
 pub fn of_test(spec: &TestSpec, system: &SystemSpec) -> Option<ApiWorkload> {
-    let rules = Rules::of_system(Some(system).filter(|it| it.application().has_api)?).ok()?;
+    if !system.application().has_api {
+        return None;
+    }
+    let rules = Rules::of_system(system).ok()?;
     let name = spec.workload.clone().unwrap_or_else(|| setup::default_workload(spec, system, &rules));
     rules.api(&name).map(|(_, api)| api.clone())
 }
@@ -136,8 +159,10 @@ pub fn with_defaults(mut spec: TestSpec, system: &SystemSpec) -> TestSpec {
     if of_test(&spec, system).is_none() {
         return spec;
     }
-    (spec.timeout, spec.late_answers) =
-        (spec.timeout.or(Some(TIMEOUT)), spec.late_answers.or(spec.swarm.then_some(Duration::ZERO)));
+    spec.timeout.get_or_insert(TIMEOUT);
+    if spec.swarm {
+        spec.late_answers.get_or_insert(Duration::ZERO);
+    }
     spec.concurrency.get_or_insert_with(|| "2".to_owned());
 
     // In virtual time, only the rate limits the work of a run.
@@ -149,11 +174,12 @@ pub fn with_defaults(mut spec: TestSpec, system: &SystemSpec) -> TestSpec {
     if is_real && spec.time_limit == DEFAULT_TIME_LIMIT && !chosen.time_limit && spec.operations.is_none() {
         spec.time_limit *= 2;
     }
-    (chosen.rate, chosen.time_limit) = (true, true);
+    chosen.rate = true;
+    chosen.time_limit = true;
 
     if let (Faults::Default, SystemSpec::Defined(definition)) = (&spec.faults, system) {
         let survives =
-            system.survives().split(',').any(|it| ["kill", "kill:all", "all"].contains(&it.trim()));
+            system.survives().split(',').any(|fault| ["kill", "kill:all", "all"].contains(&fault.trim()));
         let nodes = NodeId::all(*spec.nodes.get_or_insert(definition.nodes));
         let kill = Step::exact(Time::ZERO + spec.time_limit.mul_f64(0.99), Fault::Kill { nodes }.into());
         spec.faults = if survives { Faults::of_steps(vec![kill]) } else { Faults::List("none".to_owned()) };

@@ -32,7 +32,9 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.span("--lease", *lease, usual(500, *swarm));
     words.if_some("--nodes", *nodes);
     let drawn = *swarm || chosen_defaults.others;
-    words.if_some("--concurrency", concurrency.as_deref().filter(|n| drawn || *n != DEFAULT_CONCURRENCY));
+    if drawn || concurrency.as_deref() != Some(DEFAULT_CONCURRENCY) {
+        words.if_some("--concurrency", concurrency.as_deref());
+    }
     words.pace(*rate, *time_limit, *chosen_defaults);
     words.span("--nemesis-interval", *nemesis_interval, usual(5_000, drawn));
     words.span("--timeout", *timeout, usual(1_000, drawn));
@@ -46,21 +48,25 @@ pub fn words(args: &TestSpec) -> Vec<String> {
 
     words.with_target(on, |words| {
         words.flags([("--no-heal", *no_heal), ("--keep-data", *keep_data)]);
-        words.0.extend(fail_fast.map(|yes| format!("--fail-fast={yes}")));
+        if let Some(yes) = fail_fast {
+            words.0.push(format!("--fail-fast={yes}"));
+        }
     });
 
     words.branches(branch);
-    words.if_some("--services", Some(services.join(",")).filter(|list| !list.is_empty()));
-    let is_implied =
-        |interval: &std::time::Duration| *interval == super::suite::INTERVAL && !faults.is_written();
-    words.if_some(
-        "--suite-interval",
-        suite.interval.filter(|it| !is_implied(it)).map(|it| format!("{}ms", it.as_millis())),
-    );
+    words.list("--services", services);
+    if let Some(interval) = suite.interval {
+        let is_implied = interval == super::suite::INTERVAL && !faults.is_written();
+        if !is_implied {
+            words.if_some("--suite-interval", Some(format!("{}ms", interval.as_millis())));
+        }
+    }
     words.if_some("--suite-baseline", suite.baseline.as_ref());
-    words.if_some("--step", Some(steps.join(",")).filter(|list| !list.is_empty()));
-    words.if_some("--strike", Some(strikes.join(",")).filter(|list| !list.is_empty()));
-    words.if_some("--processors", processors.filter(|count| Some(*count) != args.drawn_processors()));
+    words.list("--step", steps);
+    words.list("--strike", strikes);
+    if processors.is_some() && *processors != args.drawn_processors() {
+        words.if_some("--processors", *processors);
+    }
     words.flag("--delay-threads", *delay_threads);
     words.with_results(store, *time_budget).ending_with(command)
 }
@@ -68,7 +74,18 @@ pub fn words(args: &TestSpec) -> Vec<String> {
 /// Returns the default of an option, in milliseconds, with which it can be left out; `None` if a swarm or a
 /// scenario could replace it then.
 fn usual(ms: u128, could_be_replaced: bool) -> Option<u128> {
-    if !could_be_replaced { Some(ms) } else { None }
+    if could_be_replaced { None } else { Some(ms) }
+}
+
+/// Writes a duration exactly, in the largest of the units `s`, `ms` and `ns` that allows it.
+fn exact_duration(span: Duration) -> String {
+    if span.subsec_nanos() == 0 {
+        format!("{}s", span.as_secs())
+    } else if span.subsec_nanos().is_multiple_of(1_000_000) {
+        format!("{}ms", span.as_millis())
+    } else {
+        format!("{}ns", span.as_nanos())
+    }
 }
 
 /// Joins arguments to one line that can be pasted into a shell, with quotation marks where they are needed.
@@ -78,8 +95,8 @@ pub fn quote_for_shell(words: &[String]) -> String {
 
 // The kinds of values that only the options of a test have.
 impl Words {
-    /// Adds the options of the target and some others: those of the simulator before the others, and the rest
-    /// after them.
+    /// Adds the options of the target, and those of `add_others`. The simulator's options come first, and the
+    /// options of any other target come last.
     ///
     /// A stored test counts only if it still gives its stored words, so each option must keep its place.
     fn with_target(&mut self, on: &Target, add_others: impl FnOnce(&mut Words)) {
@@ -99,14 +116,16 @@ impl Words {
     }
 
     fn pace(&mut self, rate: f64, time_limit: Duration, chosen: ChosenDefaults) {
-        self.if_some("--rate", (chosen.rate || rate != DEFAULT_RATE).then_some(rate));
+        if chosen.rate || rate != DEFAULT_RATE {
+            self.if_some("--rate", Some(rate));
+        }
         self.span("--time-limit", Some(time_limit), usual(DEFAULT_TIME_LIMIT.as_millis(), chosen.time_limit));
     }
 
     fn settings(&mut self, options: [(&str, &[super::Setting]); 2]) {
         for (name, settings) in options {
-            for setting in settings.iter() {
-                self.if_some(name, Some(&setting.0));
+            for super::Setting(text) in settings {
+                self.if_some(name, Some(text));
             }
         }
     }
@@ -129,14 +148,18 @@ impl Words {
         }
     }
 
+    /// Adds a duration, unless it is the usual one.
     fn span(&mut self, name: &str, value: Option<Duration>, usual_ms: Option<u128>) {
-        let other = value.filter(|span| usual_ms.is_none_or(|ms| span.as_nanos() != ms * 1_000_000));
-        let text = |span: Duration| match span.subsec_nanos() % 1_000_000 {
-            _ if span.subsec_nanos() == 0 => format!("{}s", span.as_secs()),
-            0 => format!("{}ms", span.as_millis()),
-            _ => format!("{}ns", span.as_nanos()),
-        };
-        self.if_some(name, other.map(text));
+        let Some(span) = value else { return };
+        let is_usual = usual_ms.is_some_and(|ms| span.as_nanos() == ms * 1_000_000);
+        if !is_usual {
+            self.if_some(name, Some(exact_duration(span)));
+        }
+    }
+
+    /// Adds a list with commas, unless it is empty.
+    fn list(&mut self, name: &str, items: &[String]) {
+        self.unless(name, items.join(","), String::new());
     }
 
     fn files(&mut self, faults: &Faults, operations: Option<&Input<Operations>>) {
@@ -151,7 +174,7 @@ impl Words {
 
     fn branches(&mut self, branches: &[Branch]) {
         let branches: Vec<String> = branches.iter().map(Branch::to_string).collect();
-        self.unless("--branch", branches.join(","), String::new());
+        self.list("--branch", &branches);
     }
 }
 

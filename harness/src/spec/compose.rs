@@ -2,6 +2,7 @@
 
 use super::TestSpec;
 use super::suite::InService;
+use super::toml_text::{key, quoted, relative_to};
 use super::{EngineOptions, Target, manifests};
 use crate::backends::Form;
 use crate::backends::sim_servers::compose as simulated;
@@ -21,19 +22,20 @@ fn is_file(system: &str) -> bool {
 }
 
 fn is_yaml(system: &str) -> bool {
-    Path::new(system)
-        .extension()
-        .is_some_and(|ending| ["yml", "yaml"].iter().any(|it| ending.eq_ignore_ascii_case(it)))
+    let Some(ending) = Path::new(system).extension() else { return false };
+    ending.eq_ignore_ascii_case("yml") || ending.eq_ignore_ascii_case("yaml")
 }
 
 /// Returns whether a system is a Compose file, or a definition that names one.
 pub fn is_project(system: &str) -> bool {
-    is_file(system)
-        || systems::names_file(system)
-            && systems::internal::find(system).is_ok_and(|it| it.application().compose.is_some())
+    if is_file(system) {
+        return true;
+    }
+    systems::names_file(system)
+        && systems::internal::find(system).is_ok_and(|found| found.application().compose.is_some())
 }
 
-/// Like [`systems::internal::find`], but also accepts manifests of Kubernetes, and a Compose file, which the
+/// Like [`systems::internal::find`], but also accepts Kubernetes manifests, and a Compose file, which the
 /// engine of the target reads.
 ///
 /// # Errors
@@ -49,11 +51,10 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
 pub fn of_test(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     let system = &*spec.system;
     let on = &spec.on;
-    if let Some(text) = std::env::var(simulated::DEFINITION).ok().filter(|_| is_inside()) {
-        let definition = Description::parse(&text, Some(PROJECT.into()));
-        return Ok(SystemSpec::Defined(Arc::new(
-            definition.map_err(|why| unreadable(Path::new(system), why))?,
-        )));
+    if let Ok(text) = std::env::var(simulated::DEFINITION)
+        && is_inside()
+    {
+        return parse(system, &text, Some(PROJECT.into()));
     }
     if !spec.services.is_empty() && !is_file(system) {
         return Err(HarnessError::new(
@@ -62,7 +63,7 @@ pub fn of_test(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
         ));
     }
     if !is_yaml(system) {
-        // A directory with the name of a known system does not hide that.
+        // A directory with the name of a known system does not hide the system.
         let found = systems::internal::find(system);
         if found.is_ok() || !manifests::are_at(Path::new(system)) {
             return found;
@@ -70,16 +71,25 @@ pub fn of_test(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     }
     let needs_manifests = on.backend().forms() == [Form::Manifests] && !Path::new(system).exists();
     if needs_manifests || !is_file(system) {
-        let text = manifests::Outline::of_files(&[system.into()])?.text(None);
-        let home = Path::new(system).canonicalize().ok();
-        let definition =
-            Description::parse(&text, home.as_deref().and_then(Path::parent).map(Path::to_owned));
-        return Ok(SystemSpec::Defined(Arc::new(
-            definition.map_err(|why| HarnessError::new(format!("use the manifests {system}"), why))?,
-        )));
+        return of_manifests(system);
     }
-
     of_file(spec)
+}
+
+/// Returns the definition that stands for the Kubernetes manifests at the path `system`.
+fn of_manifests(system: &str) -> Result<SystemSpec, HarnessError> {
+    let text = manifests::Outline::of_files(&[system.into()])?.text(None);
+    let path = Path::new(system).canonicalize().ok();
+    let home = path.as_deref().and_then(Path::parent).map(Path::to_owned);
+    let definition = Description::parse(&text, home)
+        .map_err(|why| HarnessError::new(format!("use the manifests {system}"), why))?;
+    Ok(SystemSpec::Defined(Arc::new(definition)))
+}
+
+/// Parses the text of the definition that stands for the Compose file `system`.
+fn parse(system: &str, text: &str, home: Option<PathBuf>) -> Result<SystemSpec, HarnessError> {
+    let definition = Description::parse(text, home).map_err(|why| unreadable(Path::new(system), why))?;
+    Ok(SystemSpec::Defined(Arc::new(definition)))
 }
 
 /// Returns the definition that stands for the Compose file of a test.
@@ -91,27 +101,23 @@ fn of_file(spec: &TestSpec) -> Result<SystemSpec, HarnessError> {
     let engine = on.engine().cloned().unwrap_or_default();
     let mut outline = Outline::selecting(Path::new(system), &engine.command, &spec.services, suite.as_ref())?;
     let home = outline.files[0].parent().map(Path::to_owned);
-    let parse = |text: String| {
-        let definition =
-            Description::parse(&text, home.clone()).map_err(|why| unreadable(Path::new(system), why))?;
-        Ok(SystemSpec::Defined(Arc::new(definition)))
-    };
-    let plain = parse(outline.text(home.as_deref()))?;
+
+    let plain = parse(system, &outline.text(home.as_deref()), home.clone())?;
     let is_simulated = on.clone().for_system(&plain).properties().has_crash_points;
     let (clients, has_tests) =
         if is_simulated { simulated::clients(plain.application())? } else { Default::default() };
 
     // Beside a suite, a service that is called `client` is rather a front end.
-    let is_server = |service: &ComposeService| !clients.contains(&service.name);
-    if outline.services.iter().any(is_server) && (has_tests || spec.command.is_empty()) {
-        outline.services.retain(is_server);
+    let has_servers = outline.services.iter().any(|service| !clients.contains(&service.name));
+    if has_servers && (has_tests || spec.command.is_empty()) {
+        outline.services.retain(|service| !clients.contains(&service.name));
     }
-    let check = if has_tests {
-        "\n[[check]]\nname = \"the test commands succeed\"\ntest_commands = true\n"
-    } else {
-        ""
-    };
-    parse(outline.text(home.as_deref()) + check)
+
+    let mut text = outline.text(home.as_deref());
+    if has_tests {
+        text += "\n[[check]]\nname = \"the test commands succeed\"\ntest_commands = true\n";
+    }
+    parse(system, &text, home)
 }
 
 /// Warns of what the runs of a system can change outside of their projects, for runs whose own warnings are
@@ -125,10 +131,11 @@ pub fn announce(spec: &TestSpec) -> Result<(), HarnessError> {
     let application = system.application();
     if is_simulated && let Some(project) = simulated::read(application)? {
         let (containers, mut notes) = simulated::load(&project, false)?;
-        let restarted = containers.machines.values().filter(|it| it.restart != Restart::Never);
-        notes.extend(
-            restarted.map(|it| format!("{} has a restart policy, so its exits are no anomalies", it.name)),
-        );
+        for machine in containers.machines.values() {
+            if machine.restart != Restart::Never {
+                notes.insert(format!("{} has a restart policy, so its exits are no anomalies", machine.name));
+            }
+        }
         for note in simulated::purposes(&containers).iter().chain(&notes) {
             tracing::warn!("{note}");
         }
@@ -146,20 +153,19 @@ pub fn announce(spec: &TestSpec) -> Result<(), HarnessError> {
 
     // The runs may use another engine, and report it if they cannot read the files.
     let Ok(file) = ComposeFile::read_all(&command, &files) else { return Ok(()) };
-    file.selected(&application.services)
-        .and_then(|it| it.isolated(&command))
-        .map(drop)
-        .map_err(|why| unreadable(&files[0], why))
+    let selected = file.selected(&application.services).map_err(|why| unreadable(&files[0], why))?;
+    selected.isolated(&command).map_err(|why| unreadable(&files[0], why))?;
+    Ok(())
 }
 
 /// Returns the roles that the user neither builds nor mounts, if the system is a Compose file that also has
 /// others.
 pub fn stock_services(system: &SystemSpec) -> Vec<String> {
     let Ok(Some(project)) = simulated::read(system.application()) else { return Vec::new() };
-    let own = project.own_services();
+    let custom_services = project.own_services();
     let roles = system.application().roles.iter().map(|(role, _)| role.to_owned());
-    let (own, stock): (Vec<_>, Vec<_>) = roles.partition(|role| own.contains(role));
-    if own.is_empty() { own } else { stock }
+    let (custom, stock): (Vec<_>, Vec<_>) = roles.partition(|role| custom_services.contains(role));
+    if custom.is_empty() { Vec::new() } else { stock }
 }
 
 fn unreadable(file: &Path, why: impl std::fmt::Display) -> HarnessError {
@@ -194,16 +200,16 @@ impl Outline {
     ) -> Result<Outline, HarnessError> {
         let given = live::compose_files(list);
         let whole = ComposeFile::read_recent(command, &given).map_err(|why| unreadable(list, why))?;
-        let select = |names: &[String]| whole.clone().selected(names).map_err(|why| unreadable(list, why));
 
         let mut selected = names.to_vec();
         if let Some(InService { service, has_own_container, command, .. }) = suite {
-            selected = select(names)?.services().into_iter().map(|it| it.name).collect();
+            let named = whole.clone().selected(names).map_err(|why| unreadable(list, why))?;
+            selected = named.services().into_iter().map(|named| named.name).collect();
             // A service that exists for the tests is not also started with the others.
             let is_for_tests = !selected.contains(service)
                 || command.words.is_empty()
                 || whole.purpose(service, false) == Purpose::Client;
-            selected.retain(|it| it != service);
+            selected.retain(|name| name != service);
             selected.push(if *has_own_container && is_for_tests {
                 format!("{service}=0")
             } else {
@@ -211,25 +217,15 @@ impl Outline {
             });
         }
 
-        let file = select(&selected)?;
+        let file = whole.selected(&selected).map_err(|why| unreadable(list, why))?;
         let mut services = file.services();
-        services.retain(|it| !it.is_job && it.replicas > 0);
-        let gets_faults =
-            |it: &ComposeService| ![Purpose::Job, Purpose::Excluded].contains(&file.purpose(&it.name, false));
-        if services.iter().any(gets_faults) {
-            services.retain(gets_faults);
+        services.retain(|service| !service.is_job && service.replicas > 0);
+        if services.iter().any(|service| gets_faults(&file, service)) {
+            services.retain(|service| gets_faults(&file, service));
         }
 
-        // Paths in the file are relative to the directory of a link, not to that of its target.
-        let absolute = |file: &PathBuf| {
-            let directory = file.with_file_name(".").canonicalize().map_err(|why| unreadable(file, why))?;
-            Ok(directory.join(file.file_name().unwrap_or_default()))
-        };
-        Ok(Outline {
-            files: given.iter().map(absolute).collect::<Result<_, HarnessError>>()?,
-            services,
-            selected,
-        })
+        let files = given.iter().map(|file| in_absolute_directory(file)).collect::<Result<_, _>>()?;
+        Ok(Outline { files, services, selected })
     }
 
     /// Returns the name of the system: that of the file's directory.
@@ -241,12 +237,9 @@ impl Outline {
 
     /// Returns the text of a definition in the directory `home`, in which each service is a role.
     pub fn text(&self, home: Option<&Path>) -> String {
-        let quoted = |text: &str| toml::Value::from(text).to_string();
-        let relative = |file: &PathBuf| {
-            quoted(&home.and_then(|home| file.strip_prefix(home).ok()).unwrap_or(file).to_string_lossy())
-        };
-        let files = self.files.iter().map(relative).collect::<Vec<_>>().join(", ");
-        let files = if self.files.len() > 1 { format!("[{files}]") } else { files };
+        let files: Vec<String> =
+            self.files.iter().map(|file| quoted(&relative_to(home, file).to_string_lossy())).collect();
+        let files = if files.len() > 1 { format!("[{}]", files.join(", ")) } else { files.concat() };
 
         let mut text = format!("name = {}\ncompose = {files}\n", quoted(&self.name()));
         if !self.selected.is_empty() {
@@ -254,12 +247,19 @@ impl Outline {
         }
         text += "cluster.start_seconds = 120\n\n# The services that get faults, with their numbers of containers. Others run, too.\n[roles]\n";
         for ComposeService { name, replicas, .. } in &self.services {
-            let _ = writeln!(
-                text,
-                "{} = {replicas}",
-                if name.contains('.') { quoted(name) } else { name.clone() }
-            );
+            let _ = writeln!(text, "{} = {replicas}", key(name));
         }
         text
     }
+}
+
+fn gets_faults(file: &ComposeFile, service: &ComposeService) -> bool {
+    ![Purpose::Job, Purpose::Excluded].contains(&file.purpose(&service.name, false))
+}
+
+/// Makes the directory of a Compose file absolute. A file that is a link is not resolved, because the paths
+/// in it are relative to the directory of the link.
+fn in_absolute_directory(file: &Path) -> Result<PathBuf, HarnessError> {
+    let directory = file.with_file_name(".").canonicalize().map_err(|why| unreadable(file, why))?;
+    Ok(directory.join(file.file_name().unwrap_or_default()))
 }

@@ -27,11 +27,14 @@ pub fn choose(
 
     let is_simulated = spec.on.properties().has_crash_points;
     if let Some(FirstStart::Killed(_)) = spec.first_start {
-        let refused = || HarnessError::new("use --first-start killed", "it needs --on sim");
-        return if is_simulated { Ok(spec.first_start) } else { Err(refused()) };
+        if !is_simulated {
+            return Err(HarnessError::new("use --first-start killed", "it needs --on sim"));
+        }
+        return Ok(spec.first_start);
     }
 
-    // The entry points of stock images do not survive this, which their users cannot change.
+    // A search kills some servers during their first start. Compose files are exempt: the entry points of
+    // stock images do not survive that, and their users cannot change them.
     let is_of_search = is_server
         && is_simulated
         && (spec.swarm || spec.survey.is_some())
@@ -41,18 +44,19 @@ pub fn choose(
     if is_of_search
         && spec.first_start.is_none()
         && faults.named_kinds(system).contains(&history::FaultKind::Kill.into())
-        && spec.seed.is_some_and(|it| it % ONE_IN == 2)
+        && spec.seed.is_some_and(|seed| seed % ONE_IN == 2)
     {
         // A small server makes a few such calls, and a cluster a hundred.
-        let most = 4 << draws.below(6).saturating_sub(u64::from(spec.nodes == Some(1)) * 2);
+        let skipped_doublings = if spec.nodes == Some(1) { 2 } else { 0 };
+        let most = 4 << draws.below(6).saturating_sub(skipped_doublings);
         return Ok(Some(FirstStart::Killed(draws.between(1, most) as u16)));
     }
 
     // A plan means the same with every seed.
     let is_unsynced = spec.faults.is_plan() || rng.split("first start").below(ONE_IN) == 0;
     let drawn = if is_unsynced { FirstStart::Unsynced } else { FirstStart::Synced };
-    Ok((is_server && (faults.may_cut_power() || !spec.strikes.is_empty()))
-        .then_some(spec.first_start.unwrap_or(drawn)))
+    let may_lose_power = faults.may_cut_power() || !spec.strikes.is_empty();
+    if is_server && may_lose_power { Ok(Some(spec.first_start.unwrap_or(drawn))) } else { Ok(None) }
 }
 
 #[cfg(test)]

@@ -19,41 +19,50 @@ pub type Guarantee = (&'static WorkloadInfo, &'static str);
 pub fn of(definition: &Description) -> Result<Vec<Guarantee>, String> {
     let mut guarantees: Vec<Guarantee> = Vec::new();
     for (name, level) in &definition.guarantees.workloads {
-        let invalid = |why: String| format!("{name} = {level:?} in [guarantees]: {why}");
-        let workload = workloads::lookup(name).map_err(|why| {
-            let known = workloads::WORKLOADS.iter().map(|entry| entry.name).chain(["faults"]);
-            invalid(format!("{why}{}", suggest::hint(name, known)))
-        })?;
-        // The table of protocols has this word for workloads with only one level.
-        let is_yes = history::typed::name(level) == "yes" && workload.levels()[0] == SINGLE_LEVEL;
-        let level = if is_yes { SINGLE_LEVEL } else { workload.level(level).map_err(invalid)? };
-        if guarantees.iter().any(|(other, _)| other.name == workload.name) {
-            return Err(invalid(format!("the workload {} is there twice: remove one", workload.name)));
-        }
-        guarantees.push((workload, level));
+        let guarantee = parse(name, level, &guarantees)
+            .map_err(|why| format!("{name} = {level:?} in [guarantees]: {why}"))?;
+        guarantees.push(guarantee);
     }
-    guarantees
-        .sort_by_key(|(workload, _)| workloads::WORKLOADS.iter().position(|it| it.name == workload.name));
+    guarantees.sort_by_key(|(workload, _)| {
+        workloads::WORKLOADS.iter().position(|listed| listed.name == workload.name)
+    });
     Ok(guarantees)
 }
 
-/// Checks what parsing a definition does not: its rules, the options of its client, and that this can execute
-/// each documented workload.
+/// Parses the entry `name = level`, whose workload must not be among the `earlier` ones.
+fn parse(name: &str, level: &str, earlier: &[Guarantee]) -> Result<Guarantee, String> {
+    let workload = workloads::lookup(name).map_err(|why| {
+        let known = workloads::WORKLOADS.iter().map(|entry| entry.name).chain(["faults"]);
+        format!("{why}{}", suggest::hint(name, known))
+    })?;
+    // The table of protocols has this word for workloads with only one level.
+    let is_yes = history::typed::name(level) == "yes" && workload.levels()[0] == SINGLE_LEVEL;
+    let level = if is_yes { SINGLE_LEVEL } else { workload.level(level)? };
+    if earlier.iter().any(|(other, _)| other.name == workload.name) {
+        return Err(format!("the workload {} is there twice: remove one", workload.name));
+    }
+    Ok((workload, level))
+}
+
+/// Checks what parsing a definition does not: its rules, the options of its client, and that the client can
+/// execute each documented workload.
 ///
 /// # Errors
 /// If one of them is invalid.
 pub fn check(definition: &Description) -> Result<Vec<Guarantee>, HarnessError> {
-    let invalid = |why: String| HarnessError::new(format!("test {}", definition.name), why);
-    let guarantees = of(definition).map_err(invalid)?;
-    Rules::of(definition).map_err(invalid)?;
+    let doing = format!("test {}", definition.name);
+    let guarantees = of(definition).map_err(|why| HarnessError::new(&doing, why))?;
+    Rules::of(definition).map_err(|why| HarnessError::new(&doing, why))?;
 
     // No client is started.
-    let served = definition.driver(Path::new(""), &RunFacts::default()).map_err(invalid)?.serves();
+    let driver = definition.driver(Path::new(""), &RunFacts::default());
+    let served = driver.map_err(|why| HarnessError::new(&doing, why))?.serves();
     for (workload, _) in &guarantees {
         if let Some(call) = workload.calls.iter().find(|call| !served.contains(call)) {
             let name = workload.name;
-            return Err(invalid(format!("it does not support {call}, which the workload {name} needs"))
-                .advise(format!("Remove {name} from [guarantees], or give [client] this operation.")));
+            let why = format!("it does not support {call}, which the workload {name} needs");
+            let advice = format!("Remove {name} from [guarantees], or give [client] this operation.");
+            return Err(HarnessError::new(doing, why).advise(advice));
         }
     }
     Ok(guarantees)

@@ -110,22 +110,24 @@ impl Faults {
 impl TestSpec {
     /// Returns the paths of the files that the test names, each with the name of its copy in a run directory.
     pub(crate) fn files(&mut self) -> Vec<(&mut PathBuf, &'static str)> {
-        let faults = match &mut self.faults {
-            Faults::File { file, .. } => Some((file, NEMESIS_FILE)),
-            Faults::Plan(Input::Text { file, .. }) => Some((file, PLAN_FILE)),
-            _ => None,
-        };
-        let operations = match &mut self.operations {
-            Some(Input::Text { file, .. }) => Some((file, operations::FILE)),
-            _ => None,
-        };
-        faults.into_iter().chain(operations).collect()
+        let mut files = Vec::new();
+        match &mut self.faults {
+            Faults::File { file, .. } => files.push((file, NEMESIS_FILE)),
+            Faults::Plan(Input::Text { file, .. }) => files.push((file, PLAN_FILE)),
+            _ => {}
+        }
+        if let Some(Input::Text { file, .. }) = &mut self.operations {
+            files.push((file, operations::FILE));
+        }
+        files
     }
 
     /// Returns the test with only the paths of its operations and faults: those of their copies in a run
     /// directory.
     pub(crate) fn naming_copies(mut self, run: &Path) -> TestSpec {
-        self.operations = self.operations.map(|_| Input::unread(run.join(operations::FILE)));
+        if self.operations.is_some() {
+            self.operations = Some(Input::unread(run.join(operations::FILE)));
+        }
         self.faults = match self.faults {
             Faults::File { .. } => Faults::File { file: run.join(NEMESIS_FILE), text: String::new() },
             Faults::Plan(_) => Faults::Plan(Input::unread(run.join(PLAN_FILE))),
@@ -148,18 +150,22 @@ impl TestSpec {
 
 /// Reads the text of a plan or a nemesis file.
 pub(crate) fn read(path: &Path) -> Result<String, HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("read {}", path.display()), why);
     if path.is_dir() {
         let advice = format!("Name the file itself. The faults of a stored run are in its {PLAN_FILE}.");
-        return Err(failed("it is a directory".to_owned()).advise(advice));
+        return Err(unreadable(path, "it is a directory").advise(advice));
     }
 
     let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_FAULT_BYTES + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| failed(error.to_string()))? as u64 > MAX_FAULT_BYTES {
-        return Err(failed(format!("it is larger than {} MiB", MAX_FAULT_BYTES >> 20)));
+    let file = File::open(path).map_err(|why| unreadable(path, why))?;
+    file.take(MAX_FAULT_BYTES + 1).read_to_end(&mut bytes).map_err(|why| unreadable(path, why))?;
+    if bytes.len() as u64 > MAX_FAULT_BYTES {
+        return Err(unreadable(path, format!("it is larger than {} MiB", MAX_FAULT_BYTES >> 20)));
     }
-    decode_text(&bytes).map_err(failed)
+    decode_text(&bytes).map_err(|why| unreadable(path, why))
+}
+
+fn unreadable(path: &Path, why: impl std::fmt::Display) -> HarnessError {
+    HarnessError::new(format!("read {}", path.display()), why)
 }
 
 #[cfg(test)]

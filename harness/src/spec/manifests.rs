@@ -1,6 +1,7 @@
-//! Manifests of Kubernetes as systems: the definition that stands for them.
+//! Kubernetes manifests as systems: the definition that stands for them.
 
 use super::KubernetesOptions;
+use super::toml_text::{key, quoted, relative_to};
 use cluster::HarnessError;
 use live::kubernetes::{Manifests, Workload, running_workloads};
 use std::fmt::Write;
@@ -15,15 +16,18 @@ pub fn is_file(file: &Path) -> bool {
 /// Returns whether a path is a directory with manifests, or one in JSON. A chart counts too, so that its
 /// error says how to render it.
 pub fn are_at(path: &Path) -> bool {
-    let is_json = |file: &Path| {
-        file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
-            && history::formats::read_text(file).is_ok_and(|text| text.contains("\"apiVersion\""))
-    };
-    match path.is_dir() {
-        true => Manifests::files(path)
-            .map_or(true, |files| files.iter().any(|file| is_file(file) || is_json(file))),
-        false => is_json(path),
+    if !path.is_dir() {
+        return is_json_manifest(path);
     }
+    match Manifests::files(path) {
+        Ok(files) => files.iter().any(|file| is_file(file) || is_json_manifest(file)),
+        Err(_) => true,
+    }
+}
+
+fn is_json_manifest(file: &Path) -> bool {
+    file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
+        && history::formats::read_text(file).is_ok_and(|text| text.contains("\"apiVersion\""))
 }
 
 /// What a definition needs to know about manifests, or about the pods of a namespace.
@@ -70,14 +74,13 @@ impl Outline {
 
     /// Returns the text of a definition in the directory `home`, in which each workload is a role.
     pub fn text(&self, home: Option<&Path>) -> String {
-        let quoted = |text: &str| toml::Value::from(text).to_string();
-        let relative =
-            |file: &PathBuf| match home.and_then(|home| file.strip_prefix(home).ok()).unwrap_or(file) {
-                same if same.as_os_str().is_empty() => quoted("."),
-                path => quoted(&path.to_string_lossy()),
-            };
         let name = self.name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
-        let files = self.files.iter().map(relative).collect::<Vec<_>>().join(", ");
+        let mut files = Vec::new();
+        for file in &self.files {
+            let path = relative_to(home, file).to_string_lossy();
+            files.push(quoted(if path.is_empty() { "." } else { &path }));
+        }
+        let files = files.join(", ");
 
         let mut text = format!("name = {}\nmanifests = [{files}]\n", quoted(&name));
         text += "cluster.start_seconds = 120\n";
@@ -87,11 +90,7 @@ impl Outline {
         }
         text += "\n# The workloads that get faults, with their numbers of pods. Others run, too.\n[roles]\n";
         for Workload { name, replicas, .. } in &self.workloads {
-            let _ = writeln!(
-                text,
-                "{} = {replicas}",
-                if name.contains('.') { quoted(name) } else { name.clone() }
-            );
+            let _ = writeln!(text, "{} = {replicas}", key(name));
         }
         text
     }

@@ -22,6 +22,7 @@ pub(crate) mod swarm;
 pub(crate) mod syntax;
 mod target;
 pub(crate) mod themes;
+mod toml_text;
 mod values;
 
 pub use crate::backends::Target;
@@ -269,6 +270,21 @@ impl TestSpec {
         }
     }
 
+    /// Returns the operations per second of all clients together; `None` for no limit.
+    pub(crate) fn rate_limit(&self) -> Option<f64> {
+        if self.rate > 0.0 { Some(self.rate) } else { None }
+    }
+
+    /// Returns whether there is an option for the keys, the transactions or the locks of generated
+    /// operations.
+    pub(crate) fn shapes_operations(&self) -> bool {
+        self.keys.is_some()
+            || self.ops_per_key.is_some()
+            || self.key_dist.is_some()
+            || self.txn_length.is_some()
+            || self.lease.is_some()
+    }
+
     /// Returns whether its suites may fail during faults.
     pub(crate) fn expects_recovery(&self) -> bool {
         self.expect.as_deref().is_some_and(|level| history::typed::name(level) == suite::RECOVERY)
@@ -288,7 +304,8 @@ impl TestSpec {
     /// Changes what [`TestSpec::snapshot_every`] returns.
     pub(crate) fn set_snapshot_every(&mut self, every: Option<u64>) {
         if let (Target::Sim(options), Some(every)) = (&mut self.on, every) {
-            options.snapshot_every = Some(every).filter(|it| *it != protocols::Compaction::default().every);
+            let is_default = every == protocols::Compaction::default().every;
+            options.snapshot_every = if is_default { None } else { Some(every) };
         }
     }
 
@@ -297,82 +314,77 @@ impl TestSpec {
     pub(crate) fn drawn_processors(&self) -> Option<u32> {
         // Runtimes start threads for each processor, so more of them cost time.
         const COUNTS: [u32; 8] = [1, 1, 1, 2, 2, 2, 2, 4];
-        let seed = self.seed.filter(|_| self.on.properties().disks == Disks::Traced)?;
+        let seed = self.seed?;
+        if self.on.properties().disks != Disks::Traced {
+            return None;
+        }
         let count = COUNTS[Rng::new(seed).split("processors").below(COUNTS.len() as u64) as usize];
 
         // With one processor, Go runs nothing else while a thread is held.
-        let holds = !self.strikes.is_empty()
-            || self
-                .faults
-                .list()
-                .is_some_and(|it| it.contains("held") || it.split(',').any(|it| it.starts_with("hold")));
-        Some(if holds { count.max(2) } else { count })
+        Some(if self.holds_threads() { count.max(2) } else { count })
     }
 
+    /// Returns whether a strike or a listed fault may hold a thread.
+    fn holds_threads(&self) -> bool {
+        let list = self.faults.list().unwrap_or_default();
+        !self.strikes.is_empty()
+            || list.contains("held")
+            || list.split(',').any(|fault| fault.starts_with("hold"))
+    }
+
+    /// Returns whether the test is only a command in the simulator, as `--step` requires.
     fn can_have_steps(&self) -> bool {
         // `shrink` writes the list of requests as a plan.
         let lacks_faults =
             self.faults == Faults::Default || self.faults.list() == Some("none") || self.operations.is_some();
-        let is_alone =
-            lacks_faults && !self.swarm && self.workload.as_ref().is_none_or(|it| it == workloads::own::NONE);
+        let lacks_workload = self.workload.as_ref().is_none_or(|name| name == workloads::own::NONE);
+        let is_alone = lacks_faults && lacks_workload && !self.swarm;
         is_alone && !self.command.is_empty() && self.on.properties().has_crash_points
     }
 
     /// Refuses options that the run would ignore although they change what is tested.
     pub(crate) fn refuse_without_effect(&self) -> Result<(), HarnessError> {
         let on = self.on.properties();
-        let branch = &self.branch;
-        let refusals = [
-            (
-                !self.steps.is_empty() && !self.can_have_steps(),
-                "--step",
-                "it requires --on sim and a command after --, and excludes other faults and workloads",
-            ),
-            (!branch.is_empty() && !on.replays_exactly, "--branch", "it requires --on sim or --on vm"),
-            (
-                !self.command.is_empty() && on.has_copies,
-                "a command after --",
-                "the machine has only what the definition names: write it there, as `suite` of a [[check]]",
-            ),
-            (
-                branch.len() > 1 && on.has_copies,
-                "--branch",
-                "a run in a virtual machine can only branch once",
-            ),
-            (!branch.is_sorted_by_key(|branch| branch.at), "--branch", "the times must be in order"),
-            (
-                self.disk_model.is_some()
-                    && on.disks == Disks::Simulated
-                    && !programs::is_program(&self.system),
-                "--disk-model",
-                "simulated nodes have no file system",
-            ),
-            (
-                self.processors.is_some() && on.disks != Disks::Traced,
-                "--processors",
-                "it requires --on sim, and a system with a definition",
-            ),
-            (
-                self.processors.is_some_and(|count| !(1..=64).contains(&count)),
-                "--processors",
-                "a node has from 1 to 64",
-            ),
-            (
-                self.delay_threads && !on.delays_threads,
-                "--delay-threads",
-                "it requires --on vm, netns or local, or a definition on sim",
-            ),
-            (
-                self.faults.is_plan() && self.nemesis_interval.is_some(),
-                "--nemesis-interval",
-                NEMESIS_INTERVAL_OF_PLAN,
-            ),
-        ];
-        match refusals.into_iter().find(|(applies, ..)| *applies) {
-            Some((_, flag, why)) => Err(HarnessError::new(format!("use {flag}"), why)),
-            None => Ok(()),
+        if !self.steps.is_empty() && !self.can_have_steps() {
+            let why = "it requires --on sim and a command after --, and excludes other faults and workloads";
+            return refuse("--step", why);
         }
+        if !self.branch.is_empty() && !on.replays_exactly {
+            return refuse("--branch", "it requires --on sim or --on vm");
+        }
+        if !self.command.is_empty() && on.has_copies {
+            let why =
+                "the machine has only what the definition names: write it there, as `suite` of a [[check]]";
+            return refuse("a command after --", why);
+        }
+        if self.branch.len() > 1 && on.has_copies {
+            return refuse("--branch", "a run in a virtual machine can only branch once");
+        }
+        if !self.branch.is_sorted_by_key(|branch| branch.at) {
+            return refuse("--branch", "the times must be in order");
+        }
+        if self.disk_model.is_some() && on.disks == Disks::Simulated && !programs::is_program(&self.system) {
+            return refuse("--disk-model", "simulated nodes have no file system");
+        }
+        if self.processors.is_some() && on.disks != Disks::Traced {
+            return refuse("--processors", "it requires --on sim, and a system with a definition");
+        }
+        if self.processors.is_some_and(|count| !(1..=64).contains(&count)) {
+            return refuse("--processors", "a node has from 1 to 64");
+        }
+        if self.delay_threads && !on.delays_threads {
+            return refuse("--delay-threads", "it requires --on vm, netns or local, or a definition on sim");
+        }
+        if self.faults.is_plan() && self.nemesis_interval.is_some() {
+            return refuse("--nemesis-interval", NEMESIS_INTERVAL_OF_PLAN);
+        }
+        Ok(())
     }
+}
+
+/// Returns the error for an option that a test cannot use.
+fn refuse(option: &str, why: &str) -> Result<(), HarnessError> {
+    Err(HarnessError::new(format!("use {option}"), why))
 }
 
 #[cfg(test)]

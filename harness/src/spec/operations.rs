@@ -65,13 +65,19 @@ impl Operations {
         let mut begin = Time::ZERO;
         for (index, entry) in history.entries().iter().enumerate() {
             match &entry.event {
-                Event::Phase(began) => (phase, begin) = (*began, entry.time),
+                Event::Phase(began) => {
+                    phase = *began;
+                    begin = entry.time;
+                }
                 Event::Invoke { process, node, call } if selected.contains(&index) => {
                     let time = Time::ZERO + entry.time.since(begin);
                     let client = process.0 % clients.max(1);
                     let call = ScheduledCall { time, client, node: *node, call: call.clone() };
-                    if phase == Phase::Main { &mut operations.main } else { &mut operations.finale }
-                        .push(call);
+                    if phase == Phase::Main {
+                        operations.main.push(call);
+                    } else {
+                        operations.finale.push(call);
+                    }
                 }
                 _ => {}
             }
@@ -93,22 +99,22 @@ impl Operations {
         clients: u32,
         nodes: u16,
     ) -> Result<Operations, HarnessError> {
-        let failed = |why: String| unreadable(input.file().unwrap_or(Path::new("of the test")), why);
+        let file = input.file().unwrap_or(Path::new("of the test"));
         let mut operations: Operations = match input {
             Input::Value(operations) => operations.clone(),
             Input::Text { text, .. } => {
-                serde_json::from_str(text).map_err(|error| failed(error.to_string()))?
+                serde_json::from_str(text).map_err(|error| unreadable(file, error.to_string()))?
             }
         };
         for calls in [&mut operations.main, &mut operations.finale] {
             calls.sort_by_key(|call| call.time);
             if let Some(call) = calls.iter().find(|call| call.client >= clients) {
                 let why = format!("there is no client {}: the {clients} clients count from 0", call.client);
-                return Err(failed(why).advise("Set --concurrency to the number of clients."));
+                return Err(unreadable(file, why).advise("Set --concurrency to the number of clients."));
             }
             if let Some(call) = calls.iter().find(|call| !(NodeId(1)..=NodeId(nodes)).contains(&call.node)) {
                 let why = format!("{} is not in a cluster of {nodes} nodes", call.node);
-                return Err(failed(why).advise("Set --nodes to the number of nodes."));
+                return Err(unreadable(file, why).advise("Set --nodes to the number of nodes."));
             }
         }
         Ok(operations)

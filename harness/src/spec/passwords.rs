@@ -48,6 +48,12 @@ impl Setting {
         Setting(text.into())
     }
 
+    /// Returns the text before `=`.
+    pub(super) fn key(&self) -> &str {
+        self.0.split('=').next().unwrap_or_default()
+    }
+
+    /// Returns the text with a secret hidden.
     fn shown(&self) -> String {
         hide(&["--set".to_owned(), self.0.clone()]).swap_remove(1)
     }
@@ -104,8 +110,14 @@ pub fn replace(words: &[String]) -> Vec<String> {
 /// # Errors
 /// If the environment lacks one.
 pub fn reveal_in_command(command: &[String]) -> Result<Vec<String>, String> {
-    let revealed = command.iter().zip(secrets_of(command, true));
-    revealed.map(|(word, found)| found.map_or_else(|| Ok(word.clone()), |found| found.reveal(word))).collect()
+    let mut revealed = Vec::new();
+    for (word, found) in command.iter().zip(secrets_of(command, true)) {
+        revealed.push(match found {
+            Some(found) => found.reveal(word)?,
+            None => word.clone(),
+        });
+    }
+    Ok(revealed)
 }
 
 /// A secret in a word of a command line.
@@ -127,35 +139,48 @@ impl Found {
     /// Looks for a secret in `KEY=VALUE`, which is the end of `word`.
     fn in_setting(word: &str, prefix: &str, setting: &str) -> Option<Found> {
         let (key, value) = setting.split_once('=')?;
-        match key.to_ascii_lowercase().contains("password") && !value.is_empty() {
-            true => {
-                Some(Found { variable: variable(prefix, key), place: word.len() - value.len()..word.len() })
-            }
-            false => Found::in_value(word, prefix, key, value),
+        if key.to_ascii_lowercase().contains("password") && !value.is_empty() {
+            return Some(Found {
+                variable: variable(prefix, key),
+                place: word.len() - value.len()..word.len(),
+            });
         }
+        Found::in_value(word, prefix, key, value)
     }
 
     /// Looks for a secret in a word of the user's command: in `NAME=VALUE`, in the value of the option
     /// `previous`, or in a URL.
     fn in_command(word: &str, previous: &str) -> Option<Found> {
-        let is_name = |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
         let takes_value = previous.starts_with('-') && !previous.starts_with("--no-") && is_name(previous);
-        let after_option = if takes_value && !word.starts_with('-') { Some((previous, word)) } else { None };
-        let joined = word.split_once('=').filter(|(name, _)| is_name(name));
-
-        let named = after_option.into_iter().chain(joined).chain([("url", word)]);
-        named
-            .map(|(name, value)| (name.trim_start_matches('-'), value))
-            .find_map(|(name, value)| Found::in_value(word, COMMAND_PREFIX, name, value))
+        if takes_value
+            && !word.starts_with('-')
+            && let Some(found) = Found::in_value(word, COMMAND_PREFIX, previous.trim_start_matches('-'), word)
+        {
+            return Some(found);
+        }
+        if let Some((name, value)) = word.split_once('=')
+            && is_name(name)
+            && let Some(found) = Found::in_value(word, COMMAND_PREFIX, name.trim_start_matches('-'), value)
+        {
+            return Some(found);
+        }
+        Found::in_value(word, COMMAND_PREFIX, "url", word)
     }
 
+    /// Returns the word with `replacement` in place of the secret.
     fn with(&self, word: &str, replacement: &str) -> String {
         format!("{}{replacement}{}", &word[..self.place.start], &word[self.place.end..])
     }
 
+    /// Returns the word with the secret from the environment, if it is hidden.
     fn reveal(&self, word: &str) -> Result<String, String> {
         Ok(self.with(word, &secret::reveal(&word[self.place.clone()], &self.variable)?))
     }
+}
+
+/// Returns whether a text could be the name of an option or of a variable.
+fn is_name(text: &str) -> bool {
+    text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
 }
 
 /// Returns the secret of each word, if it has one. The words are those of a command of the user from the
@@ -191,7 +216,10 @@ fn secrets_of(words: &[String], mut is_command: bool) -> Vec<Option<Found>> {
 fn with_secrets_as(replacement: &str, words: &[String], is_command: bool) -> Vec<String> {
     let shown = words.iter().zip(secrets_of(words, is_command));
     shown
-        .map(|(word, found)| found.map_or_else(|| word.clone(), |found| found.with(word, replacement)))
+        .map(|(word, found)| match found {
+            Some(found) => found.with(word, replacement),
+            None => word.clone(),
+        })
         .collect()
 }
 
@@ -240,7 +268,10 @@ pub fn client_option(text: &str) -> Result<String, String> {
 }
 
 fn with_password(text: &str, prefix: &str) -> Result<String, String> {
-    Found::in_setting(text, prefix, text).map_or_else(|| Ok(text.to_owned()), |found| found.reveal(text))
+    match Found::in_setting(text, prefix, text) {
+        Some(found) => found.reveal(text),
+        None => Ok(text.to_owned()),
+    }
 }
 
 fn variable(prefix: &str, key: &str) -> String {
@@ -250,12 +281,20 @@ fn variable(prefix: &str, key: &str) -> String {
 /// Returns the secrets in the settings and in the command of a test, each with the environment variable that
 /// stands for it once it is hidden.
 pub fn variables(spec: &TestSpec) -> Vec<(String, String)> {
-    let settings = [(SETTING_PREFIX, &spec.set), (CLIENT_PREFIX, &spec.client_option)];
-    let settings = settings.into_iter().flat_map(|(prefix, settings)| {
-        settings.iter().map(move |Setting(text)| (text, Found::in_setting(text, prefix, text)))
-    });
-    let words = settings.chain(spec.command.iter().zip(secrets_of(&spec.command, true)));
-    words.filter_map(|(word, found)| found.map(|it| (it.variable, word[it.place].to_owned()))).collect()
+    let mut variables = Vec::new();
+    for (prefix, settings) in [(SETTING_PREFIX, &spec.set), (CLIENT_PREFIX, &spec.client_option)] {
+        for Setting(text) in settings {
+            if let Some(found) = Found::in_setting(text, prefix, text) {
+                variables.push((found.variable, text[found.place].to_owned()));
+            }
+        }
+    }
+    for (word, found) in spec.command.iter().zip(secrets_of(&spec.command, true)) {
+        if let Some(found) = found {
+            variables.push((found.variable, word[found.place].to_owned()));
+        }
+    }
+    variables
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Programs that speak Maelstrom's protocol as systems: their settings, targets and workloads.
 
-use super::{Target, TestSpec};
+use super::{Target, TestSpec, refuse};
 use crate::backends::Form;
 use crate::backends::nodes::maelstrom_programs::options;
 use cluster::HarnessError;
@@ -10,10 +10,9 @@ use workloads::WorkloadInfo;
 
 /// Returns the definition of a system if it is such a program.
 pub fn definition(system: &SystemSpec) -> Option<&Description> {
-    if let SystemSpec::Defined(definition) = system {
-        if definition.speaks_maelstrom() { Some(definition) } else { None }
-    } else {
-        None
+    match system {
+        SystemSpec::Defined(definition) if definition.speaks_maelstrom() => Some(definition),
+        _ => None,
     }
 }
 
@@ -26,12 +25,17 @@ pub fn is_program(system: &str) -> bool {
 /// Returns whether the system with this name can run in the simulator here: a protocol of the reference node,
 /// or such a program.
 pub fn is_simulated(system: &str) -> bool {
-    protocols::catalog::lookup(system).is_some() || is_program(system) && Supervisor::check_support().is_ok()
+    protocols::catalog::lookup(system).is_some()
+        || (is_program(system) && Supervisor::check_support().is_ok())
 }
 
-/// Chooses their target: the simulator if it works here. The text is the reason for local processes.
+/// Chooses the target for such a program: the simulator if it works here. The text is the reason for local
+/// processes.
 pub fn default_target() -> (Target, Option<String>) {
-    Supervisor::check_support().map_or_else(|why| (Target::Local, Some(why)), |()| (Target::sim(), None))
+    match Supervisor::check_support() {
+        Ok(()) => (Target::sim(), None),
+        Err(why) => (Target::Local, Some(why)),
+    }
 }
 
 /// Returns the workload of a test.
@@ -39,26 +43,28 @@ pub fn default_target() -> (Target, Option<String>) {
 /// # Errors
 /// If the protocol has none of its name.
 pub fn workload(spec: &TestSpec) -> Result<&'static WorkloadInfo, String> {
-    spec.workload.as_deref().map_or(Ok(&workloads::maelstrom::WORKLOADS[0]), workloads::maelstrom::lookup)
+    match &spec.workload {
+        Some(name) => workloads::maelstrom::lookup(name),
+        None => Ok(&workloads::maelstrom::WORKLOADS[0]),
+    }
 }
 
 /// Refuses a test that such a program cannot have.
 ///
 /// # Errors
-/// If it is one.
+/// If the test has a command, an option, a limit or a target that does not apply to the program.
 pub fn check(spec: &TestSpec, definition: &Description) -> Result<(), HarnessError> {
-    let refused = |what: &str, why: &str| Err(HarnessError::new(format!("use {what}"), why));
     let limits = options(definition)?.limits;
-    let has_elements = workload(spec).is_ok_and(|it| it.calls.contains(&history::CallKind::Add));
+    let has_elements = workload(spec).is_ok_and(|workload| workload.calls.contains(&history::CallKind::Add));
 
     if !spec.command.is_empty() {
-        return refused("a command after --", "give the arguments of the program as --set 'args=[\"…\"]'");
+        return refuse("a command after --", "give the arguments of the program as --set 'args=[\"…\"]'");
     }
     if spec.delay_threads {
-        return refused("--delay-threads", "with --on sim, the seed orders the threads of such a program");
+        return refuse("--delay-threads", "with --on sim, the seed orders the threads of such a program");
     }
-    if limits.latency.or(limits.median_latency).is_some() && !has_elements {
-        return refused("a limit on the latency", "only the workloads broadcast and g-set measure it");
+    if (limits.latency.is_some() || limits.median_latency.is_some()) && !has_elements {
+        return refuse("a limit on the latency", "only the workloads broadcast and g-set measure it");
     }
     Form::Maelstrom.require_of(spec.on.backend())
 }

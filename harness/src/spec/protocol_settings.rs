@@ -26,18 +26,24 @@ impl ProtocolSettings {
     /// If one is unknown, out of range, or without effect on this target.
     pub fn of(spec: &TestSpec, system: &SystemSpec) -> Result<ProtocolSettings, HarnessError> {
         let mut settings = ProtocolSettings::default();
-        for Setting(text) in spec.set.iter().filter(|_| matches!(system, SystemSpec::Protocol(_))) {
+        if !matches!(system, SystemSpec::Protocol(_)) {
+            return Ok(settings);
+        }
+
+        for Setting(text) in &spec.set {
             let (name, value) = text.split_once('=').unwrap_or((text, ""));
             let name = &history::typed::name(name).replace('-', "_");
-            let refused = |why| HarnessError::new(format!("set {name}"), why);
-            settings.set(name, value.trim()).map_err(refused)?;
+            settings.set(name, value.trim()).map_err(|why| refused(name, why))?;
             if settings.elections != Elections::default() && !Elections::PROTOCOLS.contains(&system.name()) {
-                return Err(refused(format!("it is a setting of {}", Elections::PROTOCOLS.join(" and "))));
+                return Err(refused(
+                    name,
+                    format!("it is a setting of {}", Elections::PROTOCOLS.join(" and ")),
+                ));
             }
             if ["stragglers", "late_duplicates"].contains(&name.as_str())
                 && !spec.on.properties().is_simulated
             {
-                return Err(refused("it requires --on sim".to_owned()));
+                return Err(refused(name, "it requires --on sim".to_owned()));
             }
         }
         Ok(settings)
@@ -49,19 +55,9 @@ impl ProtocolSettings {
     }
 
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
-        let permille = || {
-            let number = value.parse().ok().filter(|number| *number <= 1000);
-            number.ok_or_else(|| format!("use 0 to 1000 thousandths of the messages, not {value:?}"))
-        };
-        let is_on = || match &*history::typed::name(value) {
-            "on" | "true" | "yes" | "1" => Ok(true),
-            "off" | "false" | "no" | "0" => Ok(false),
-            _ => Err(format!("use on or off, not {value:?}")),
-        };
-
         match name {
-            "pre_vote" | "prevote" => self.elections.pre_vote = is_on()?,
-            "check_quorum" | "checkquorum" => self.elections.check_quorum = is_on()?,
+            "pre_vote" | "prevote" => self.elections.pre_vote = parse_switch(value)?,
+            "check_quorum" | "checkquorum" => self.elections.check_quorum = parse_switch(value)?,
             "election_timeout" => {
                 let ms = nemesis::duration(value)?.as_millis() as u64;
                 if !(6..=10_000).contains(&ms) {
@@ -70,10 +66,29 @@ impl ProtocolSettings {
                 self.timing =
                     Timing { election: Duration::from_millis(ms), heartbeat: Duration::from_millis(ms / 6) };
             }
-            "stragglers" => self.conditions.stragglers = permille()?,
-            "late_duplicates" => self.conditions.late_duplicates = permille()?,
+            "stragglers" => self.conditions.stragglers = parse_permille(value)?,
+            "late_duplicates" => self.conditions.late_duplicates = parse_permille(value)?,
             _ => return Err(format!("protocols have no such setting; theirs: {}", NAMES.join(", "))),
         }
         Ok(())
+    }
+}
+
+fn refused(setting: &str, why: String) -> HarnessError {
+    HarnessError::new(format!("set {setting}"), why)
+}
+
+fn parse_switch(value: &str) -> Result<bool, String> {
+    match history::typed::name(value).as_str() {
+        "on" | "true" | "yes" | "1" => Ok(true),
+        "off" | "false" | "no" | "0" => Ok(false),
+        _ => Err(format!("use on or off, not {value:?}")),
+    }
+}
+
+fn parse_permille(value: &str) -> Result<u16, String> {
+    match value.parse() {
+        Ok(number) if number <= 1000 => Ok(number),
+        _ => Err(format!("use 0 to 1000 thousandths of the messages, not {value:?}")),
     }
 }

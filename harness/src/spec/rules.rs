@@ -96,24 +96,40 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
     let uses_history = command.as_ref().is_some_and(|words| uses_history(words, definition));
     let when = section.when.unwrap_or(if uses_history { When::History } else { When::Always });
 
-    let of_model = Method::Model {
-        operations: operations.clone().unwrap_or_default(),
-        ignore: ignore.clone().unwrap_or_default(),
-        partition_by: partition_by.clone(),
-    };
     let nodes = nodes_of(section.role.as_deref(), definition)?;
-    let of_replicas = Method::Replicas(section.role.as_ref().map(|_| nodes.clone()));
-    let methods = [
-        section.replicas.clone().map(|words| (of_replicas, words)),
-        command.clone().map(|words| (Method::Output(when, output.clone().unwrap_or_default()), words)),
-        suite.clone().map(|words| (Method::Suite { is_typed: false }, words)),
-        model.clone().map(|words| (of_model, words)),
-        log.clone().map(|pattern| (Method::Log(pattern), Vec::new())),
-        section.progress.clone().map(|pattern| (Method::Progress(pattern, nodes), Vec::new())),
-        section.assertions.then_some((Method::Assertions { is_requested: true }, Vec::new())),
-        section.test_commands.then_some((Method::TestCommands { seed: 0 }, Vec::new())),
-    ];
-    let Ok([(method, words)]) = <[_; 1]>::try_from(methods.into_iter().flatten().collect::<Vec<_>>()) else {
+
+    let mut methods = Vec::new();
+    if let Some(words) = &section.replicas {
+        let members = if section.role.is_some() { Some(nodes.clone()) } else { None };
+        methods.push((Method::Replicas(members), words.clone()));
+    }
+    if let Some(words) = command {
+        methods.push((Method::Output(when, output.clone().unwrap_or_default()), words.clone()));
+    }
+    if let Some(words) = suite {
+        methods.push((Method::Suite { is_typed: false }, words.clone()));
+    }
+    if let Some(words) = model {
+        let method = Method::Model {
+            operations: operations.clone().unwrap_or_default(),
+            ignore: ignore.clone().unwrap_or_default(),
+            partition_by: partition_by.clone(),
+        };
+        methods.push((method, words.clone()));
+    }
+    if let Some(pattern) = log {
+        methods.push((Method::Log(pattern.clone()), Vec::new()));
+    }
+    if let Some(pattern) = &section.progress {
+        methods.push((Method::Progress(pattern.clone(), nodes), Vec::new()));
+    }
+    if section.assertions {
+        methods.push((Method::Assertions { is_requested: true }, Vec::new()));
+    }
+    if section.test_commands {
+        methods.push((Method::TestCommands { seed: 0 }, Vec::new()));
+    }
+    let Ok([(method, words)]) = <[_; 1]>::try_from(methods) else {
         return Err(
             "it needs exactly one of `command`, `suite`, `model`, `log`, `progress`, `replicas`, `assertions = true` and `test_commands = true`"
                 .to_owned(),
@@ -123,7 +139,7 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
     let has_output_keys = section.when.is_some() || output.is_some();
     let has_model_keys = operations.is_some() || ignore.is_some() || partition_by.is_some();
     let is_of_nodes = matches!(method, Method::Progress(..) | Method::Replicas(_));
-    let is_repeated = command.is_some() && when != When::History || is_of_nodes;
+    let is_repeated = (command.is_some() && when != When::History) || is_of_nodes;
     let has_command = !matches!(method, Method::Log(_) | Method::Progress(..) | Method::Assertions { .. });
     let lacks_program = words.first().is_none_or(|program| program.trim().is_empty());
     let mistakes = [
@@ -154,29 +170,29 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
 
 /// Returns the nodes of a role, or all.
 fn nodes_of(role: Option<&str>, definition: &Description) -> Result<Vec<NodeId>, String> {
-    let (Some(role), roles) = (role, &definition.application().roles) else {
-        return Ok(NodeId::all(definition.nodes));
-    };
-    let nodes = roles
-        .iter()
-        .find(|(name, _)| typed::name(name) == typed::name(role))
-        .map(|(_, nodes)| nodes.to_vec());
-    nodes.ok_or_else(|| {
-        format!("there is no role {role:?}{}", suggest::hint(role, roles.iter().map(|(name, _)| name)))
-    })
+    let Some(role) = role else { return Ok(NodeId::all(definition.nodes)) };
+    let roles = &definition.application().roles;
+    if let Some((_, nodes)) = roles.iter().find(|(name, _)| typed::name(name) == typed::name(role)) {
+        return Ok(nodes.to_vec());
+    }
+    let hint = suggest::hint(role, roles.iter().map(|(name, _)| name));
+    Err(format!("there is no role {role:?}{hint}"))
 }
 
 /// Returns whether a command depends on where the history and its faults are stored.
 fn uses_history(command: &[String], definition: &Description) -> bool {
     let variables = placeholders(definition, 1);
-    let render = |history: &str| variables.render_check(command, Some(Path::new(history)));
-    render("a/history") != render("b/history")
+    variables.render_check(command, Some(Path::new("a/history")))
+        != variables.render_check(command, Some(Path::new("b/history")))
 }
 
 /// Reads the duration of a key, which may be a text or a number of seconds.
 pub(super) fn duration(key: &str, value: Option<&toml::Value>, usual: Duration) -> Result<Duration, String> {
     let Some(value) = value else { return Ok(usual) };
-    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let text = match value.as_str() {
+        Some(text) => text.to_owned(),
+        None => value.to_string(),
+    };
     nemesis::duration(&text).map_err(|why| format!("`{key}`: {why}"))
 }
 
@@ -216,7 +232,8 @@ impl Check {
             within: duration("within", section.within.as_ref(), WITHIN)?,
             ..Check::implied(section.name.get_ref().trim(), method, &command)
         };
-        check.validate(definition).map(|()| check)
+        check.validate(definition)?;
+        Ok(check)
     }
 
     /// Returns whether it needs the running system.
@@ -252,27 +269,33 @@ impl Check {
             checkers::LogPattern::new(pattern, Vec::new())?;
         }
 
-        let history =
-            if matches!(self.method, Method::Output(..)) { Some(Path::new("history")) } else { None };
-        let with_data = |data: &str| {
-            Variables { data: data.into(), ..placeholders(definition, 1) }
-                .render_check(&self.command, history)
-        };
+        // A command uses a variable if it changes with the variable's value.
+        let has_several_roles = definition.application().roles.iter().count() > 1;
         let is_of_one_node = matches!(self.method, Method::Replicas(_));
-        if definition.application().roles.iter().count() > 1
-            && !is_of_one_node
-            && with_data("a")? != with_data("b")?
-        {
-            return Err(
-                "each role has its own `data`; name the node, as in {{ roles.NAME[0].data }}".to_owned()
-            );
+        if has_several_roles && !is_of_one_node {
+            let one = Variables { data: "a".into(), ..placeholders(definition, 1) };
+            let other = Variables { data: "b".into(), ..placeholders(definition, 1) };
+            if self.render(&one)? != self.render(&other)? {
+                return Err(
+                    "each role has its own `data`; name the node, as in {{ roles.NAME[0].data }}".to_owned()
+                );
+            }
         }
 
-        let render = |last| placeholders(definition, last).render_check(&self.command, history);
-        match render(1)? == render(2)? || self.is_live() {
-            true => Ok(()),
-            false => Err("it runs when the nodes have stopped, so it cannot use their addresses; use when = \"eventually\"".to_owned()),
+        let uses_addresses =
+            self.render(&placeholders(definition, 1))? != self.render(&placeholders(definition, 2))?;
+        if uses_addresses && !self.is_live() {
+            let why = "it runs when the nodes have stopped, so it cannot use their addresses; use when = \"eventually\"";
+            return Err(why.to_owned());
         }
+        Ok(())
+    }
+
+    /// Returns the command with these variables filled in.
+    fn render(&self, variables: &Variables) -> Result<Vec<String>, String> {
+        let has_history = matches!(self.method, Method::Output(..));
+        let history = if has_history { Some(Path::new("history")) } else { None };
+        variables.render_check(&self.command, history)
     }
 }
 
@@ -289,8 +312,8 @@ pub fn client_variables(
 
 /// Returns the variables of a cluster that does not run. `last` varies its addresses.
 pub fn placeholders(definition: &Description, last: u8) -> Variables {
-    let address = |node| (node, Ipv4Addr::new(0, 0, 0, last).into());
-    let addresses: Vec<_> = NodeId::all(definition.nodes).into_iter().map(address).collect();
+    let address = Ipv4Addr::new(0, 0, 0, last).into();
+    let addresses: Vec<_> = NodeId::all(definition.nodes).into_iter().map(|node| (node, address)).collect();
     client_variables(definition, &addresses, Path::new("."))
         .unwrap_or_else(|| definition.imaginary_variables().swap_remove(0))
 }
@@ -310,17 +333,18 @@ impl Rules {
 
     /// Like [`Rules::of_system`], for a definition.
     pub fn of(definition: &Description) -> Result<Rules, String> {
-        let check = |section: &CheckSection| {
-            let name = section.name.get_ref();
-            let line = definition.line_of(&section.name);
-            Check::of(section, definition).map_err(|why| format!("the check {name:?} in line {line}: {why}"))
-        };
         let workloads = definition.workloads(false)?;
         let apis = super::api::of(definition)?;
-        let sections = definition.checks.iter().filter(|section| definition.is_in(&section.scenarios));
+        let mut checks = Vec::new();
+        for section in definition.checks.iter().filter(|section| definition.is_in(&section.scenarios)) {
+            let name = section.name.get_ref();
+            let line = definition.line_of(&section.name);
+            let check = Check::of(section, definition)
+                .map_err(|why| format!("the check {name:?} in line {line}: {why}"))?;
+            checks.push(check);
+        }
         let has_compose = definition.application().compose.is_some();
-        let rules =
-            Rules { workloads, apis, has_compose, checks: sections.map(check).collect::<Result<_, _>>()? };
+        let rules = Rules { workloads, apis, has_compose, checks };
 
         for name in rules.names() {
             rules.validate_workload(name).map_err(|why| format!("[workloads.{name}] {why}"))?;
@@ -344,86 +368,83 @@ impl Rules {
         }
         let Some(workload) = self.workloads.get(name) else { return Ok(()) };
         workload.check()?;
-        match self.checks.iter().any(|check| check.applies_to(name)) {
-            true => Ok(()),
-            false => {
-                Err("has no rule, so no run could be invalid: add a [[check]] (docs/reference/checks.md)"
-                    .to_owned())
-            }
+        if !self.checks.iter().any(|check| check.applies_to(name)) {
+            let why = "has no rule, so no run could be invalid: add a [[check]] (docs/reference/checks.md)";
+            return Err(why.to_owned());
         }
+        Ok(())
     }
 
     fn validate_check(&self, check: &Check, earlier: &[Check]) -> Result<(), String> {
         if earlier.iter().any(|other| other.name == check.name) {
             return Err("another check has this name".to_owned());
         }
-        let is_known = |name: &&String| {
-            self.workload(name).is_some()
-                || self.api(name).is_some()
-                || workloads::lookup(name).is_ok()
-                || *name == NONE
-        };
-        if let Some(name) = check.workload.as_ref().filter(|name| !is_known(name)) {
+        if let Some(name) = &check.workload
+            && !self.knows_workload(name)
+        {
             let hint = suggest::hint(name, self.names());
             return Err(format!("there is no workload {name:?}{hint}"));
         }
         Ok(())
     }
 
+    /// Returns whether the definition or Tribunal has a workload with this name.
+    fn knows_workload(&self, name: &str) -> bool {
+        self.workload(name).is_some()
+            || self.api(name).is_some()
+            || workloads::lookup(name).is_ok()
+            || name == NONE
+    }
+
     /// Returns the workload of the user with this name, as the definition spells it.
     pub fn workload(&self, name: &str) -> Option<(&String, &OwnWorkload)> {
-        self.workloads.iter().find(|(own, _)| typed::name(own) == typed::name(name))
+        self.workloads.iter().find(|(defined, _)| typed::name(defined) == typed::name(name))
     }
 
     /// Like [`Rules::workload`], for the workloads for any API.
     pub fn api(&self, name: &str) -> Option<(&String, &ApiWorkload)> {
-        self.apis.iter().find(|(own, _)| typed::name(own) == typed::name(name))
+        self.apis.iter().find(|(defined, _)| typed::name(defined) == typed::name(name))
     }
 
+    /// Returns the names of all workloads of the definition.
     pub fn names(&self) -> impl Iterator<Item = &str> + Clone {
         self.workloads.keys().chain(self.apis.keys()).map(String::as_str)
     }
 
     /// Returns the checks of a test with this workload: those of the definition, and the command of the test.
     pub fn checks_of(self, spec: &TestSpec, workload: &str) -> Vec<Check> {
-        let implied = |name: &str, method, command: &[String]| Check {
-            timeout: if spec.steps.is_empty() {
-                LONG_TIMEOUT.max(spec.time_limit.saturating_mul(2))
-            } else {
-                LONG_TIMEOUT
-            },
-            ..Check::implied(name, method, command)
+        let timeout = if spec.steps.is_empty() {
+            LONG_TIMEOUT.max(spec.time_limit.saturating_mul(2))
+        } else {
+            LONG_TIMEOUT
         };
         let mut checks: Vec<_> = self.checks.into_iter().filter(|check| check.applies_to(workload)).collect();
         if !spec.command.is_empty() {
             let method =
                 if spec.steps.is_empty() { Method::Suite { is_typed: true } } else { Method::Scenario };
             checks.retain(|check| !matches!(check.method, Method::TestCommands { .. }));
-            let in_service = InService::of(&spec.command).ok().flatten().filter(|_| self.has_compose);
-            checks.push(Check { in_service, ..implied(OF_COMMAND, method, &spec.command) });
+            let in_service =
+                if self.has_compose { InService::of(&spec.command).unwrap_or_default() } else { None };
+            checks.push(Check { in_service, timeout, ..Check::implied(OF_COMMAND, method, &spec.command) });
         }
-        for check in checks.iter_mut().filter(|it| matches!(it.method, Method::Suite { .. })) {
-            let has_options = match &spec.suite.control {
-                Some(control) => control.check == check.name,
-                None => check.place == IMPLIED,
-            };
-            if has_options {
-                check.suite = spec.suite.clone();
+        for check in &mut checks {
+            match &mut check.method {
+                Method::Suite { .. } => check.configure_suite(spec),
+                Method::TestCommands { seed } => *seed = spec.seed.unwrap_or_default(),
+                _ => {}
             }
-            (check.expects_recovery, check.time_limit) = (spec.expects_recovery(), spec.time_limit);
-            check.has_optional_faults = spec.allow_missing || !spec.strikes.is_empty();
-            check.fails_fast = spec.fail_fast == Some(true) && !check.expects_recovery;
-        }
-        for check in checks.iter_mut().filter(|it| matches!(it.method, Method::TestCommands { .. })) {
-            check.method = Method::TestCommands { seed: spec.seed.unwrap_or_default() };
         }
 
         // Simulated containers always have a file for assertions.
-        let is_checked =
-            checks.iter().any(|it| matches!(it.method, Method::Assertions { .. }) || it.name == "assertions");
+        let is_checked = checks
+            .iter()
+            .any(|check| matches!(check.method, Method::Assertions { .. }) || check.name == "assertions");
         if self.has_compose && spec.on.properties().has_crash_points && !is_checked {
             let is_requested = workload == NONE && !checks.iter().any(Check::is_load);
-            checks.push(implied("assertions", Method::Assertions { is_requested }, &[]));
+            checks.push(Check {
+                timeout,
+                ..Check::implied("assertions", Method::Assertions { is_requested }, &[])
+            });
         }
 
         // Without any load, a node has no work to show. The command of `steps` has ended before the repairs.
@@ -434,11 +455,32 @@ impl Rules {
 }
 
 impl Check {
+    /// Returns whether runs of this workload have the check.
     pub fn applies_to(&self, workload: &str) -> bool {
-        let plain = |name: &str| {
-            workloads::lookup(name).map_or_else(|_| typed::name(name), |known| known.name.to_owned())
+        self.workload.as_ref().is_none_or(|name| canonical_name(name) == canonical_name(workload))
+    }
+
+    /// Gives the check of a suite the options of a test.
+    fn configure_suite(&mut self, spec: &TestSpec) {
+        let has_options = match &spec.suite.control {
+            Some(control) => control.check == self.name,
+            None => self.place == IMPLIED,
         };
-        self.workload.as_ref().is_none_or(|own| plain(own) == plain(workload))
+        if has_options {
+            self.suite = spec.suite.clone();
+        }
+        self.expects_recovery = spec.expects_recovery();
+        self.time_limit = spec.time_limit;
+        self.has_optional_faults = spec.allow_missing || !spec.strikes.is_empty();
+        self.fails_fast = spec.fail_fast == Some(true) && !self.expects_recovery;
+    }
+}
+
+/// Returns the name of a workload in normal form, and without an alias.
+fn canonical_name(workload: &str) -> String {
+    match workloads::lookup(workload) {
+        Ok(known) => known.name.to_owned(),
+        Err(_) => typed::name(workload),
     }
 }
 

@@ -26,47 +26,56 @@ pub fn of(system: &SystemSpec) -> Option<&Scenario> {
 /// # Errors
 /// If the scenario has an unknown option or an invalid value.
 pub fn draw(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> Result<TestSpec, HarnessError> {
-    let Some(scenario) = of(system).filter(|_| spec.operations.is_none()) else { return Ok(spec) };
-    // Each value has its own stream, so that a given or a new one does not change the others.
-    let value =
-        |name: &str, range: &SettingRange| range.draw(&mut Rng::new(seed).split("scenario").split(name));
+    let Some(scenario) = of(system) else { return Ok(spec) };
+    if spec.operations.is_some() {
+        return Ok(spec);
+    }
 
     let given = spec.clone();
     spec.chosen_defaults.others = true;
     for (name, range) in &scenario.options {
-        let refused =
-            |why| HarnessError::new(format!("use `options.{name}` of the scenario {}", scenario.name), why);
-        fill_in(&mut spec, name, value(name, range).trim_matches('"')).map_err(refused)?;
+        let value = draw_value(name, range, seed);
+        fill_in(&mut spec, name, value.trim_matches('"')).map_err(|why| {
+            HarnessError::new(format!("use `options.{name}` of the scenario {}", scenario.name), why)
+        })?;
     }
-
-    let add = |given: &mut Vec<Setting>, ranges: &BTreeMap<String, SettingRange>| {
-        for (name, range) in ranges {
-            if given.iter().all(|setting| setting.0.split('=').next() != Some(name)) {
-                given.push(Setting::new(format!("{name}={}", value(name, range))));
-            }
-        }
-    };
-    add(&mut spec.set, &scenario.set);
-    add(&mut spec.client_option, &scenario.client);
+    draw_settings(&mut spec.set, &scenario.set, seed);
+    draw_settings(&mut spec.client_option, &scenario.client, seed);
     Ok(without_refused_shape(spec, &given, system))
+}
+
+/// Draws the value with this name. Each has its own stream, so that a given or a new one does not change the
+/// others.
+fn draw_value(name: &str, range: &SettingRange, seed: u64) -> String {
+    range.draw(&mut Rng::new(seed).split("scenario").split(name))
+}
+
+/// Adds a drawn setting for each range whose name the settings lack.
+fn draw_settings(settings: &mut Vec<Setting>, ranges: &BTreeMap<String, SettingRange>, seed: u64) {
+    for (name, range) in ranges {
+        if !settings.iter().any(|setting| setting.key() == name) {
+            settings.push(Setting::new(format!("{name}={}", draw_value(name, range, seed))));
+        }
+    }
 }
 
 /// Takes back the drawn keys and lengths that the workload does not have, so that one scenario can mix all
 /// workloads.
 fn without_refused_shape(drawn: TestSpec, given: &TestSpec, system: &SystemSpec) -> TestSpec {
-    let without_length = TestSpec { txn_length: given.txn_length, ..drawn.clone() };
-    let without_keys =
-        TestSpec { keys: given.keys, ops_per_key: given.ops_per_key, ..without_length.clone() };
-
     // An option that no workload would accept is a mistake, which the run reports.
-    let is_accepted = |spec: &TestSpec| setup::workload(spec, system, Rng::new(0)).is_ok();
-    let is_sound =
-        drawn.keys != Some(0) && drawn.ops_per_key != Some(0) && drawn.txn_length.is_none_or(|it| it.1 > 0);
-    let may_leave_out = drawn.workload.is_some() && is_sound && !is_accepted(&drawn);
-    [without_length, without_keys]
-        .into_iter()
-        .find(|spec| may_leave_out && is_accepted(spec))
-        .unwrap_or(drawn)
+    let has_zero = drawn.keys == Some(0)
+        || drawn.ops_per_key == Some(0)
+        || matches!(drawn.txn_length, Some(TxnLength(_, 0)));
+    if drawn.workload.is_none() || has_zero || setup::is_workload_valid(&drawn, system) {
+        return drawn;
+    }
+
+    let without_length = TestSpec { txn_length: given.txn_length, ..drawn.clone() };
+    if setup::is_workload_valid(&without_length, system) {
+        return without_length;
+    }
+    let without_keys = TestSpec { keys: given.keys, ops_per_key: given.ops_per_key, ..without_length };
+    if setup::is_workload_valid(&without_keys, system) { without_keys } else { drawn }
 }
 
 /// Gives an option this value, unless the user has chosen one.
@@ -74,24 +83,25 @@ fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> 
     fn number<N: std::str::FromStr>(text: &str) -> Result<N, String> {
         text.parse().map_err(|_| format!("{text:?} is no suitable number"))
     }
-    fn open<T>(option: &mut Option<T>, value: T) {
+    fn set_if_open<T>(option: &mut Option<T>, value: T) {
         option.get_or_insert(value);
     }
 
     match &*typed::name(option) {
-        "nodes" => open(&mut spec.nodes, number(text)?),
-        "workload" => open(&mut spec.workload, text.to_owned()),
-        "expect" => open(&mut spec.expect, text.to_owned()),
-        "concurrency" => open(&mut spec.concurrency, text.to_owned()),
-        "keys" => open(&mut spec.keys, number(text)?),
-        "ops-per-key" => open(&mut spec.ops_per_key, number(text)?),
-        "txn-length" => open(&mut spec.txn_length, TxnLength(1, number(text)?)),
-        "timeout" => open(&mut spec.timeout, nemesis::duration(text)?),
+        "nodes" => set_if_open(&mut spec.nodes, number(text)?),
+        "workload" => set_if_open(&mut spec.workload, text.to_owned()),
+        "expect" => set_if_open(&mut spec.expect, text.to_owned()),
+        "concurrency" => set_if_open(&mut spec.concurrency, text.to_owned()),
+        "keys" => set_if_open(&mut spec.keys, number(text)?),
+        "ops-per-key" => set_if_open(&mut spec.ops_per_key, number(text)?),
+        "txn-length" => set_if_open(&mut spec.txn_length, TxnLength(1, number(text)?)),
+        "timeout" => set_if_open(&mut spec.timeout, nemesis::duration(text)?),
         // These faults have their own times.
         "nemesis-interval" if spec.faults.is_written() => {}
-        "nemesis-interval" => open(&mut spec.nemesis_interval, nemesis::duration(text)?),
+        "nemesis-interval" => set_if_open(&mut spec.nemesis_interval, nemesis::duration(text)?),
         "disk-model" => {
-            open(&mut spec.disk_model, serde_json::from_value(text.into()).map_err(|why| why.to_string())?)
+            let model = serde_json::from_value(text.into()).map_err(|why| why.to_string())?;
+            set_if_open(&mut spec.disk_model, model);
         }
         "rate" if spec.rate == DEFAULT_RATE && !spec.chosen_defaults.rate => spec.rate = number(text)?,
         "time-limit" if spec.time_limit == DEFAULT_TIME_LIMIT && !spec.chosen_defaults.time_limit => {
@@ -106,28 +116,34 @@ fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> 
 /// Returns the further options of a sweep's tests for each scenario that can run here, and warns of the
 /// others. `on` is the value of `--on`, if it was given.
 pub fn for_sweep(definition: &Description, on: Option<&str>, is_search: bool) -> Vec<Vec<String>> {
-    let options = |scenario: &Scenario| {
+    let command = if is_search { ScenarioFor::Search } else { ScenarioFor::Sweep };
+    let mut all = Vec::new();
+    for scenario in &definition.scenarios {
+        if scenario.only.is_some_and(|only| only != command) {
+            continue;
+        }
         if let Err(why) = check_needs(scenario, definition, on) {
             tracing::warn!("the scenario {} of {} is left out: {why}", scenario.name, definition.name);
-            return None;
+            continue;
         }
-        let target =
-            ["--on", "sim"].into_iter().filter(|_| scenario.simulated && on.is_none()).map(str::to_owned);
-        Some(target.chain(["--set".to_owned(), format!("{SCENARIO_SETTING}={}", scenario.name)]).collect())
-    };
-    let command = if is_search { ScenarioFor::Search } else { ScenarioFor::Sweep };
-    definition
-        .scenarios
-        .iter()
-        .filter(|it| it.only.is_none_or(|only| only == command))
-        .filter_map(options)
-        .collect()
+
+        let mut options = Vec::new();
+        if scenario.simulated && on.is_none() {
+            options.extend(["--on".to_owned(), "sim".to_owned()]);
+        }
+        options.extend(["--set".to_owned(), format!("{SCENARIO_SETTING}={}", scenario.name)]);
+        all.push(options);
+    }
+    all
 }
 
+/// Checks that a scenario can run here: on its target, and with its command `needs` succeeding.
 fn check_needs(scenario: &Scenario, definition: &Description, on: Option<&str>) -> Result<(), String> {
     if scenario.simulated {
-        on.filter(|on| *on != "sim")
-            .map_or_else(Supervisor::check_support, |_| Err("it needs --on sim".to_owned()))?;
+        if on.is_some_and(|on| on != "sim") {
+            return Err("it needs --on sim".to_owned());
+        }
+        Supervisor::check_support()?;
     }
     if scenario.needs.is_empty() {
         return Ok(());
@@ -135,7 +151,8 @@ fn check_needs(scenario: &Scenario, definition: &Description, on: Option<&str>) 
 
     let command = command::prepare(&scenario.needs, definition.home.as_deref().unwrap_or(Path::new(".")))?;
     let finished = command::run(command, NEEDS_TIMEOUT, None).and_then(command::Finished::success);
-    finished.map(drop).map_err(|why| format!("its command `needs` has failed: {why}"))
+    finished.map_err(|why| format!("its command `needs` has failed: {why}"))?;
+    Ok(())
 }
 
 #[cfg(test)]

@@ -53,13 +53,13 @@ impl Secrets {
 
         let mut given = passwords::variables(spec);
         for option in spec.on.backend().secrets() {
-            given.extend(
-                secret::reveal(option.text, option.variable).ok().map(|it| (option.variable.to_owned(), it)),
-            );
+            if let Ok(secret) = secret::reveal(option.text, option.variable) {
+                given.push((option.variable.to_owned(), secret));
+            }
         }
 
         let file = definition.home.as_ref().and_then(|home| fs::read_to_string(home.join(".env")).ok());
-        let lines = file.iter().flat_map(|text| text.lines()).filter_map(|line| line.split_once('='));
+        let lines = file.as_deref().unwrap_or_default().lines().filter_map(|line| line.split_once('='));
         let of_file = lines.map(|(name, value)| (name.trim().to_owned(), unquoted(value.trim()).to_owned()));
         let inherited = env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
@@ -74,25 +74,22 @@ impl Secrets {
         variables: impl Iterator<Item = (String, String)>,
         public: &str,
     ) -> Secrets {
-        let can_be_told = |secret: &str| {
-            let is_number = secret.bytes().all(|letter| letter.is_ascii_digit());
-            secret.len() >= if is_number { SHORTEST_NUMBER } else { SHORTEST } && !public.contains(secret)
-        };
-
         let mut secrets = Secrets::default();
         for (name, value) in given {
             // A repeated run has only the placeholder, and the secret in this variable.
             let secret = if value == "…" { env::var(&name).unwrap_or_default() } else { value };
             match unquoted(&secret) {
-                secret if can_be_told(secret) => secrets.spellings.extend(spellings(secret)),
+                secret if can_be_masked(secret, public) => secrets.spellings.extend(spellings(secret)),
                 _ => secrets.unmasked.push(name),
             }
         }
         for (name, value) in variables {
             let is_directory = ["PWD", "OLDPWD"].contains(&name.as_str());
-            let secret = secret_in(&name, &value).map(|place| &value[place]);
-            let secret = secret.filter(|it| !is_directory && it.len() >= HEAD && can_be_told(it));
-            secrets.spellings.extend(secret.into_iter().flat_map(spellings));
+            let Some(place) = secret_in(&name, &value) else { continue };
+            let secret = &value[place];
+            if !is_directory && secret.len() >= HEAD && can_be_masked(secret, public) {
+                secrets.spellings.extend(spellings(secret));
+            }
         }
 
         secrets.spellings.sort();
@@ -100,8 +97,8 @@ impl Secrets {
         secrets
     }
 
-    /// Masks these secrets in the log lines of this process from now on. Those quote commands, as of a repair
-    /// that has failed.
+    /// Masks these secrets in the log lines of this process from now on. Log lines quote commands, such as
+    /// that of a repair that has failed.
     pub fn hide_in_log_lines(&self) {
         let known = &mut OF_PROCESS.lock().unwrap_or_else(PoisonError::into_inner).spellings;
         known.extend_from_slice(&self.spellings);
@@ -116,7 +113,10 @@ impl Secrets {
 
     /// Returns a warning if a secret of the options is not masked.
     pub fn warning(&self) -> Option<String> {
-        let names = Some(self.unmasked.join(", ")).filter(|names| !names.is_empty())?;
+        if self.unmasked.is_empty() {
+            return None;
+        }
+        let names = self.unmasked.join(", ");
         Some(format!(
             "the secret for {names} is very short or stands in the definition, so it is not masked in logs and in the history"
         ))
@@ -161,39 +161,82 @@ impl Secrets {
     }
 }
 
+/// Returns whether a secret can be distinguished from other text: it is long enough, and not part of
+/// `public`.
+fn can_be_masked(secret: &str, public: &str) -> bool {
+    let is_number = secret.bytes().all(|letter| letter.is_ascii_digit());
+    let shortest = if is_number { SHORTEST_NUMBER } else { SHORTEST };
+    secret.len() >= shortest && !public.contains(secret)
+}
+
+/// Removes one pair of quotation marks around a value.
 fn unquoted(value: &str) -> &str {
-    let inside = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
-    inside('"').or_else(|| inside('\'')).unwrap_or(value)
+    for quote in ['"', '\''] {
+        if let Some(inside) = value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote)) {
+            return inside;
+        }
+    }
+    value
 }
 
 /// Returns a secret as it is, and as it stands in JSON, in URLs and in base64.
 fn spellings(secret: &str) -> Vec<String> {
-    let in_json = |text: &str| unquoted(&serde_json::Value::from(text).to_string()).to_owned();
+    let json = in_json(secret);
     // Python writes JSON in ASCII.
-    let unit = |unit: u16| match u8::try_from(unit) {
-        Ok(byte) if byte.is_ascii() => char::from(byte).to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    let in_ascii: String = in_json(secret).encode_utf16().map(unit).collect();
-    let in_url = |kept: &str| -> String {
-        let is_kept = |byte: u8| byte.is_ascii_alphanumeric() || kept.as_bytes().contains(&byte);
-        let code = |byte| if is_kept(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
-        secret.bytes().map(code).collect()
-    };
+    let ascii_json = with_unicode_escapes(&json);
+    let mut all = vec![
+        secret.to_owned(),
+        json.clone(),
+        in_json(&json),
+        in_json(&ascii_json),
+        ascii_json,
+        in_url(secret, "-._~"),
+        in_url(secret, "-._~/"),
+        in_url(secret, "-._~ ").replace(' ', "+"),
+        in_url(secret, systems::drivers::KEPT_IN_URLS),
+    ];
 
-    let mut all =
-        vec![secret.to_owned(), in_json(secret), in_json(&in_json(secret)), in_json(&in_ascii), in_ascii];
-    all.extend([in_url("-._~"), in_url("-._~/"), in_url("-._~ ").replace(' ', "+")]);
-    all.push(in_url(systems::drivers::KEPT_IN_URLS));
-
-    // As in `Authorization: Basic`. The encoding depends on how many bytes come before, and its edges on
-    // their values.
+    // As in `Authorization: Basic`. The encoding depends on how many bytes come before the secret. Its first
+    // and last characters also depend on the values of the bytes around the secret, so they are left out.
     for (before, edge) in [(0, 0), (1, 2), (2, 3)] {
         let bytes = [&[0; 2][..before], secret.as_bytes()].concat();
         let encoded = BASE64_STANDARD_NO_PAD.encode(&bytes);
-        all.extend(Some(&encoded[edge..bytes.len() * 4 / 3]).filter(|it| it.len() > HEAD).map(str::to_owned));
+        let stable = &encoded[edge..bytes.len() * 4 / 3];
+        if stable.len() > HEAD {
+            all.push(stable.to_owned());
+        }
     }
     all
+}
+
+/// Returns a text as it stands between the quotation marks of a string in JSON.
+fn in_json(text: &str) -> String {
+    unquoted(&serde_json::Value::from(text).to_string()).to_owned()
+}
+
+/// Replaces all characters beyond ASCII by escapes of JSON.
+fn with_unicode_escapes(text: &str) -> String {
+    let mut ascii = String::new();
+    for unit in text.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte) if byte.is_ascii() => ascii.push(char::from(byte)),
+            _ => ascii += &format!("\\u{unit:04x}"),
+        }
+    }
+    ascii
+}
+
+/// Percent-encodes all of a text but letters, digits and the `kept` characters.
+fn in_url(text: &str, kept: &str) -> String {
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || kept.as_bytes().contains(&byte) {
+            encoded.push(char::from(byte));
+        } else {
+            encoded += &format!("%{byte:02X}");
+        }
+    }
+    encoded
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::faults::RequestedFaults;
 use super::protocol_settings::ProtocolSettings;
-use super::rules::{Check, Rules};
+use super::rules::{Method, Rules};
 use super::{Setting, TestSpec, TxnLength, compose, guarantees, passwords, programs, suggest};
 use crate::backends::Disks;
 use cluster::{Abilities, HarnessError};
@@ -23,7 +23,7 @@ const LATEST_ANSWER: Duration = Duration::from_secs(600);
 /// Returns the settings of the workload of a test.
 pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
     Settings {
-        rate: (args.rate > 0.0).then_some(args.rate),
+        rate: args.rate_limit(),
         // The run ends the main phase.
         time_limit: args.time_limit.saturating_add(RESERVE),
         ops: None,
@@ -42,48 +42,68 @@ pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
 /// # Errors
 /// If the workload does not exist, or does not support a setting or the consistency model.
 pub fn workload(args: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workload, String), HarnessError> {
-    let settings = settings(args, system);
     let rules =
         Rules::of_system(system).map_err(|why| HarnessError::new(format!("test {}", system.name()), why))?;
-    let name = &*args.workload.clone().unwrap_or_else(|| default_workload(args, system, &rules));
-    let refused = |why| HarnessError::new(format!("use the workload {name:?}"), why);
+    let name = args.workload.clone().unwrap_or_else(|| default_workload(args, system, &rules));
+    let (workload, level) = named_workload(&name, args, system, rules, rng)
+        .map_err(|why| HarnessError::new(format!("use the workload {name:?}"), why))?;
+    Ok((workload, level.to_owned()))
+}
+
+/// Returns whether the workload of a test exists, and accepts the test's options.
+pub(super) fn is_workload_valid(args: &TestSpec, system: &SystemSpec) -> bool {
+    workload(args, system, Rng::new(0)).is_ok()
+}
+
+/// Like [`workload`], for the workload with this name.
+fn named_workload(
+    name: &str,
+    args: &TestSpec,
+    system: &SystemSpec,
+    rules: Rules,
+    rng: Rng,
+) -> Result<(Workload, &'static str), String> {
+    let settings = settings(args, system);
     if let (Some(api), SystemSpec::Defined(definition)) = (rules.api(name), system) {
-        return Ok((
-            super::api::workload(api, args, definition, rng).map_err(refused)?,
-            SINGLE_LEVEL.to_owned(),
-        ));
+        return Ok((super::api::workload(api, args, definition, rng)?, SINGLE_LEVEL));
     }
     if rules.workload(name).is_some() || history::typed::name(name) == own::NONE {
-        return Ok((
-            own_workload(args, name, rules, &settings, &rng).map_err(refused)?,
-            SINGLE_LEVEL.to_owned(),
-        ));
+        return Ok((custom_workload(args, name, rules, &settings, &rng)?, SINGLE_LEVEL));
     }
     if programs::definition(system).is_some() {
-        let entry = programs::workload(args).map_err(refused)?;
-        let level = entry.level(args.expect.as_deref().unwrap_or(entry.levels()[0])).map_err(refused)?;
-        return Ok((entry.workload(&settings, Some(level), rng).map_err(refused)?, level.to_owned()));
+        let entry = programs::workload(args)?;
+        let level = entry.level(args.expect.as_deref().unwrap_or(entry.levels()[0]))?;
+        return Ok((entry.workload(&settings, Some(level), rng)?, level));
     }
-    let found = workloads::lookup(name).map_err(|why| {
+
+    let entry = workloads::lookup(name).map_err(|why| {
         let known = workloads::WORKLOADS.iter().map(|entry| entry.name).chain(rules.names());
         format!("{why}{}", suggest::hint(name, known))
-    });
-    let reached = found.and_then(|entry| {
-        // A late message is a failure, although the history has no fault for it.
-        let may_be_late = ProtocolSettings::of(args, system).is_ok_and(|it| it.may_miss_timeouts());
-        let claimed = documented_level(system, entry).map(|level| match level {
-            "atomic" if may_be_late => "atomic-may-abort",
-            "atomic-nonblocking" if may_be_late => "atomic-nonblocking-may-abort",
-            level => level,
-        });
-        let level = entry.level(args.expect.as_deref().map_or(claimed, Ok)?)?;
-        Ok((entry.workload(&settings, Some(level), rng)?, level.to_owned()))
-    });
-    reached.map_err(refused)
+    })?;
+    let level = match &args.expect {
+        Some(expected) => entry.level(expected)?,
+        None => entry.level(claimed_level(args, system, entry)?)?,
+    };
+    Ok((entry.workload(&settings, Some(level), rng)?, level))
+}
+
+/// Returns the documented consistency model, or a weaker one that allows aborts if the settings make messages
+/// late. A late message is a failure, although the history has no fault for it.
+fn claimed_level<'a>(
+    args: &TestSpec,
+    system: &'a SystemSpec,
+    workload: &WorkloadInfo,
+) -> Result<&'a str, String> {
+    let may_be_late = ProtocolSettings::of(args, system).is_ok_and(|settings| settings.may_miss_timeouts());
+    Ok(match documented_level(system, workload)? {
+        "atomic" if may_be_late => "atomic-may-abort",
+        "atomic-nonblocking" if may_be_late => "atomic-nonblocking-may-abort",
+        level => level,
+    })
 }
 
 /// Returns a workload of the definition, or the one without operations.
-fn own_workload(
+fn custom_workload(
     args: &TestSpec,
     name: &str,
     rules: Rules,
@@ -91,7 +111,7 @@ fn own_workload(
     rng: &Rng,
 ) -> Result<Workload, String> {
     let runs_suite = !args.command.is_empty()
-        || rules.checks.iter().any(|it| matches!(it.method, super::rules::Method::Suite { .. }));
+        || rules.checks.iter().any(|check| matches!(check.method, Method::Suite { .. }));
     if args.expect.as_deref().is_some_and(|level| level != SINGLE_LEVEL)
         && !(runs_suite && args.expects_recovery())
     {
@@ -100,18 +120,17 @@ fn own_workload(
     if let Some((name, workload)) = rules.workload(name) {
         return workload.workload(name, settings, rng);
     }
-    let has_suite = rules.checks_of(args, name).iter().any(|it: &Check| it.is_load() || it.awaits_setup());
+    let has_suite = rules.checks_of(args, name).iter().any(|check| check.is_load() || check.awaits_setup());
     // `tribunal up` leaves a plan.
     if !has_suite && !args.faults.is_plan() {
         let remedy = "give a command after --, or add [client] or a [[check]] with `suite` to the definition";
         return Err(format!("nothing would work with the system: {remedy}"));
     }
-    let TestSpec { keys, key_dist, ops_per_key, txn_length, lease, .. } = args;
-    match keys.or(*ops_per_key).is_some() || key_dist.is_some() || txn_length.is_some() || lease.is_some() {
-        true => Err("it has no operations, so options for them do not apply; choose another with --workload"
-            .to_owned()),
-        false => Ok(own::for_checking(own::NONE, Vec::new())),
+    if args.shapes_operations() {
+        let why = "it has no operations, so options for them do not apply; choose another with --workload";
+        return Err(why.to_owned());
     }
+    Ok(own::for_checking(own::NONE, Vec::new()))
 }
 
 /// Returns the system under test.
@@ -123,10 +142,6 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
         let hint = suggest::hint(&args.system, systems::names());
         HarnessError { why: error.why + &hint, ..error }
     })?;
-    let revealed = |settings: &[Setting], reveal: fn(&str) -> Result<String, String>| {
-        let texts = settings.iter().map(|setting| reveal(&setting.0)).collect::<Result<Vec<_>, _>>();
-        texts.map_err(|why| HarnessError::new("use a password", why))
-    };
     ProtocolSettings::of(args, &system)?;
     let set = if matches!(system, SystemSpec::Protocol(_)) {
         Vec::new()
@@ -143,11 +158,20 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
     Ok(system)
 }
 
+/// Returns the texts of settings, with the hidden passwords that `reveal` takes from the environment.
+fn revealed(
+    settings: &[Setting],
+    reveal: fn(&str) -> Result<String, String>,
+) -> Result<Vec<String>, HarnessError> {
+    let texts: Result<Vec<_>, _> = settings.iter().map(|Setting(text)| reveal(text)).collect();
+    texts.map_err(|why| HarnessError::new("use a password", why))
+}
+
 /// Refuses a system whose guarantees are invalid, or that does not suit the command or the target of a test.
 fn check_system(args: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError> {
     match system {
         SystemSpec::Defined(definition)
-            if definition.checks.iter().any(|it| it.test_commands)
+            if definition.checks.iter().any(|check| check.test_commands)
                 && args.command.is_empty()
                 && args.on.engine().is_some() =>
         {
@@ -183,14 +207,13 @@ pub(super) fn default_workload(args: &TestSpec, system: &SystemSpec, rules: &Rul
             Some(own::NONE)
         }
         SystemSpec::Defined(definition) => {
-            let documented = || guarantees::of(definition).ok().and_then(|all| Some(all.first()?.0.name));
-            rules
-                .workloads
-                .keys()
-                .next()
-                .map(String::as_str)
-                .or_else(documented)
-                .or_else(|| rules.names().next())
+            if let Some(custom) = rules.workloads.keys().next() {
+                Some(custom.as_str())
+            } else if let Some((documented, _)) = guarantees::of(definition).unwrap_or_default().first() {
+                Some(documented.name)
+            } else {
+                rules.names().next()
+            }
         }
     };
     first.unwrap_or("register").to_owned()
@@ -205,7 +228,7 @@ pub fn documented_level<'a>(system: &'a SystemSpec, workload: &WorkloadInfo) -> 
         SystemSpec::Protocol(entry) => workload.strongest_level(entry.guarantees),
         SystemSpec::Defined(definition) => guarantees::of(definition)?
             .iter()
-            .find(|(it, _)| it.name == workload.name)
+            .find(|(documented, _)| documented.name == workload.name)
             .map(|(_, level)| *level),
     };
     level.ok_or_else(|| match system {
@@ -260,13 +283,13 @@ pub fn nodes_of_roles(system: &SystemSpec, given: Option<u16>) -> Result<Option<
     let Some((role, _)) = roles.iter().last() else { return Ok(None) };
 
     let count = roles.names().len() as u16;
-    match given.filter(|given| *given != count) {
-        Some(given) => {
-            let why = format!("the roles have {count} nodes; change one of them, as with --nodes {role}=3");
-            Err(invalid_flag("--nodes", given, &why))
-        }
-        None => Ok(Some(count)),
+    if let Some(given) = given
+        && given != count
+    {
+        let why = format!("the roles have {count} nodes; change one of them, as with --nodes {role}=3");
+        return Err(invalid_flag("--nodes", given, &why));
     }
+    Ok(Some(count))
 }
 
 /// Returns the number of spare nodes, which can join the cluster during the run: as many as the target has
@@ -352,18 +375,26 @@ pub fn check_numbers(args: &TestSpec, nodes: u16) -> Result<(), HarnessError> {
         let why = "the final reads wait for late answers, so use at most 10m";
         return Err(invalid_flag("--late-answers", format!("{}s", late.as_secs()), why));
     }
-    let (least, most) = args.txn_length.map(|TxnLength(least, most)| (least, most)).unzip();
-    for (flag, value, range) in [
-        ("--keys", args.keys.map(u64::from), 1..=10_000),
-        ("--ops-per-key", args.ops_per_key.map(u64::from), 1..=u64::from(u32::MAX)),
-        ("--txn-length", least.map(u64::from), 1..=most.map_or(0, u64::from)),
-        ("--txn-length", most.map(u64::from), 1..=100),
-    ] {
-        if let Some(value) = value.filter(|value| !range.contains(value)) {
-            return Err(invalid_flag(flag, value, &format!("use {} to {}", range.start(), range.end())));
-        }
+    if let Some(keys) = args.keys {
+        check_range("--keys", keys, 10_000)?;
+    }
+    if let Some(ops) = args.ops_per_key {
+        check_range("--ops-per-key", ops, u32::MAX)?;
+    }
+    if let Some(TxnLength(least, most)) = args.txn_length {
+        check_range("--txn-length", least, most)?;
+        check_range("--txn-length", most, 100)?;
     }
     Ok(())
+}
+
+/// Refuses the value of an option unless it is from 1 to `most`.
+fn check_range(flag: &str, value: u32, most: u32) -> Result<(), HarnessError> {
+    if (1..=most).contains(&value) {
+        Ok(())
+    } else {
+        Err(invalid_flag(flag, value, &format!("use 1 to {most}")))
+    }
 }
 
 /// Returns the number of clients that the value of `--concurrency` stands for: `10`, or `2n` for twice the
@@ -378,34 +409,31 @@ pub fn concurrency(text: &str, nodes: u16) -> Result<u32, HarnessError> {
         None => (text, 1),
     };
     let count = digits.parse().ok().and_then(|count: u32| count.checked_mul(times));
-    count.filter(|count| (1..=10_000).contains(count)).ok_or_else(|| {
-        invalid_flag(
-            "--concurrency",
-            text,
-            "use 1 to 10000 clients, or a multiple of the number of nodes such as 2n",
-        )
-    })
+    match count {
+        Some(count @ 1..=10_000) => Ok(count),
+        _ => {
+            let why = "use 1 to 10000 clients, or a multiple of the number of nodes such as 2n";
+            Err(invalid_flag("--concurrency", text, why))
+        }
+    }
 }
 
-/// Finds a known bug of a system by its name.
+/// Finds a planted bug of a system by its name.
 ///
 /// # Errors
 /// If there is no such bug, or only in other systems.
 pub fn bug(name: &str, system: &str) -> Result<Bug, HarnessError> {
-    let refused = |why: String| {
-        let advice = "`tribunal list bugs` describes them.";
-        HarnessError::new(format!("use --bug {name}"), why).advise(advice)
+    let why = match name.parse::<Bug>() {
+        Ok(bug) if bug.protocols().contains(&system) => return Ok(bug),
+        Ok(bug) => format!("it is a bug of {}, not of {system}", bug.protocols().join(", ")),
+        Err(_) => {
+            let of_system = Bug::ALL.iter().filter(|bug| bug.protocols().contains(&system));
+            let known: Vec<&str> = of_system.map(|bug| bug.name()).collect();
+            let hint = suggest::hint(name, known.iter().copied());
+            format!("there is no such bug{hint}; bugs of {system}: {}", known.join(", "))
+        }
     };
-    let of_system = || Bug::ALL.iter().filter(|bug| bug.protocols().contains(&system)).map(|bug| bug.name());
-    let bug: Bug = name.parse().map_err(|_| {
-        let known: Vec<&str> = of_system().collect();
-        let hint = suggest::hint(name, of_system());
-        refused(format!("there is no such bug{hint}; bugs of {system}: {}", known.join(", ")))
-    })?;
-    if !bug.protocols().contains(&system) {
-        return Err(refused(format!("it is a bug of {}, not of {system}", bug.protocols().join(", "))));
-    }
-    Ok(bug)
+    Err(HarnessError::new(format!("use --bug {name}"), why).advise("`tribunal list bugs` describes them."))
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ const SYNONYMS: [(&str, &str); 16] = [
 /// enough.
 pub fn closest<'n>(typed: &str, known: impl IntoIterator<Item = &'n str>) -> Option<&'n str> {
     let typed = typed.to_lowercase();
-    let known = Vec::from_iter(known);
+    let known: Vec<&str> = known.into_iter().collect();
     if let Some(meant) = known.iter().find(|name| SYNONYMS.contains(&(&typed, name))) {
         return Some(meant);
     }

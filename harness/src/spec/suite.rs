@@ -12,6 +12,7 @@ pub const RECOVERY: &str = "recovery";
 /// The default of `--suite-interval`.
 pub const INTERVAL: Duration = Duration::from_secs(15);
 
+/// The options of a test that apply to its suite.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SuiteOptions {
@@ -75,7 +76,7 @@ impl Display for Baseline {
         }
         let requests: Vec<String> = self.requests.iter().map(u64::to_string).collect();
         write!(f, ";{}", requests.join(","))?;
-        for test in self.failing.iter() {
+        for test in &self.failing {
             write!(f, ";{}", test.replace('%', "%25").replace(';', "%3B"))?;
         }
         Ok(())
@@ -117,8 +118,9 @@ pub struct InService {
     /// Whether it gets a new container, as with `run`.
     pub has_own_container: bool,
     pub command: systems::supervisor::test_commands::Execution,
-    /// The words up to `compose`, and those after `exec` or `run`.
+    /// The words up to `compose`.
     pub program: Vec<String>,
+    /// The words after `exec` or `run`.
     pub arguments: Vec<String>,
 }
 
@@ -150,28 +152,29 @@ impl InService {
 
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let (option, joined) =
-                word.split_once('=').map_or((&**word, None), |(option, value)| (option, Some(value)));
-            let mut value = || {
-                joined
-                    .or_else(|| words.next().map(String::as_str))
-                    .map(str::to_owned)
-                    .ok_or(format!("{option} needs a value"))
+            let (option, joined) = match word.split_once('=') {
+                Some((option, value)) => (option, Some(value)),
+                None => (word.as_str(), None),
             };
             match option {
                 "--rm" | "--no-deps" | "-T" | "--no-TTY" | "--no-tty" | "-i" | "-it" | "--interactive" => {}
-                "-w" | "--workdir" => found.command.directory = Some(value()?.into()),
-                "-u" | "--user" => found.command.user = Some(value()?),
+                "-w" | "--workdir" => {
+                    found.command.directory = Some(value_of(option, joined, &mut words)?.into())
+                }
+                "-u" | "--user" => found.command.user = Some(value_of(option, joined, &mut words)?),
                 "--entrypoint" => {
+                    let entry_point = value_of(option, joined, &mut words)?;
                     found.command.words =
-                        shlex::split(&value()?).ok_or("--entrypoint has an open quotation mark")?;
+                        shlex::split(&entry_point).ok_or("--entrypoint has an open quotation mark")?;
                     found.command.uses_entry_point = false;
                 }
                 "-e" | "--env" => {
-                    let given = value()?;
-                    let inherited = || Some((given.clone(), std::env::var(&given).ok()?));
-                    let pair = given.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
-                    found.command.environment.extend(pair.or_else(inherited));
+                    let given = value_of(option, joined, &mut words)?;
+                    if let Some((name, value)) = given.split_once('=') {
+                        found.command.environment.push((name.to_owned(), value.to_owned()));
+                    } else if let Ok(inherited) = std::env::var(&given) {
+                        found.command.environment.push((given, inherited));
+                    }
                 }
                 _ if word.starts_with('-') => {
                     return Err(format!(
@@ -185,6 +188,18 @@ impl InService {
             }
         }
         Err(format!("`docker compose {verb}` needs a service"))
+    }
+}
+
+/// Returns the value of an option: the one that was `joined` to it by `=`, or else the next word.
+fn value_of(
+    option: &str,
+    joined: Option<&str>,
+    words: &mut std::slice::Iter<'_, String>,
+) -> Result<String, String> {
+    match joined {
+        Some(value) => Ok(value.to_owned()),
+        None => words.next().cloned().ok_or_else(|| format!("{option} needs a value")),
     }
 }
 

@@ -14,7 +14,6 @@ use history::Rng;
 use protocols::Timing;
 use std::time::Duration;
 use systems::internal::SystemSpec;
-use workloads::WorkloadInfo;
 
 /// The values to draw from. The usual ones occur more often, since most bugs need no others.
 const CONCURRENCY: [&str; 6] = ["2n", "2n", "2n", "n", "4n", "3"];
@@ -50,13 +49,15 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let args = with_theme(for_strikes(args, system, seed), system, seed);
     let args = with_settings(args, system, seed);
     let mut rng = Rng::new(seed).split("swarm options");
-    let is_usable = |entry: &&WorkloadInfo| setup::supports(system, entry);
     let rules = Rules::of_system(system).unwrap_or_default();
-    let built_in = workloads::WORKLOADS.iter().filter(is_usable).map(|entry| entry.name);
+    let built_in =
+        workloads::WORKLOADS.iter().filter(|entry| setup::supports(system, entry)).map(|entry| entry.name);
     let documented: Vec<&str> = built_in.chain(rules.workloads.keys().map(String::as_str)).collect();
-    // Every value is drawn in any case, so that a given option does not change the others.
-    // So do some choices among the runs of each workload, since a rare one would seldom meet them by chance.
+    // Workloads take turns. So do retries and snapshots among the runs of each workload, since a rare
+    // workload would seldom meet them at random.
     let (workload, visit) = workload_in_turn(&documented, seed);
+
+    // Every value is drawn in any case, so that a given option does not change the others.
     let concurrency = rng.pick(&CONCURRENCY).copied().unwrap_or("2n");
     // Maelstrom's clients follow no redirect, so a leader without a client of its own might serve none.
     let concurrency =
@@ -75,7 +76,7 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let on = args.on.properties();
     let delay_threads = rng.coin(0.5) && on.delays_threads && on.replays_exactly;
 
-    let workload = workload.filter(|_| has_open_workload(&args)).map(str::to_owned);
+    let workload = if has_open_workload(&args) { workload.map(str::to_owned) } else { None };
     let mut drawn = TestSpec {
         workload: args.workload.clone().or(workload),
         concurrency: args.concurrency.clone().or_else(|| Some(concurrency.to_owned())),
@@ -89,22 +90,19 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
         let least = if drawn.retry { 40 } else { 1 };
         options.snapshot_every = options.snapshot_every.or(snapshots.map(|every| every.max(least)));
     }
-    // Each workload accepts only some of these.
-    let is_accepted = |args: &TestSpec| setup::workload(args, system, Rng::new(0)).is_ok();
-    for candidate in [
-        TestSpec { keys: drawn.keys.or(keys), ..drawn.clone() },
-        TestSpec { txn_length: drawn.txn_length.or(length), ..drawn.clone() },
-        TestSpec { lease: drawn.lease.or(lease), ..drawn.clone() },
-    ] {
-        if is_accepted(&candidate) {
-            let TestSpec { keys, txn_length, lease, .. } = candidate;
-            drawn = TestSpec {
-                keys: drawn.keys.or(keys),
-                txn_length: drawn.txn_length.or(txn_length),
-                lease: drawn.lease.or(lease),
-                ..drawn
-            };
-        }
+
+    // Each workload accepts only some of these options, so each is tried by itself.
+    let with_keys = TestSpec { keys: drawn.keys.or(keys), ..drawn.clone() };
+    let with_length = TestSpec { txn_length: drawn.txn_length.or(length), ..drawn.clone() };
+    let with_lease = TestSpec { lease: drawn.lease.or(lease), ..drawn.clone() };
+    if setup::is_workload_valid(&with_keys, system) {
+        drawn.keys = with_keys.keys;
+    }
+    if setup::is_workload_valid(&with_length, system) {
+        drawn.txn_length = with_length.txn_length;
+    }
+    if setup::is_workload_valid(&with_lease, system) {
+        drawn.lease = with_lease.lease;
     }
     drawn
 }
@@ -113,27 +111,33 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
 /// requests to be overtaken.
 fn for_strikes(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     const RATES: [f64; 4] = [30.0, 60.0, 60.0, DEFAULT_RATE];
-    let is_server = !args.strikes.is_empty() && !args.on.properties().is_simulated;
-    let is_open = |option: &str| {
-        is_server
-            && scenario::of(system)
-                .is_none_or(|it| it.options.keys().all(|name| history::typed::name(name) != option))
-    };
+    let strikes_servers = !args.strikes.is_empty() && !args.on.properties().is_simulated;
+    if !strikes_servers {
+        return args;
+    }
 
-    if is_server && !args.faults.is_written() && (args.nodes == Some(1) || !is_blind(seed)) {
+    if !args.faults.is_written() && (args.nodes == Some(1) || !is_blind(seed)) {
         args.nemesis_interval.get_or_insert(Duration::from_secs(3));
     }
-    if is_server {
-        // After so many stops, most runs would wait all this time at their end.
-        args.late_answers.get_or_insert(Duration::from_secs(2));
-    }
-    if is_open("rate") && args.rate == DEFAULT_RATE && !args.chosen_defaults.rate {
+    // With the usual, longer time, most runs would wait all of it at their end, because so many threads are
+    // held.
+    args.late_answers.get_or_insert(Duration::from_secs(2));
+
+    let is_rate_chosen = args.rate != DEFAULT_RATE || args.chosen_defaults.rate;
+    if !is_rate_chosen && !scenario_sets(system, "rate") {
         args.rate = Rng::new(seed).split("rate of strikes").pick(&RATES).copied().unwrap_or(DEFAULT_RATE);
     }
-    if is_open("time-limit") && args.time_limit == DEFAULT_TIME_LIMIT && !args.chosen_defaults.time_limit {
+    let is_time_limit_chosen = args.time_limit != DEFAULT_TIME_LIMIT || args.chosen_defaults.time_limit;
+    if !is_time_limit_chosen && !scenario_sets(system, "time-limit") {
         args.time_limit /= if args.nodes == Some(1) { 3 } else { 2 };
     }
     args
+}
+
+/// Returns whether the system has a scenario that draws this option.
+fn scenario_sets(system: &SystemSpec, option: &str) -> bool {
+    let Some(scenario) = scenario::of(system) else { return false };
+    scenario.options.keys().any(|name| history::typed::name(name) == option)
 }
 
 /// Returns the workload of a seed, and how often it had its turn before. The workloads take turns, so that a
@@ -144,10 +148,13 @@ fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> (Option<&'w str>, u64) {
         all.iter().partition(|name| SENSITIVE_WORKLOADS.contains(name));
     others.extend(FURTHER_TURNS.iter().filter(|name| all.contains(name)));
 
-    let (among, turn) = match sensitive.len() * 3 < all.len() && !sensitive.is_empty() {
-        true if seed.is_multiple_of(3) => (&sensitive[..], seed / 3),
-        true => (&others[..], seed - seed / 3 - 1),
-        false => (all, seed),
+    let has_many = !sensitive.is_empty() && sensitive.len() * 3 < all.len();
+    let (among, turn) = if !has_many {
+        (all, seed)
+    } else if seed.is_multiple_of(3) {
+        (&sensitive[..], seed / 3)
+    } else {
+        (&others[..], seed - seed / 3 - 1)
     };
     let count = among.len().max(1) as u64;
     (among.get((turn % count) as usize).copied(), turn / count)
@@ -155,11 +162,11 @@ fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> (Option<&'w str>, u64) {
 
 /// Draws the settings of the system, by name.
 fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, String)> {
-    // Each has its own stream, so that a new one does not change the others.
-    let stream = |name: &str| Rng::new(seed).split("swarm settings").split(name);
     let SystemSpec::Protocol(info) = system else {
         let ranges = system.application().swarm.iter();
-        return ranges.map(|(name, range)| (name.clone(), range.draw(&mut stream(name)))).collect();
+        return ranges
+            .map(|(name, range)| (name.clone(), range.draw(&mut stream_of_setting(name, seed))))
+            .collect();
     };
     // The other protocols rely on a network that delivers in time.
     if args.faults.is_written() || !info.tolerates.contains(&"packets") {
@@ -167,11 +174,21 @@ fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, Str
     }
     let choices: &[(&str, &[&str])] =
         if args.on.properties().is_simulated { &SIMULATED_SETTINGS } else { &REAL_SETTINGS };
-    let drawn = choices.iter().filter_map(|(name, values)| Some((*name, *stream(name).pick(values)?)));
+    let mut drawn = Vec::new();
+    for &(name, values) in choices {
+        if let Some(&value) = stream_of_setting(name, seed).pick(values)
+            && !value.is_empty()
+        {
+            drawn.push((name.to_owned(), value.to_owned()));
+        }
+    }
     drawn
-        .filter(|(_, value)| !value.is_empty())
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect()
+}
+
+/// Returns the random numbers for a setting. Each has its own, so that a new setting does not change the
+/// others.
+fn stream_of_setting(name: &str, seed: u64) -> Rng {
+    Rng::new(seed).split("swarm settings").split(name)
 }
 
 /// Returns the election timeout of a simulated protocol if it is shorter than usual.
@@ -185,16 +202,19 @@ fn short_election(args: &TestSpec, system: &SystemSpec) -> Option<Duration> {
 }
 
 /// Adds those of these settings that were not given.
-fn add_settings(args: &mut TestSpec, system: &SystemSpec, settings: Vec<(String, String)>) {
-    let is_named = |given: &Setting, name: &str| match (system, given.0.split('=').next().unwrap_or_default())
-    {
-        (SystemSpec::Protocol(_), given) => history::typed::name(given) == history::typed::name(name),
-        (_, given) => given == name,
-    };
-    let is_given = |name: &str| args.set.iter().any(|given| is_named(given, name));
-    let drawn = settings.into_iter().filter(|(name, _)| !is_given(name));
-    let drawn: Vec<Setting> = drawn.map(|(name, value)| Setting::new(format!("{name}={value}"))).collect();
-    args.set.extend(drawn);
+fn add_settings(args: &mut TestSpec, system: &SystemSpec, mut settings: Vec<(String, String)>) {
+    settings.retain(|(name, _)| !args.set.iter().any(|given| is_named(given, name, system)));
+    for (name, value) in settings {
+        args.set.push(Setting::new(format!("{name}={value}")));
+    }
+}
+
+/// Returns whether a setting has this name. The settings of a protocol may have any spelling.
+fn is_named(setting: &Setting, name: &str, system: &SystemSpec) -> bool {
+    match system {
+        SystemSpec::Protocol(_) => history::typed::name(setting.key()) == history::typed::name(name),
+        SystemSpec::Defined(_) => setting.key() == name,
+    }
 }
 
 /// Adds the cluster, the workload and the timing of the seed's theme, if it has one. Its faults follow from
@@ -204,13 +224,20 @@ fn with_theme(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let Some(theme) = Theme::of(&themed, system) else { return args };
 
     let mut rng = Rng::new(seed).split("swarm theme");
-    let election = rng.pick(theme.elections).map(|ms| ("election_timeout", format!("{ms}ms")));
-    let settings = election.into_iter().chain([("stragglers", theme.stragglers.to_string())]);
-    add_settings(&mut themed, system, settings.map(|(name, value)| (name.to_owned(), value)).collect());
+    let mut settings = Vec::new();
+    if let Some(ms) = rng.pick(theme.elections) {
+        settings.push(("election_timeout".to_owned(), format!("{ms}ms")));
+    }
+    settings.push(("stragglers".to_owned(), theme.stragglers.to_string()));
+    add_settings(&mut themed, system, settings);
 
-    let is_supported = |name: &&&str| workloads::lookup(name).is_ok_and(|it| setup::supports(system, it));
-    let workload = rng.pick(theme.workloads).filter(is_supported).filter(|_| has_open_workload(&args));
-    themed.workload = themed.workload.or(workload.map(|name| name.to_string()));
+    // The workload is drawn even if it is not used, so that the later draws stay the same.
+    if let Some(&name) = rng.pick(theme.workloads)
+        && workloads::lookup(name).is_ok_and(|workload| setup::supports(system, workload))
+        && has_open_workload(&args)
+    {
+        themed.workload.get_or_insert_with(|| name.to_owned());
+    }
 
     // Clients that give up soon keep sending to a deposed leader, and to its successor.
     let election = ProtocolSettings::of(&themed, system).unwrap_or_default().timing.election;
@@ -236,8 +263,9 @@ fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec
     }
     if let Some(election) = short_election(&args, system) {
         let mut rng = Rng::new(seed).split("swarm scale");
-        let [interval, timeout] = [[4, 6, 6, 10], [1, 2, 6, 20]]
-            .map(|halves| rng.pick(&halves).map(|halves| election * *halves / 2));
+        // Both are multiples of half the election timeout.
+        let interval = rng.pick(&[4, 6, 6, 10]).map(|halves| election * *halves / 2);
+        let timeout = rng.pick(&[1, 2, 6, 20]).map(|halves| election * *halves / 2);
         args.nemesis_interval = args.nemesis_interval.or(interval);
         args.timeout = args.timeout.or(timeout);
     }

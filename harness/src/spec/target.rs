@@ -4,13 +4,20 @@ use super::{EngineOptions, Target, compose, programs};
 use crate::backends::netns;
 use cluster::HarnessError;
 
+/// The advice if network namespaces are not available.
+const WITHOUT_NAMESPACES: &str = "Use `--on local`, which needs no privileges. There, partitions and packet \
+    faults work only for protocols of the reference node, such as raft.";
+
 impl Target {
     /// Like [`Target::for_system`], for a system that may not exist.
     pub(crate) fn for_system_named(self, name: &str) -> Target {
-        match matches!(self, Target::Sim(_)).then(|| systems::internal::find(name)) {
-            Some(Ok(system)) => self.for_system(&system),
-            Some(Err(_)) if self == Target::sim() && compose::is_project(name) => Target::SimulatedServers,
-            _ => self,
+        if !matches!(self, Target::Sim(_)) {
+            return self;
+        }
+        match systems::internal::find(name) {
+            Ok(system) => self.for_system(&system),
+            Err(_) if self == Target::sim() && compose::is_project(name) => Target::SimulatedServers,
+            Err(_) => self,
         }
     }
 
@@ -29,13 +36,14 @@ impl Target {
     /// must have a single thread. The text is the reason for local processes.
     pub(crate) fn resolve(self) -> Result<(Target, Option<String>), HarnessError> {
         match self {
-            Target::Auto => Ok(netns::enable().map_or_else(|why| (Target::Local, Some(why)), |()| (Target::Netns, None))),
-            Target::Netns => netns::enable().map(|()| (self, None)).map_err(|why| {
-                HarnessError::new("run on netns", why).advise(
-                    "Use `--on local`, which needs no privileges. There, partitions and packet faults work only for \
-                     protocols of the reference node, such as raft.",
-                )
-            }),
+            Target::Auto => match netns::enable() {
+                Ok(()) => Ok((Target::Netns, None)),
+                Err(why) => Ok((Target::Local, Some(why))),
+            },
+            Target::Netns => match netns::enable() {
+                Ok(()) => Ok((self, None)),
+                Err(why) => Err(HarnessError::new("run on netns", why).advise(WITHOUT_NAMESPACES)),
+            },
             other => Ok((other, None)),
         }
     }

@@ -112,15 +112,20 @@ impl Theme {
     pub fn of(spec: &TestSpec, system: &SystemSpec) -> Option<&'static Theme> {
         let SystemSpec::Protocol(protocol) = system else { return None };
         let is_open = spec.swarm && spec.faults == Faults::Default && spec.operations.is_none();
-        let seed = spec.seed.filter(|seed| is_open && spec.on.properties().is_simulated && seed % 3 == 0)?;
+        let seed = spec.seed?;
+        if !is_open || !spec.on.properties().is_simulated || !seed.is_multiple_of(3) {
+            return None;
+        }
 
         let turn = (seed / 3 % OF_LEADERS.len() as u64) as usize;
         let theme = if protocol.serves.contains(&CallKind::Ledger) && turn == 0 {
             &CALM
         } else if !tolerates(protocol, "partition") {
             &OUTAGES
+        } else if protocol.serves.contains(&CallKind::Leader) {
+            OF_LEADERS[turn]
         } else {
-            protocol.serves.contains(&CallKind::Leader).then_some(OF_LEADERS[turn])?
+            return None;
         };
 
         let is_tolerated = theme.faults.first().is_none_or(|fault| tolerates(protocol, fault));
@@ -129,8 +134,13 @@ impl Theme {
 
     /// Returns those of its faults that a system tolerates, as a list for `--nemesis`.
     pub fn list(&self, system: &SystemSpec) -> String {
-        let is_tolerated = |fault: &&str| matches!(system, SystemSpec::Protocol(it) if tolerates(it, fault));
-        let words: Vec<_> = self.faults.iter().copied().filter(is_tolerated).chain(self.order).collect();
+        let mut words = Vec::new();
+        if let SystemSpec::Protocol(protocol) = system {
+            words.extend(self.faults.iter().copied().filter(|fault| tolerates(protocol, fault)));
+        }
+        if let Some(order) = self.order {
+            words.push(order);
+        }
         if words.is_empty() { "none".to_owned() } else { words.join(",") }
     }
 }

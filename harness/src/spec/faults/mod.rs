@@ -76,10 +76,12 @@ const BEFORE_CRASH_POINT: Duration = Duration::from_millis(4);
 /// Returns the faults and repairs of the main phase of a history, as steps of a plan that repeats them. Those
 /// of [`strikes::recorded`] are left out.
 pub fn recorded_steps(history: &History) -> Vec<Step> {
-    let mut main = false;
+    let mut in_main_phase = false;
     let mut begin = Time::ZERO;
     let mut faults = Vec::new();
+    // The system call for which the next fault has waited.
     let mut call = None;
+    // Whether the next fault is that of a strike.
     let mut is_struck = false;
     let has_strikes = !strikes::recorded(history).is_empty();
     let mut unrepaired = BTreeSet::new();
@@ -90,12 +92,18 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
                 is_struck = has_strikes && name.to_string() == ANY_PLACE;
             }
             Event::Injected { .. } => is_struck = false,
-            Event::Phase(phase) => (main, begin) = (*phase == Phase::Main, entry.time),
-            Event::Inject(fault) if main => {
+            Event::Phase(phase) => {
+                in_main_phase = *phase == Phase::Main;
+                begin = entry.time;
+            }
+            Event::Inject(fault) if in_main_phase => {
                 let fault = Fault::from((**fault).clone());
-                let is_of_strike = match &fault {
-                    Fault::Repair(kind) => !unrepaired.remove(kind),
-                    _ => std::mem::take(&mut is_struck) || strikes::of_hold(&fault).is_some(),
+                let is_of_strike = if let Fault::Repair(kind) = &fault {
+                    // The faults of strikes are skipped below, so they are never among the unrepaired ones.
+                    !unrepaired.remove(kind)
+                } else {
+                    let was_struck = std::mem::take(&mut is_struck);
+                    was_struck || strikes::of_hold(&fault).is_some()
                 };
                 if has_strikes && is_of_strike {
                     continue;

@@ -13,7 +13,7 @@ use cluster::internal::FaultSupport;
 use history::internal::{End, Kind, Trigger};
 use history::{FaultKind, Rng};
 use nemesis::internal::{
-    Effect, Intent, Need, NemesisFile, Order, Plan, Request, Schedule, Selection, describe,
+    Effect, Intent, Need, NemesisFile, Order, Plan, Request, Schedule, Selection, Step, describe,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,6 +21,10 @@ use systems::internal::SystemSpec;
 
 /// The default average duration of a fault.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+/// The same for a run in which only requests fail.
+const REQUESTS_INTERVAL: Duration = Duration::from_secs(1);
+/// The share of a swarm's runs that get all faults of their scenario.
+const WHOLE_SCENARIO_SHARE: f64 = 0.6;
 
 /// The faults of a run: those that were requested, and the plan of when each is injected.
 #[derive(Debug)]
@@ -65,22 +69,23 @@ impl PlannedFaults {
     pub fn meet_requests(&mut self, requests: &[u64], interval: Duration, mut rng: Rng) {
         let steps = &mut self.plan.0;
         let mut begin = history::Time::ZERO;
-        while let Some(place) = steps.iter().position(|it| it.at >= begin && !it.action.is_repair()) {
-            let Some(request) = rng.pick(requests).filter(|_| !interval.is_zero()) else { return };
-            let kind = steps[place].action.kind();
-            let drawn = steps[place].at;
+        while let Some(index) = steps.iter().position(|step| step.at >= begin && !step.action.is_repair()) {
+            let Some(request) = rng.pick(requests) else { return };
+            if interval.is_zero() {
+                return;
+            }
+            let kind = steps[index].action.kind();
+            let drawn = steps[index].at;
             let moved = begin + Duration::from_millis(*request);
 
-            // An earlier fault of the kind must end first, and this one lasts as long as it was to.
-            let is_repair =
-                |it: &&mut nemesis::internal::Step| it.action.is_repair() && it.action.kind() == kind;
-            for earlier in steps[..place].iter_mut().filter(is_repair) {
+            // An earlier fault of the kind must end first, and the moved fault keeps its duration.
+            for earlier in steps[..index].iter_mut().filter(|step| repairs(step, &kind)) {
                 earlier.at = earlier.at.min(moved);
             }
-            if let Some(repair) = steps[place..].iter_mut().find(is_repair) {
+            if let Some(repair) = steps[index..].iter_mut().find(|step| repairs(step, &kind)) {
                 repair.at = moved + repair.at.since(drawn);
             }
-            steps[place].at = moved;
+            steps[index].at = moved;
             steps.sort_by_key(|step| step.at);
 
             self.follows_requests = true;
@@ -93,8 +98,10 @@ impl PlannedFaults {
     /// Returns when the faults that follow requests are over. With a long suite, that is after the time
     /// limit.
     pub fn end_of_moved(&self) -> Duration {
-        let last = self.plan.0.last().filter(|_| self.follows_requests);
-        last.map_or(Duration::ZERO, |it| it.at.since(history::Time::ZERO))
+        match self.plan.0.last() {
+            Some(last) if self.follows_requests => last.at.since(history::Time::ZERO),
+            _ => Duration::ZERO,
+        }
     }
 
     /// Returns whether one of the faults has this need.
@@ -121,31 +128,18 @@ impl FaultPlanner<'_> {
     pub fn plan(self, requested: &RequestedFaults, rng: &Rng) -> Result<PlannedFaults, HarnessError> {
         let mut schedule = self.schedule(requested, rng)?;
         let mut given = if let RequestedFaults::Plan(plan) = requested { Some(plan.clone()) } else { None };
-        let steps = || given.iter().flat_map(|plan| &plan.0);
-
-        let of_requests = schedule.requests().try_for_each(|request| self.check_request(request));
-        let of_steps = || {
-            steps()
-                .try_for_each(|step| self.check_parts(&step.action.kind(), step.action.intent(), step.when))
-        };
-        of_requests
-            .and_then(|()| of_steps())
+        let given_steps = given.as_ref().map_or(&[][..], |plan| &plan.0);
+        self.check_faults(&schedule, given_steps)
             .map_err(|why| HarnessError::new("inject the requested faults", why))?;
+        self.check_strikes()?;
 
-        for strike in strikes::parse(self.spec, self.system)? {
-            let checked = self
-                .check_request(&strike.fault)
-                .and_then(|()| self.support.check(&strike.fault.intent.kind));
-            checked.map_err(|why| HarnessError::new("use --strike", why))?;
-        }
-
-        let requested_kinds = schedule.requests().map(|request| request.intent.kind.clone());
         let mut kinds: BTreeSet<Kind> =
-            requested_kinds.chain(steps().map(|step| step.action.kind())).collect();
+            schedule.requests().map(|request| request.intent.kind.clone()).collect();
+        kinds.extend(given_steps.iter().map(|step| step.action.kind()));
         let missing = self.missing(&kinds)?;
         kinds.retain(|kind| !missing.contains_key(kind));
         schedule.retain(|request| kinds.contains(&request.intent.kind));
-        for plan in given.iter_mut() {
+        if let Some(plan) = &mut given {
             plan.0.retain(|step| kinds.contains(&step.action.kind()));
         }
 
@@ -153,25 +147,50 @@ impl FaultPlanner<'_> {
             given = given.map(Plan::without_leaders);
         }
 
-        // Otherwise the user has chosen when faults or operations end.
-        let is_open = given.is_none()
+        // The main phase may be extended, unless the user has chosen when faults or operations end.
+        let is_extensible = given.is_none()
             && self.spec.operations.is_none()
             && schedule.timing.stop.is_none()
             && !self.spec.no_heal;
+        let optional = matches!(requested, RequestedFaults::Tolerated)
+            || (self.spec.allow_missing && has_outside_load(self.spec, self.system))
+            || (self.spec.swarm && self.has_faults_of_scenario());
+        let plan = match given {
+            Some(plan) => plan,
+            None => self.draw(&schedule, rng)?,
+        };
+
         Ok(PlannedFaults {
             nemesis: registry(self.system).print_list(&schedule),
-            kinds: Vec::from_iter(kinds),
-            plan: given.map_or_else(|| self.draw(&schedule, rng), Ok)?,
+            kinds: kinds.into_iter().collect(),
+            plan,
             interval: schedule.interval,
             missing,
             left_out: self.left_out(requested)?,
-            optional: matches!(requested, RequestedFaults::Tolerated)
-                || self.spec.allow_missing && has_outside_load(self.spec, self.system)
-                || self.spec.swarm && self.has_faults_of_scenario(),
+            optional,
             follows_requests: false,
             order: schedule.order,
-            extensible: is_open.then(|| for_extension(schedule)),
+            extensible: if is_extensible { Some(for_extension(schedule)) } else { None },
         })
+    }
+
+    /// Checks that the cluster has all that the requests of a schedule and the steps of a given plan name.
+    fn check_faults(self, schedule: &Schedule, steps: &[Step]) -> Result<(), String> {
+        for request in schedule.requests() {
+            self.check_request(request)?;
+        }
+        for step in steps {
+            self.check_parts(&step.action.kind(), step.action.intent(), step.when)?;
+        }
+        Ok(())
+    }
+
+    fn check_strikes(self) -> Result<(), HarnessError> {
+        for strike in strikes::parse(self.spec, self.system)? {
+            self.check_request(&strike.fault).map_err(strikes::refused)?;
+            self.support.check(&strike.fault.intent.kind).map_err(strikes::refused)?;
+        }
+        Ok(())
     }
 
     /// Returns the faults from which a swarm would draw, without their triggers and times.
@@ -185,11 +204,11 @@ impl FaultPlanner<'_> {
         } else {
             &tolerated
         };
-        let possible =
-            all.iter().filter(|fault| obstacle(fault, self.system, self.nodes, self.support).is_none());
-        let is_kept =
-            |fault: &&Request| fault.intent.kind == FaultKind::Pause || !self.has_only_requests(requested);
-        Ok(possible.filter(is_kept).map(|fault| fault.intent.clone()).collect())
+        let mut faults = self.possible(all.to_vec());
+        if self.has_only_requests(requested) {
+            faults.retain(|fault| fault.intent.kind == FaultKind::Pause);
+        }
+        Ok(faults.into_iter().map(|fault| fault.intent).collect())
     }
 
     /// Draws the intent for a fault that is to be injected at once.
@@ -198,16 +217,19 @@ impl FaultPlanner<'_> {
     /// If its text is invalid, or this cluster cannot have it.
     pub fn intent(self, text: &str, rng: &mut Rng) -> Result<Intent, String> {
         let choices = registry(self.system).parse(text).map_err(|error| with_hint(&error))?;
-        for request in choices.iter() {
+        for request in &choices {
             self.check_request(request)?;
         }
         check_leader(self.system, &choices).map_err(|error| error.why)?;
 
-        let is_plain = |it: &&Request| it.when.is_none() && !it.has_own_timing();
-        let request = rng.pick(&choices).filter(is_plain);
-        let request = request.ok_or_else(|| {
-            format!("{text}: name a fault without `@`, weight and lasting, such as kill:one")
-        })?;
+        let request = match rng.pick(&choices) {
+            Some(request) if request.when.is_none() && !request.has_own_timing() => request,
+            _ => {
+                return Err(format!(
+                    "{text}: name a fault without `@`, weight and lasting, such as kill:one"
+                ));
+            }
+        };
         self.support.check(&request.intent.kind).map_err(|why| format!("{text}: {why}"))?;
         Ok(request.draw_once(rng))
     }
@@ -217,50 +239,27 @@ impl FaultPlanner<'_> {
     fn schedule(self, requested: &RequestedFaults, rng: &Rng) -> Result<Schedule, HarnessError> {
         let FaultPlanner { spec, system, nodes, support } = self;
         let interval = self.interval(rng);
-        let possible = |mut faults: Vec<Request>| {
-            faults.retain(|fault| obstacle(fault, system, nodes, support).is_none());
-            faults
-        };
-
-        let of_requests = if self.has_only_requests(requested) {
-            Some((
-                ONLY_OF_REQUESTS.to_owned(),
-                spec.nemesis_interval.filter(|_| spec.strikes.is_empty()).unwrap_or(Duration::from_secs(1)),
-            ))
-        } else {
-            None
-        };
-        if let Some((list, interval)) =
-            of_requests.or_else(|| Some((Theme::of(spec, system)?.list(system), interval)))
-        {
-            let list = registry(system).parse_list(&list);
-            let list =
-                list.map_err(|error| HarnessError::new("use the theme of this seed", with_hint(&error)))?;
-            let mut schedule = NemesisFile::from(list).schedule(&[], interval);
-            schedule.retain(|fault| fault.check_messages(&support.messages).is_ok());
-            return Ok(Schedule { faults: possible(schedule.faults), ..schedule });
+        if self.has_only_requests(requested) {
+            let interval = match spec.nemesis_interval {
+                Some(chosen) if spec.strikes.is_empty() => chosen,
+                _ => REQUESTS_INTERVAL,
+            };
+            return self.schedule_of_theme(ONLY_OF_REQUESTS, interval);
+        }
+        if let Some(theme) = Theme::of(spec, system) {
+            return self.schedule_of_theme(&theme.list(system), interval);
         }
 
         let schedule = match requested {
             RequestedFaults::Plan(_) => return Ok(Schedule::new(Vec::new(), interval)),
             RequestedFaults::Listed(file) => {
-                file.schedule(&possible(tolerated_faults(system, support)?), interval)
+                file.schedule(&self.possible(tolerated_faults(system, support)?), interval)
             }
-            RequestedFaults::Tolerated => Schedule::new(
-                possible([documented_faults(system, support)?, crash_loops(system)].concat()),
-                interval,
-            ),
-            RequestedFaults::Default => {
-                let mut faults = possible(tolerated_faults(system, support)?);
-                let is_application = is_application(system);
-                faults.retain(|fault| {
-                    let kind = &fault.intent.kind;
-                    is_default(kind) || replaces_pods(kind) || is_application && kind.basic().is_none()
-                });
-                let sparse = self.lacks_replicas();
-                let order = Order { sparse, paced: sparse && is_application, ..Order::default() };
-                Schedule { order, ..Schedule::new(faults, interval) }
+            RequestedFaults::Tolerated => {
+                let faults = [documented_faults(system, support)?, crash_loops(system)].concat();
+                Schedule::new(self.possible(faults), interval)
             }
+            RequestedFaults::Default => self.default_schedule(interval)?,
         };
         check_leader(system, schedule.requests())?;
         self.check_tour(&schedule)?;
@@ -269,14 +268,19 @@ impl FaultPlanner<'_> {
 
         // A scenario may list the faults that a bug needs together, and a swarm would seldom keep all of
         // them.
-        let takes_all =
-            self.has_faults_of_scenario() && spec.strikes.is_empty() && rng.split("whole scenario").coin(0.6);
-        let mut schedule = match spec.swarm && !takes_all {
+        let takes_all = self.has_faults_of_scenario()
+            && spec.strikes.is_empty()
+            && rng.split("whole scenario").coin(WHOLE_SCENARIO_SHARE);
+        let mut schedule = if !spec.swarm || takes_all {
+            schedule
+        } else if spec.faults.is_written() {
             // A nemesis file has its own times.
-            true if spec.faults.is_written() => schedule.swarm(&support.messages, rng),
-            true => schedule.swarm_with_races(&support.messages, !spec.on.properties().is_simulated, rng),
-            false => schedule,
+            schedule.swarm(&support.messages, rng)
+        } else {
+            schedule.swarm_with_races(&support.messages, !spec.on.properties().is_simulated, rng)
         };
+
+        // Strikes need servers that run and have work, so the other faults are sparse.
         let is_struck = spec.swarm
             && !spec.strikes.is_empty()
             && !spec.on.properties().is_simulated
@@ -290,6 +294,36 @@ impl FaultPlanner<'_> {
         let has_partition = schedule.requests().any(|fault| fault.intent.effect() == Effect::Partition);
         schedule.order.tour &= has_partition;
         Ok(schedule)
+    }
+
+    /// Returns the schedule of the faults in `list`, which the seed has chosen as a whole.
+    fn schedule_of_theme(self, list: &str, interval: Duration) -> Result<Schedule, HarnessError> {
+        let list = registry(self.system)
+            .parse_list(list)
+            .map_err(|error| HarnessError::new("use the theme of this seed", with_hint(&error)))?;
+        let mut schedule = NemesisFile::from(list).schedule(&[], interval);
+        schedule.retain(|fault| fault.check_messages(&self.support.messages).is_ok());
+        Ok(Schedule { faults: self.possible(schedule.faults), ..schedule })
+    }
+
+    /// Returns the schedule of a test for which the user has chosen no faults.
+    fn default_schedule(self, interval: Duration) -> Result<Schedule, HarnessError> {
+        let mut faults = self.possible(tolerated_faults(self.system, self.support)?);
+        let is_application = is_application(self.system);
+        faults.retain(|fault| {
+            let kind = &fault.intent.kind;
+            is_default(kind) || replaces_pods(kind) || (is_application && kind.basic().is_none())
+        });
+
+        let sparse = self.lacks_replicas();
+        let order = Order { sparse, paced: sparse && is_application, ..Order::default() };
+        Ok(Schedule { order, ..Schedule::new(faults, interval) })
+    }
+
+    /// Keeps the faults that can be chosen for this cluster.
+    fn possible(self, mut faults: Vec<Request>) -> Vec<Request> {
+        faults.retain(|fault| obstacle(fault, self.system, self.nodes, self.support).is_none());
+        faults
     }
 
     /// Returns whether the seed of a swarm leaves all nodes of an application running.
@@ -349,19 +383,27 @@ impl FaultPlanner<'_> {
         }
 
         let properties = self.spec.on.properties();
-        let own = &self.system.application().own;
-        let is_call = when.is_some_and(|trigger| own.crash_point(&trigger.to_string()).is_some());
+        let custom = &self.system.application().own;
+        let is_call = when.is_some_and(|trigger| custom.crash_point(&trigger.to_string()).is_some());
         if is_call && !properties.has_crash_points {
             return Err(
                 "a fault can wait for a system call only with --on sim, and for a system with a definition"
                     .to_owned(),
             );
         }
-        match when {
-Some(Trigger::Place(at)) if at.of_role().is_some() && !properties.is_simulated => return Err(format!("{} is a place of protocols and nodes for Maelstrom with --on sim", at.place)),
-Some(Trigger::Place(at)) if at.of_role().is_none() && (!properties.has_crash_points || properties.is_simulated) => return Err("a fault can wait for a place in a program only with --on sim, and for a server with a definition".to_owned()),
-_ => {}
-}
+        if let Some(Trigger::Place(at)) = when {
+            if at.of_role().is_some() {
+                if !properties.is_simulated {
+                    return Err(format!(
+                        "{} is a place of protocols and nodes for Maelstrom with --on sim",
+                        at.place
+                    ));
+                }
+            } else if !properties.has_crash_points || properties.is_simulated {
+                let why = "a fault can wait for a place in a program only with --on sim, and for a server with a definition";
+                return Err(why.to_owned());
+            }
+        }
         if matches!(when, Some(Trigger::Log(_))) && !properties.has_live_logs {
             let why = "triggers need the logs of nodes, which arrive from other hosts only when they exit; use --on netns";
             return Err(why.to_owned());
@@ -374,17 +416,19 @@ _ => {}
         Ok(())
     }
 
-    /// Returns those of these kinds that the cluster does not support, with the reason, if the user permits
-    /// that.
+    /// Returns the kinds that the cluster does not support, each with the reason. Without `--allow-missing`,
+    /// such a kind is an error.
     fn missing(self, kinds: &BTreeSet<Kind>) -> Result<BTreeMap<Kind, String>, HarnessError> {
-        let unsupported = |kind: &Kind| Some((kind.clone(), self.support.check(kind).err()?));
-        let missing: BTreeMap<Kind, String> = kinds.iter().filter_map(unsupported).collect();
-
-        match missing.first_key_value().filter(|_| !self.spec.allow_missing) {
-            Some((kind, why)) => Err(HarnessError::new(format!("inject {kind}"), why)
-                .advise("`tribunal doctor` shows what each target supports; --allow-missing continues without this fault.")),
-            None => Ok(missing),
+        let mut missing = BTreeMap::new();
+        for kind in kinds {
+            let Err(why) = self.support.check(kind) else { continue };
+            if !self.spec.allow_missing {
+                let advice = "`tribunal doctor` shows what each target supports; --allow-missing continues without this fault.";
+                return Err(HarnessError::new(format!("inject {kind}"), why).advise(advice));
+            }
+            missing.insert(kind.clone(), why);
         }
+        Ok(missing)
     }
 
     /// Returns the kinds that are left out although the user did not exclude them, each with the reason.
@@ -414,7 +458,12 @@ _ => {}
 /// to hit.
 pub fn has_outside_load(spec: &TestSpec, system: &SystemSpec) -> bool {
     let application = system.application();
-    !spec.command.is_empty() || application.compose.is_some() && !application.has_client
+    !spec.command.is_empty() || (application.compose.is_some() && !application.has_client)
+}
+
+/// Returns whether a step is the repair of faults of this kind.
+fn repairs(step: &Step, kind: &Kind) -> bool {
+    step.action.is_repair() && step.action.kind() == *kind
 }
 
 /// Returns the schedule from which a main phase is extended. Each fault that has not taken effect then comes

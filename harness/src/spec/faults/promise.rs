@@ -7,7 +7,7 @@ use cluster::internal::FaultSupport;
 use history::internal::{HOLD, Kind};
 use history::{Fault, FaultKind, History, NodeId};
 use nemesis::Selector;
-use nemesis::internal::Intent;
+use nemesis::internal::{Intent, Request};
 use std::collections::BTreeSet;
 use systems::internal::SystemSpec;
 
@@ -21,53 +21,80 @@ pub fn beyond_promise(
     support: &FaultSupport,
     nodes: u16,
 ) -> Option<String> {
+    let promised = promised_faults(system, support);
+    let spans: Vec<_> = fault_spans(history).into_iter().filter(|span| !span.is_skipped()).collect();
+    let first = spans.iter().find(|span| !is_promised(span, &spans, &promised, nodes))?;
+    Some(first.fault.to_string())
+}
+
+/// Returns the faults that the scenario of a system lists, or else those that the system documents.
+fn promised_faults(system: &SystemSpec, support: &FaultSupport) -> Vec<Request> {
     let documented = documented_faults(system, support).unwrap_or_default();
-    let of_scenario = scenario::of(system).and_then(|it| it.faults.as_ref());
-    let documented = match of_scenario.map(|faults| super::registry(system).parse_list(&faults.join(","))) {
-        Some(list) => list.map(|it| it.faults.or_all(&documented).to_vec()).unwrap_or_default(),
-        None => documented,
+    let Some(listed) = scenario::of(system).and_then(|scenario| scenario.faults.as_ref()) else {
+        return documented;
     };
-
-    let spans: Vec<_> = fault_spans(history).into_iter().filter(|it| !it.is_skipped()).collect();
-    let is_promised = |span: &FaultSpan<'_>| {
-        let kind = Kind::of(span.fault);
-        let victims = stopped_with(span, &spans);
-        let mut intents = documented.iter().map(|it| &it.intent).filter(|it| it.kind == kind);
-        kind.name() == HOLD
-            || LASTING.iter().all(|it| kind != *it)
-                && intents.any(|it| allows(it, span.fault, &victims, nodes.into()))
-    };
-    spans.iter().find(|it| !is_promised(it)).map(|it| it.fault.to_string())
+    match super::registry(system).parse_list(&listed.join(",")) {
+        Ok(list) => list.faults.or_all(&documented).to_vec(),
+        Err(_) => Vec::new(),
+    }
 }
 
-/// Returns the nodes that are down when a fault has stopped its own; none for a fault that stops no node.
+/// Returns whether a system must recover from the fault of `span`, which is one of `all` faults of the run.
+fn is_promised(span: &FaultSpan<'_>, all: &[FaultSpan<'_>], promised: &[Request], nodes: u16) -> bool {
+    let kind = Kind::of(span.fault);
+    if kind.name() == HOLD {
+        return true;
+    }
+    if LASTING.iter().any(|lasting| kind == *lasting) {
+        return false;
+    }
+    let down = stopped_with(span, all);
+    promised.iter().any(|request| {
+        request.intent.kind == kind && allows(&request.intent, span.fault, &down, nodes.into())
+    })
+}
+
+/// Returns all nodes that are down once the fault of `span` has stopped its victims; none for a fault that
+/// stops no node.
 fn stopped_with(span: &FaultSpan<'_>, all: &[FaultSpan<'_>]) -> BTreeSet<NodeId> {
-    let stops = |it: &FaultSpan<'_>| {
-        matches!(it.fault, Fault::Kill { .. } | Fault::Terminate { .. } | Fault::Crash { .. })
-    };
-    let is_in_force = |it: &FaultSpan<'_>| {
-        it.requested_at <= span.requested_at && it.ended.is_none_or(|(end, _)| end > span.requested_at)
-    };
-    all.iter()
-        .filter(|it| stops(span) && stops(it) && is_in_force(it))
-        .flat_map(|it| it.fault.victims())
-        .collect()
+    let mut down = BTreeSet::new();
+    if !stops_nodes(span.fault) {
+        return down;
+    }
+    for other in all {
+        let is_in_force = other.requested_at <= span.requested_at
+            && other.ended.is_none_or(|(end, _)| end > span.requested_at);
+        if is_in_force && stops_nodes(other.fault) {
+            down.extend(other.fault.victims());
+        }
+    }
+    down
 }
 
+fn stops_nodes(fault: &Fault) -> bool {
+    matches!(fault, Fault::Kill { .. } | Fault::Terminate { .. } | Fault::Crash { .. })
+}
+
+/// Returns whether a promised `intent` covers a fault after which these nodes are `down`.
 fn allows(intent: &Intent, fault: &Fault, down: &BTreeSet<NodeId>, nodes: usize) -> bool {
-    let is_harsher = match (intent.variant.map(|it| it.name), fault) {
+    let is_harsher = match (intent.variant.map(|variant| variant.name), fault) {
         (Some("lost"), Fault::Crash { unsynced, .. }) => *unsynced != Some(history::Unsynced::Lost),
         (Some("terminate"), Fault::Kill { .. }) => true,
         _ => false,
     };
-    !is_harsher
-        && match &intent.of {
-            _ if down.is_empty() => true,
-            Some(Selector::One | Selector::Primaries) => down.len() == 1,
-            Some(Selector::Minority) => 2 * down.len() < nodes,
-            Some(Selector::MinorityThird) => 3 * down.len() < nodes,
-            Some(Selector::Majority) => down.len() <= nodes / 2 + 1,
-            Some(Selector::These(named)) => fault.victims().iter().all(|it| named.contains(it)),
-            Some(Selector::All | Selector::Subject) | None => true,
-        }
+    if is_harsher {
+        return false;
+    }
+    if down.is_empty() {
+        return true;
+    }
+
+    match &intent.of {
+        Some(Selector::One | Selector::Primaries) => down.len() == 1,
+        Some(Selector::Minority) => 2 * down.len() < nodes,
+        Some(Selector::MinorityThird) => 3 * down.len() < nodes,
+        Some(Selector::Majority) => down.len() <= nodes / 2 + 1,
+        Some(Selector::These(named)) => fault.victims().iter().all(|victim| named.contains(victim)),
+        Some(Selector::All | Selector::Subject) | None => true,
+    }
 }

@@ -25,7 +25,10 @@ pub enum RequestedFaults {
 
 /// Returns the name of a test's scenario and its list of faults, if the test gets those.
 pub(super) fn faults_of_scenario<'s>(spec: &TestSpec, system: &'s SystemSpec) -> Option<(&'s str, String)> {
-    let scenario = scenario::of(system).filter(|_| spec.faults == Faults::Default)?;
+    if spec.faults != Faults::Default {
+        return None;
+    }
+    let scenario = scenario::of(system)?;
     let faults = scenario.faults.as_ref()?;
     Some((&scenario.name, if faults.is_empty() { "none".to_owned() } else { faults.join(",") }))
 }
@@ -43,45 +46,65 @@ impl RequestedFaults {
         rng: &Rng,
     ) -> Result<RequestedFaults, HarnessError> {
         if !spec.steps.is_empty() {
-            return super::steps::failures(spec, system).map(|_| RequestedFaults::Plan(super::steps::plan()));
+            // The failures are only validated here. The world applies them, and the plan only lists the
+            // requests.
+            super::steps::failures(spec, system)?;
+            return Ok(RequestedFaults::Plan(super::steps::plan()));
         }
-        let listed = |file| RequestedFaults::Listed(Box::new(file));
         if let Some((name, list)) = faults_of_scenario(spec, system) {
-            let failed =
-                |error| HarnessError::new(format!("use `faults` of the scenario {name}"), with_hint(&error));
-            return registry(system).parse_list(&list).map(|list| listed(list.into())).map_err(failed);
+            return RequestedFaults::of_list(&list, system)
+                .map_err(|why| HarnessError::new(format!("use `faults` of the scenario {name}"), why));
         }
 
         match &spec.faults {
             Faults::Default if spec.swarm => Ok(RequestedFaults::Tolerated),
             Faults::Default => Ok(RequestedFaults::Default),
-            Faults::List(list) => match registry(system).parse_list(list) {
-                Ok(list) => Ok(listed(list.into())),
-                Err(error) => Err(HarnessError::new("use --nemesis", with_hint(&error))),
+            Faults::List(list) => {
+                RequestedFaults::of_list(list, system).map_err(|why| HarnessError::new("use --nemesis", why))
+            }
+            Faults::File { file, text } => match NemesisFile::read(text, &registry(system)) {
+                Ok(parsed) => Ok(RequestedFaults::Listed(Box::new(parsed))),
+                Err(why) => Err(HarnessError::new(format!("use the nemesis file {}", file.display()), why)),
             },
-            Faults::File { file, text } => NemesisFile::read(text, &registry(system))
-                .map(listed)
-                .map_err(|why| HarnessError::new(format!("use the nemesis file {}", file.display()), why)),
             Faults::Plan(plan) => {
-                let failed = |why| {
+                RequestedFaults::of_plan(&plan.text(), spec, system, nodes, rng).map_err(|why| {
                     let name = plan.file().unwrap_or(Path::new("of the test"));
                     HarnessError::new(format!("follow the plan {}", name.display()), why)
                         .advise("See docs/reference/plans.md for the format of plans.")
-                };
-                let read = |nodes| {
-                    Plan::read(&plan.text(), &registry(system), nodes, rng.split("open steps"))
-                        .map(RequestedFaults::Plan)
-                };
-
-                // A plan that lets spare nodes join may also name them.
-                let with_spares = || {
-                    read(nodes + spec.on.backend().spares(nodes).ok()?)
-                        .ok()
-                        .filter(|it| it.needs(Need::Spares))
-                };
-                read(nodes).or_else(|why| with_spares().ok_or(why)).map_err(failed)
+                })
             }
         }
+    }
+
+    /// Parses a list as `--nemesis` takes it.
+    fn of_list(list: &str, system: &SystemSpec) -> Result<RequestedFaults, String> {
+        let list = registry(system).parse_list(list).map_err(|error| with_hint(&error))?;
+        Ok(RequestedFaults::Listed(Box::new(list.into())))
+    }
+
+    /// Parses the text of a plan.
+    fn of_plan(
+        text: &str,
+        spec: &TestSpec,
+        system: &SystemSpec,
+        nodes: u16,
+        rng: &Rng,
+    ) -> Result<RequestedFaults, String> {
+        let why = match Plan::read(text, &registry(system), nodes, rng.split("open steps")) {
+            Ok(plan) => return Ok(RequestedFaults::Plan(plan)),
+            Err(why) => why,
+        };
+
+        // A plan that lets spare nodes join may also name them.
+        if let Ok(spares) = spec.on.backend().spares(nodes)
+            && let Ok(plan) = Plan::read(text, &registry(system), nodes + spares, rng.split("open steps"))
+        {
+            let with_spares = RequestedFaults::Plan(plan);
+            if with_spares.needs(Need::Spares) {
+                return Ok(with_spares);
+            }
+        }
+        Err(why)
     }
 
     /// Returns whether one of the faults may have this need.
@@ -101,12 +124,11 @@ impl RequestedFaults {
     /// Returns whether one of the faults may be a power cut.
     pub fn may_cut_power(&self) -> bool {
         let crash = Kind::from(FaultKind::Crash);
-        let selects = |selection: &Selection| {
-            *selection == Selection::All || selection.or_all(&[]).iter().any(|it| it.intent.kind == crash)
-        };
         match self {
             RequestedFaults::Default | RequestedFaults::Tolerated => self.needs(Need::LossyDisks),
-            RequestedFaults::Listed(file) => selects(&file.list.faults) || selects(&file.list.last),
+            RequestedFaults::Listed(file) => selections(file)
+                .into_iter()
+                .any(|selection| *selection == Selection::All || kinds_in(selection).contains(&crash)),
             RequestedFaults::Plan(plan) => plan.0.iter().any(|step| step.action.kind() == crash),
         }
     }
@@ -114,22 +136,22 @@ impl RequestedFaults {
     /// Returns the kinds that are named, by the user or else by the guarantees of the system. `all` names
     /// none.
     pub fn named_kinds(&self, system: &SystemSpec) -> Vec<Kind> {
-        let kinds = |selection: &Selection| {
-            selection.or_all(&[]).iter().map(|it| it.intent.kind.clone()).collect::<Vec<_>>()
-        };
-        let documented = || {
-            super::registry(system).parse_selection(&system.survives()).map_or(Vec::new(), |it| kinds(&it))
-        };
-        let listed = |selection: &Selection| {
-            if *selection == Selection::All { documented() } else { kinds(selection) }
-        };
-
         match self {
             RequestedFaults::Default => {
-                documented().into_iter().filter(super::tolerated::is_default).collect::<Vec<_>>()
+                documented_kinds(system).into_iter().filter(super::tolerated::is_default).collect()
             }
-            RequestedFaults::Tolerated => documented(),
-            RequestedFaults::Listed(file) => [listed(&file.list.faults), listed(&file.list.last)].concat(),
+            RequestedFaults::Tolerated => documented_kinds(system),
+            RequestedFaults::Listed(file) => {
+                let mut kinds = Vec::new();
+                for selection in selections(file) {
+                    kinds.extend(if *selection == Selection::All {
+                        documented_kinds(system)
+                    } else {
+                        kinds_in(selection)
+                    });
+                }
+                kinds
+            }
             RequestedFaults::Plan(plan) => plan.0.iter().map(|step| step.action.kind()).collect(),
         }
     }
@@ -138,32 +160,32 @@ impl RequestedFaults {
     pub fn get_lossy_disks(&self, spec: &TestSpec) -> bool {
         // Crash points are calls on the files of these disks.
         let may_need_files = spec.on.properties().has_crash_points
-            && (self.has_places(spec) || self.awaits(|it| matches!(it, Trigger::Call(_) | Trigger::Log(_))));
-        (self.needs(Need::LossyDisks) || may_need_files)
-            && match spec.on.properties().disks {
-                Disks::Local => linux::disk::check_support_at(&spec.store).is_ok(),
-                Disks::Remote | Disks::Traced => true,
-                Disks::Simulated | Disks::Foreign => false,
-            }
+            && (self.has_places(spec)
+                || self.awaits(|trigger| matches!(trigger, Trigger::Call(_) | Trigger::Log(_))));
+        if !self.needs(Need::LossyDisks) && !may_need_files {
+            return false;
+        }
+        match spec.on.properties().disks {
+            Disks::Local => linux::disk::check_support_at(&spec.store).is_ok(),
+            Disks::Remote | Disks::Traced => true,
+            Disks::Simulated | Disks::Foreign => false,
+        }
     }
 
     /// Returns whether a fault may wait for a place.
     pub fn has_places(&self, spec: &TestSpec) -> bool {
         matches!(spec.first_start, Some(live::internal::FirstStart::Killed(_)))
             || !spec.strikes.is_empty()
-            || self.awaits(|it| matches!(it, Trigger::Place(_)))
+            || self.awaits(|trigger| matches!(trigger, Trigger::Place(_)))
     }
 
     /// Returns whether a fault waits for such a trigger.
     fn awaits(&self, is_meant: fn(Trigger) -> bool) -> bool {
-        let is_named = |when: Option<Trigger>| when.is_some_and(is_meant);
         match self {
             RequestedFaults::Listed(file) => {
-                let mut requests =
-                    [&file.list.faults, &file.list.last].into_iter().flat_map(|it| it.or_all(&[]));
-                requests.any(|request| is_named(request.when))
+                named_requests(file).any(|request| request.when.is_some_and(is_meant))
             }
-            RequestedFaults::Plan(plan) => plan.0.iter().any(|step| is_named(step.when)),
+            RequestedFaults::Plan(plan) => plan.0.iter().any(|step| step.when.is_some_and(is_meant)),
             RequestedFaults::Default | RequestedFaults::Tolerated => false,
         }
     }
@@ -178,9 +200,30 @@ impl RequestedFaults {
     /// Returns the kinds of messages that the faults name. Which ones a program has shows only when it runs.
     pub fn named_messages(&self) -> Vec<MessageKind> {
         let RequestedFaults::Listed(file) = self else { return Vec::new() };
-        let requests =
-            [&file.list.faults, &file.list.last].into_iter().flat_map(|selection| selection.or_all(&[]));
-        requests.flat_map(Request::messages).collect()
+        named_requests(file).flat_map(Request::messages).collect()
+    }
+}
+
+/// Returns the two selections of a file: the faults of the main phase, and those at its end.
+fn selections(file: &NemesisFile) -> [&Selection; 2] {
+    [&file.list.faults, &file.list.last]
+}
+
+/// Returns the faults that a file names. `all` names none.
+fn named_requests(file: &NemesisFile) -> impl Iterator<Item = &Request> {
+    selections(file).into_iter().flat_map(|selection| selection.or_all(&[]))
+}
+
+/// Returns the kinds that a selection names. `all` names none.
+fn kinds_in(selection: &Selection) -> Vec<Kind> {
+    selection.or_all(&[]).iter().map(|request| request.intent.kind.clone()).collect()
+}
+
+/// Returns the kinds that the guarantees of a system name.
+fn documented_kinds(system: &SystemSpec) -> Vec<Kind> {
+    match registry(system).parse_selection(&system.survives()) {
+        Ok(selection) => kinds_in(&selection),
+        Err(_) => Vec::new(),
     }
 }
 

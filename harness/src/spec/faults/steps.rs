@@ -1,15 +1,16 @@
 //! The option `--step`: a command runs once while its requests are listed, and some of these fail.
 //!
-//! Only the world knows which. So all such runs of one seed are equal up to their first failure.
+//! Only the simulated world knows which requests fail; the plan does not. So all such runs of one seed are
+//! equal up to their first failure.
 
 use super::registry;
 use crate::spec::TestSpec;
 use cluster::HarnessError;
 use history::internal::{Fault, Kind};
 use history::{Rng, Time};
-use linux::net::internal::Failures;
+use linux::net::internal::{Failures, Status, Tampering};
 use nemesis::Selector;
-use nemesis::internal::{Intent, Plan, Step, describe};
+use nemesis::internal::{Intent, Plan, Request, Step, describe};
 use systems::internal::SystemSpec;
 
 /// The value for a run in which no request fails.
@@ -17,7 +18,13 @@ pub const NONE: &str = "none";
 /// The parameters of a fault that choose its requests.
 const CHOICES: [&str; 10] =
     ["links", "port", "method", "path", "command", "writes", "bytes", "nth", "times", "share"];
+/// The message for a step of another form.
+const USAGE: &str = "write the number of a request and how it fails, as in 7:request:lose-reply";
 
+/// What happens to a request, and the status with which it may be answered.
+type Failure = (Tampering, Status);
+
+/// Returns the plan of such a run, which only lists the requests.
 pub(super) fn plan() -> Plan {
     Plan(vec![Step::inject(
         Time::ZERO,
@@ -30,26 +37,40 @@ pub(super) fn plan() -> Plan {
 /// # Errors
 /// If a step is invalid.
 pub fn failures(spec: &TestSpec, system: &SystemSpec) -> Result<Failures, HarnessError> {
-    let failure = |text: &str| {
-        let usage =
-            || "write the number of a request and how it fails, as in 7:request:lose-reply".to_owned();
-        let (number, way) = text.split_once(':').ok_or_else(usage)?;
-        let request = registry(system).parse(way).map_err(|why| why.to_string())?.pop();
-        let request = request
-            .filter(|it| it.intent.kind.name() == "request" && it.when.is_none() && !it.has_own_timing());
+    let mut failures = Failures::new();
+    for text in spec.steps.iter().filter(|text| *text != NONE) {
+        let (number, failure) =
+            parse(text, system).map_err(|why| HarnessError::new(format!("use --step {text}"), why))?;
+        failures.insert(number, failure);
+    }
+    Ok(failures)
+}
 
-        let intent = request
-            .map(|it| it.intent)
-            .filter(|it| it.of.is_none() && it.parameters.iter().all(|(name, _)| !CHOICES.contains(&name)));
-        let drawn = intent.map(|it| {
-            Intent { parameters: it.parameters.clone().drawn(&mut Rng::new(0)), ..it }.record(Vec::new())
-        });
-        let failure =
-            if let Some(Fault::Open(fault)) = drawn { live::internal::failure_of(&fault) } else { None };
-        number.trim().parse().ok().filter(|number| *number > 0).zip(failure).ok_or_else(usage)
-    };
-    let given = spec.steps.iter().filter(|text| *text != NONE);
-    given
-        .map(|text| failure(text).map_err(|why| HarnessError::new(format!("use --step {text}"), why)))
-        .collect()
+/// Parses a step such as `7:request:lose`. Returns the number of the request, and how it fails.
+fn parse(text: &str, system: &SystemSpec) -> Result<(u32, Failure), String> {
+    let (number, way) = text.split_once(':').ok_or(USAGE)?;
+    let request = registry(system).parse(way).map_err(|why| why.to_string())?.pop().ok_or(USAGE)?;
+    let failure = failure_of(request).ok_or(USAGE)?;
+    match number.trim().parse() {
+        Ok(number) if number > 0 => Ok((number, failure)),
+        _ => Err(USAGE.to_owned()),
+    }
+}
+
+/// Returns what a fault does to a request. Returns `None` for other kinds of faults, and for a fault that
+/// chooses its time, its nodes or its requests itself.
+fn failure_of(fault: Request) -> Option<Failure> {
+    if fault.intent.kind.name() != "request" || fault.when.is_some() || fault.has_own_timing() {
+        return None;
+    }
+    let intent = fault.intent;
+    if intent.of.is_some() || intent.parameters.iter().any(|(name, _)| CHOICES.contains(&name)) {
+        return None;
+    }
+
+    let parameters = intent.parameters.clone().drawn(&mut Rng::new(0));
+    match (Intent { parameters, ..intent }).record(Vec::new()) {
+        Fault::Open(fault) => live::internal::failure_of(&fault),
+        _ => None,
+    }
 }

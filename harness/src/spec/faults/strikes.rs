@@ -9,7 +9,7 @@ use linux::virtual_time::internal::Ambush;
 use nemesis::internal::{Registry, Strike};
 use systems::internal::SystemSpec;
 
-/// The value of `--strike` for a run that is as one with strikes, until the first of those.
+/// The value of `--strike` for a run without strikes that otherwise equals a run with them.
 pub const NONE: &str = "none";
 
 /// Returns whether a search leaves this seed to the swarm. It does so with a third of them, in case its
@@ -26,13 +26,15 @@ pub fn is_blind(seed: u64) -> bool {
 /// If one is invalid.
 pub fn parse(spec: &TestSpec, system: &SystemSpec) -> Result<Vec<Strike>, HarnessError> {
     let texts = spec.strikes.iter().filter(|text| text.trim() != NONE);
-    texts
-        .map(|text| {
-            Strike::parse(text, &registry(system)).map_err(|why| HarnessError::new("use --strike", why))
-        })
-        .collect()
+    texts.map(|text| Strike::parse(text, &registry(system)).map_err(refused)).collect()
 }
 
+/// Returns the error for a strike that is invalid or impossible.
+pub(super) fn refused(why: impl std::fmt::Display) -> HarnessError {
+    HarnessError::new("use --strike", why)
+}
+
+/// Returns a strike as a simulated world takes it.
 pub fn ambush(strike: &Strike) -> Ambush {
     Ambush {
         from: strike.from,
@@ -40,7 +42,7 @@ pub fn ambush(strike: &Strike) -> Ambush {
         hosts: strike.nodes().iter().map(|node| node.0).collect(),
         nth: strike.at.nth.unwrap_or(1),
         held: strike.at.held.unwrap_or_default(),
-        fault_after: (!strike.is_hold()).then(|| strike.at.after.unwrap_or_default()),
+        fault_after: if strike.is_hold() { None } else { Some(strike.at.after.unwrap_or_default()) },
         fault: strike.to_string(),
     }
 }
@@ -48,23 +50,31 @@ pub fn ambush(strike: &Strike) -> Ambush {
 /// Returns the text of the strike, the place and the node, if a fault is the record of a hit.
 pub fn of_hold(fault: &Fault) -> Option<(&str, &str, NodeId)> {
     let Fault::Open(hold) = fault else { return None };
-    let text = |name: &str| hold.parameters.get(name).filter(|_| hold.kind == Kind::built_in(HOLD))?.as_str();
-    Some((text(STRIKE)?, text("at")?, *hold.nodes.first()?))
+    if hold.kind != Kind::built_in(HOLD) {
+        return None;
+    }
+    let strike = hold.parameters.get(STRIKE)?.as_str()?;
+    let place = hold.parameters.get("at")?.as_str()?;
+    Some((strike, place, *hold.nodes.first()?))
 }
 
 /// Returns the strikes that have hit servers in a run, each with its time and the very place that it has met.
 pub fn of_hits(history: &History) -> impl Iterator<Item = (Time, String, String)> {
     history.entries().iter().filter_map(|entry| {
         let Event::Inject(fault) = &entry.event else { return None };
-        of_hold(&(**fault).clone().into())
-            .map(|(strike, place, _)| (entry.time, strike.to_owned(), place.to_owned()))
+        let fault = Fault::from((**fault).clone());
+        let (strike, place, _) = of_hold(&fault)?;
+        Some((entry.time, strike.to_owned(), place.to_owned()))
     })
 }
 
 /// Returns the strikes that repeat these hits.
 pub fn recorded(history: &History) -> Vec<Strike> {
-    let at_place = |(_, strike, place): (Time, String, String)| {
-        Strike::parse(&format!("{}@{place}", strike.split_once('@')?.0), &Registry::of_any_definition()).ok()
-    };
-    of_hits(history).filter_map(at_place).collect()
+    of_hits(history).filter_map(|(_, strike, place)| at_place(&strike, &place)).collect()
+}
+
+/// Parses the text of a strike, with `place` instead of the place that it names.
+fn at_place(strike: &str, place: &str) -> Option<Strike> {
+    let (before_place, _) = strike.split_once('@')?;
+    Strike::parse(&format!("{before_place}@{place}"), &Registry::of_any_definition()).ok()
 }

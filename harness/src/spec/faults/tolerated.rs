@@ -6,9 +6,11 @@ use super::requested::with_hint;
 use crate::spec::{DEFAULT_RATE, Faults, TestSpec, scenario};
 use cluster::HarnessError;
 use cluster::internal::FaultSupport;
+use history::FaultKind;
 use history::internal::Kind;
-use history::{FaultKind, NodeId};
-use nemesis::internal::{Effect, FAULT_TYPES, Intent, Need, NumberRange, Request, Setting, describe};
+use nemesis::internal::{
+    Effect, FAULT_TYPES, Intent, Need, NumberRange, Request, Selection, Setting, describe,
+};
 use nemesis::{DurationRange, Selector};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -59,15 +61,17 @@ pub fn with_rate_of_applications(spec: TestSpec, system: &SystemSpec) -> TestSpe
 /// Returns a crash loop for each role of an application that has one node. Its callers then lose it again
 /// while they reconnect.
 pub(super) fn crash_loops(system: &SystemSpec) -> Vec<Request> {
-    let roles =
-        system.application().roles.iter().filter(|(_, nodes)| is_application(system) && nodes.len() == 1);
-    let of_role = |(_, nodes): (&str, &[NodeId])| {
-        Intent::new(describe(&FaultKind::Kill.into()))
-            .variant("loop")
-            .of(Selector::These(nodes.to_vec()))
-            .into()
-    };
-    roles.map(of_role).collect()
+    if !is_application(system) {
+        return Vec::new();
+    }
+    let mut loops = Vec::new();
+    for (_, nodes) in system.application().roles.iter() {
+        if nodes.len() == 1 {
+            let kill = Intent::new(describe(&FaultKind::Kill.into()));
+            loops.push(kill.variant("loop").of(Selector::These(nodes.to_vec())).into());
+        }
+    }
+    loops
 }
 
 /// Returns the faults that a system documents to tolerate, also damage to its data.
@@ -80,21 +84,28 @@ pub(super) fn documented_faults(
         return Ok(Vec::new());
     }
 
-    let failed = |error| {
-        HarnessError::new(format!("use `faults` in [guarantees] of {}", system.name()), with_hint(&error))
-    };
-    let selection = registry(system).parse_selection(&survives).map_err(failed)?;
+    let selection = parse_documented(&survives, system)?;
 
     let in_all = FAULT_TYPES.iter().filter(|description| description.is_in_all).map(Request::any);
     let all: Vec<Request> = in_all.filter(|request| support.check(&request.intent.kind).is_ok()).collect();
-    let further =
-        if is_application(system) { Some(registry(system).parse_selection(OF_APPLICATIONS)) } else { None };
-    let further = further.transpose().map_err(failed)?.map(|further| further.or_all(&[]).to_vec());
-    let supported =
-        further.into_iter().flatten().filter(|request| support.check(&request.intent.kind).is_ok());
-    let documented: Vec<_> = selection.or_all(&all).iter().cloned().chain(supported).collect();
-    let replacements = replacements(&documented, system, support);
-    around_timeouts(system, documented.into_iter().chain(replacements))
+    let mut documented = selection.or_all(&all).to_vec();
+    if is_application(system) {
+        for request in parse_documented(OF_APPLICATIONS, system)?.or_all(&[]) {
+            if support.check(&request.intent.kind).is_ok() {
+                documented.push(request.clone());
+            }
+        }
+    }
+    documented.extend(replacements(&documented, system, support));
+
+    let durations = durations_around_timeouts(system)?;
+    Ok(documented.into_iter().flat_map(|fault| with_durations(fault, &durations)).collect())
+}
+
+fn parse_documented(list: &str, system: &SystemSpec) -> Result<Selection, HarnessError> {
+    registry(system).parse_selection(list).map_err(|error| {
+        HarnessError::new(format!("use `faults` in [guarantees] of {}", system.name()), with_hint(&error))
+    })
 }
 
 /// Returns whether a kind is that of the faults that Kubernetes offers.
@@ -120,48 +131,51 @@ fn replacements(documented: &[Request], system: &SystemSpec, support: &FaultSupp
     kills.map(|kill| Intent { of: kill.intent.of.clone(), ..Intent::new(describe(&pod)) }.into()).collect()
 }
 
-/// Makes partitions, pauses and late replies last from a little less to a little more than the timeouts of a
-/// system, if it names any.
-fn around_timeouts(
-    system: &SystemSpec,
-    faults: impl Iterator<Item = Request>,
-) -> Result<Vec<Request>, HarnessError> {
-    let range = |text: &String| match nemesis::duration(text)? {
-        timeout if (SHORTEST_TIMEOUT..=LONGEST_TIMEOUT).contains(&timeout) => {
-            Ok([8, 13].map(|tenths| timeout.as_millis() as u64 * tenths / 10))
-        }
-        _ => Err(format!("{text:?} is not between 10ms and 10m")),
-    };
-    let ranges = system.application().timeouts.iter().map(range).collect::<Result<Vec<_>, String>>();
-    let ranges = ranges
-        .map_err(|why| HarnessError::new(format!("use `timeouts` in [cluster] of {}", system.name()), why))?;
+/// Returns a range for each timeout that a system names, from a little less to a little more than the
+/// timeout.
+fn durations_around_timeouts(system: &SystemSpec) -> Result<Vec<DurationRange>, HarnessError> {
+    let ranges: Result<Vec<_>, _> =
+        system.application().timeouts.iter().map(|text| around_timeout(text)).collect();
+    ranges.map_err(|why| HarnessError::new(format!("use `timeouts` in [cluster] of {}", system.name()), why))
+}
 
-    let timed = |fault: Request| {
-        let intent = &fault.intent;
-        let lasting = |low, high| {
-            Some(DurationRange { low: Duration::from_millis(low), high: Duration::from_millis(high) })
-        };
-        let delay = intent.description.parameter("delay").filter(|_| intent.variant_name() == "delay-reply");
-        let is_outage = [FaultKind::Partition, FaultKind::Pause].iter().any(|kind| intent.kind == *kind)
-            && fault.lasting.is_none();
+/// Returns the range from 80 % to 130 % of a timeout, in whole milliseconds.
+fn around_timeout(text: &str) -> Result<DurationRange, String> {
+    let timeout = nemesis::duration(text)?;
+    if !(SHORTEST_TIMEOUT..=LONGEST_TIMEOUT).contains(&timeout) {
+        return Err(format!("{text:?} is not between 10ms and 10m"));
+    }
+    let ms = timeout.as_millis() as u64;
+    Ok(DurationRange { low: Duration::from_millis(ms * 8 / 10), high: Duration::from_millis(ms * 13 / 10) })
+}
 
-        let with_range = |&[low, high]: &[u64; 2]| match delay {
-            // The repair ends all delays.
-            Some(delay) => {
-                let intent = intent
-                    .clone()
-                    .with(delay, Setting::Numbers(NumberRange { low: low as i64, high: high as i64 }));
-                Request { intent, lasting: lasting(2 * high, 2 * high), ..fault.clone() }
-            }
-            None => Request { lasting: lasting(low, high), ..fault.clone() },
-        };
-        if ranges.is_empty() || delay.is_none() && !is_outage {
-            vec![fault.clone()]
-        } else {
-            ranges.iter().map(with_range).collect()
+/// Returns a copy of a partition, a pause or a late reply for each of the `durations`. Other faults stay as
+/// they are.
+fn with_durations(fault: Request, durations: &[DurationRange]) -> Vec<Request> {
+    if durations.is_empty() {
+        return vec![fault];
+    }
+
+    let intent = &fault.intent;
+    if let Some(delay) = intent.description.parameter("delay")
+        && intent.variant_name() == "delay-reply"
+    {
+        let mut copies = Vec::new();
+        for &DurationRange { low, high } in durations {
+            let delay_ms = NumberRange { low: low.as_millis() as i64, high: high.as_millis() as i64 };
+            let intent = intent.clone().with(delay, Setting::Numbers(delay_ms));
+            // The repair ends all delays, so the fault must outlast them.
+            let lasting = Some(DurationRange { low: 2 * high, high: 2 * high });
+            copies.push(Request { intent, lasting, ..fault.clone() });
         }
-    };
-    Ok(faults.flat_map(timed).collect())
+        return copies;
+    }
+
+    let is_outage = intent.kind == FaultKind::Partition || intent.kind == FaultKind::Pause;
+    if is_outage && fault.lasting.is_none() {
+        return durations.iter().map(|range| Request { lasting: Some(*range), ..fault.clone() }).collect();
+    }
+    vec![fault]
 }
 
 /// Returns the faults that a system documents to tolerate and the cluster supports. Damage to data is never
@@ -188,15 +202,18 @@ pub(super) fn obstacle(
         return Some("a single node has no links".to_owned());
     }
 
+    if let Err(why) = support.check(&intent.kind) {
+        return Some(why);
+    }
+
     // A system that tolerates the loss of only some nodes needs a majority of others to recover them.
     let is_limited = intent.effect() == Effect::Data
         || matches!(intent.of, Some(Selector::One | Selector::Minority | Selector::MinorityThird));
-    let lacks_majority = needs.contains(&Need::Majority) && is_limited && nodes < 3;
-
-    let too_few = || {
-        format!("{} would leave no majority of {nodes} nodes: use --nodes 3", registry(system).print(fault))
-    };
-    support.check(&intent.kind).err().or_else(|| lacks_majority.then(too_few))
+    if needs.contains(&Need::Majority) && is_limited && nodes < 3 {
+        let fault = registry(system).print(fault);
+        return Some(format!("{fault} would leave no majority of {nodes} nodes: use --nodes 3"));
+    }
+    None
 }
 
 /// Returns those of the `wanted` kinds of which no fault can be chosen for the user, each with the reason.
@@ -207,16 +224,25 @@ pub(super) fn left_out(
     support: &FaultSupport,
 ) -> Result<BTreeMap<Kind, String>, HarnessError> {
     let documented = documented_faults(system, support)?;
-    let reason = |kind: &Kind| {
-        let of_kind = documented.iter().filter(|fault| fault.intent.kind == *kind);
+    let mut reasons = BTreeMap::new();
+    for description in FAULT_TYPES.iter() {
+        let kind = Kind::built_in(description.name);
+        if !wanted(&kind) || describe(&kind).effect == Effect::Data {
+            continue;
+        }
+
+        let of_kind = documented.iter().filter(|fault| fault.intent.kind == kind);
         let obstacles: Option<Vec<String>> =
             of_kind.map(|fault| obstacle(fault, system, nodes, support)).collect();
+        // One fault without an obstacle is enough for the kind to be chosen.
+        let Some(mut obstacles) = obstacles else { continue };
 
-        let undocumented = || format!("not among the faults that {} documents to tolerate", system.name());
-        obstacles?.pop().or_else(|| is_default(kind).then(undocumented))
-    };
-
-    let kinds = FAULT_TYPES.iter().map(|description| Kind::built_in(description.name));
-    let kinds = kinds.filter(|kind| wanted(kind) && describe(kind).effect != Effect::Data);
-    Ok(kinds.filter_map(|kind| reason(&kind).map(|why| (kind, why))).collect())
+        if let Some(why) = obstacles.pop() {
+            reasons.insert(kind, why);
+        } else if is_default(&kind) {
+            reasons
+                .insert(kind, format!("not among the faults that {} documents to tolerate", system.name()));
+        }
+    }
+    Ok(reasons)
 }
