@@ -25,9 +25,10 @@ impl Backend for Netns {
 
     fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
         // In a virtual machine all faults are possible.
-        let cluster = match vm::is_guest() {
-            true => without_fault_checks(request),
-            false => processes::cluster(request, program::find()?, StartedBy::Tribunal, NetnsCluster::new),
+        let cluster = if vm::is_guest() {
+            without_fault_checks(request)
+        } else {
+            processes::cluster(request, program::find()?, StartedBy::Tribunal, NetnsCluster::new)
         };
         cluster.map(Deployed::Cluster)
     }

@@ -61,7 +61,6 @@ impl Backend for SimOptions {
     }
 
     fn refuse(&self, system: &SystemSpec) -> Result<(), HarnessError> {
-        let refused = |why: String| HarnessError::new("use --on sim", why);
         match (system, self.snapshot_every) {
             (SystemSpec::Protocol(_), Some(0)) => {
                 Err(HarnessError::new("use --snapshot-every 0", format!("use 1 to {}", u64::MAX)))
@@ -73,7 +72,8 @@ impl Backend for SimOptions {
             (SystemSpec::Defined(definition), _) if self.black_box && !definition.speaks_maelstrom() => {
                 Err(HarnessError::new("use --black-box", "it applies to protocols such as raft"))
             }
-            (_, None) => Supervisor::check_support().map_err(|why| refused(why).advise("Use --on local.")),
+            (_, None) => Supervisor::check_support()
+                .map_err(|why| HarnessError::new("use --on sim", why).advise("Use --on local.")),
         }
     }
 

@@ -17,37 +17,54 @@ pub struct RecordedHistory {
     pub valid: bool,
 }
 
+/// The file of a history, with its known verdict.
+pub struct KnownFile {
+    pub path: PathBuf,
+    /// Whether the history is valid; otherwise it is invalid.
+    pub valid: bool,
+}
+
 /// Returns the path of a folder of the corpus of recorded histories; `None` if it does not exist. The corpus
 /// is in the directory `given`, or by default in `shared/corpus` in the current directory or above it. The
 /// program does not contain the directory in which it was built, so that each build of a version repeats the
 /// runs of others in virtual machines.
 pub fn folder(given: Option<&Path>, folder: &str) -> Option<PathBuf> {
-    let nearest = || {
-        let here = std::env::current_dir().ok()?;
-        here.ancestors().map(|directory| directory.join("shared/corpus")).find(|path| path.is_dir())
+    let corpus = match given {
+        Some(given) => given.to_owned(),
+        None => nearest()?,
     };
-    let corpus = given.map(Path::to_owned).or_else(nearest)?;
-    Some(corpus.join(folder)).filter(|found| found.is_dir() && corpus.join("MANIFEST.tsv").is_file())
+    let found = corpus.join(folder);
+    if found.is_dir() && corpus.join("MANIFEST.tsv").is_file() { Some(found) } else { None }
 }
 
-/// Returns the recorded histories in a folder whose verdict is known, each with whether it is valid.
+/// Looks for the default corpus in the current directory and above it.
+fn nearest() -> Option<PathBuf> {
+    let here = std::env::current_dir().ok()?;
+    here.ancestors().map(|directory| directory.join("shared/corpus")).find(|path| path.is_dir())
+}
+
+/// Returns the recorded histories in a folder whose verdict is known.
 ///
 /// # Errors
 /// If the manifest is missing or malformed.
-pub fn files(folder: &Path) -> Result<Vec<(PathBuf, bool)>, HarnessError> {
-    let wrong = |why: &str| HarnessError::new(format!("read MANIFEST.tsv above {}", folder.display()), why);
-    let manifest = folder.ancestors().map(|above| above.join("MANIFEST.tsv")).find(|path| path.is_file());
-    let manifest = manifest.ok_or_else(|| wrong("there is no MANIFEST.tsv"))?;
-    let corpus = manifest.parent().ok_or_else(|| wrong("it has no directory"))?;
-    let text = fs::read_to_string(&manifest).map_err(|error| wrong(&error.to_string()))?;
-    let file = |line: &str| {
-        let fields: Vec<&str> = line.split('\t').collect();
-        let name = fields.first()?;
-        let verdict = fields.get(3)?;
-        let known = ["valid", "invalid"].contains(verdict);
-        Some((corpus.join(name), *verdict == "valid")).filter(|(path, _)| known && path.starts_with(folder))
+pub fn files(folder: &Path) -> Result<Vec<KnownFile>, HarnessError> {
+    let doing = format!("read MANIFEST.tsv above {}", folder.display());
+    let Some(corpus) = folder.ancestors().find(|above| above.join("MANIFEST.tsv").is_file()) else {
+        return Err(HarnessError::new(doing, "there is no MANIFEST.tsv"));
     };
-    Ok(text.lines().skip(1).filter_map(file).collect())
+    let text =
+        fs::read_to_string(corpus.join("MANIFEST.tsv")).map_err(|why| HarnessError::new(doing, why))?;
+
+    let mut files = Vec::new();
+    for line in text.lines().skip(1) {
+        let fields: Vec<&str> = line.split('\t').collect();
+        let [name, _, _, verdict @ ("valid" | "invalid"), ..] = fields[..] else { continue };
+        let path = corpus.join(name);
+        if path.starts_with(folder) {
+            files.push(KnownFile { path, valid: verdict == "valid" });
+        }
+    }
+    Ok(files)
 }
 
 /// Parses the content of a recorded history. `name` is its name in messages, and `valid` its known verdict.
@@ -55,15 +72,15 @@ pub fn files(folder: &Path) -> Result<Vec<(PathBuf, bool)>, HarnessError> {
 /// # Errors
 /// If it is malformed.
 pub fn read(name: &str, bytes: &[u8], valid: bool) -> Result<RecordedHistory, HarnessError> {
-    let wrong = |why: String| HarnessError::new(format!("read {name}"), why);
-    let format = Format::detect(bytes).ok_or_else(|| wrong("unknown format".to_owned()))?;
+    let doing = format!("read {name}");
+    let format = Format::detect(bytes).ok_or_else(|| HarnessError::new(&doing, "unknown format"))?;
     let mut history = History::new();
     let scanned: Result<Scanned, ReadError> =
         formats::scan(format, bytes, &Options::default(), |line, entry| {
             let pushed = history.push(entry.time, entry.event);
             pushed.map_err(|source| ReadError::Malformed { line, source })
         });
-    let scanned = scanned.map_err(|error| wrong(error.to_string()))?;
+    let scanned = scanned.map_err(|why| HarnessError::new(doing, why))?;
     history.set_id_info(scanned.names.id_info());
     Ok(RecordedHistory { name: name.to_owned(), history, valid })
 }

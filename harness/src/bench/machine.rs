@@ -24,12 +24,6 @@ pub struct Machine {
 impl Machine {
     /// Describes this machine.
     pub fn here() -> Machine {
-        let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
-        let field = |path: &str, name: &str| {
-            let text = read(path);
-            let line = text.lines().find(|line| line.starts_with(name));
-            line.and_then(|line| line.split_once(':')).map(|(_, value)| value.trim().to_owned())
-        };
         let kib = field("/proc/meminfo", "MemTotal").unwrap_or_default();
         let kib: u64 = kib.split(' ').next().and_then(|kib| kib.parse().ok()).unwrap_or(0);
         let build = if env!("TRIBUNAL_OPT_LEVEL") == "0" { "debug build: slow" } else { "release" };
@@ -42,4 +36,17 @@ impl Machine {
             load: read("/proc/loadavg").split(' ').next().and_then(|load| load.parse().ok()).unwrap_or(0.0),
         }
     }
+}
+
+/// Returns the text of a file; an empty one if it cannot be read.
+fn read(path: &str) -> String {
+    fs::read_to_string(path).unwrap_or_default()
+}
+
+/// Returns the value of the first line `name: value` of a file.
+fn field(path: &str, name: &str) -> Option<String> {
+    let text = read(path);
+    let line = text.lines().find(|line| line.starts_with(name))?;
+    let (_, value) = line.split_once(':')?;
+    Some(value.trim().to_owned())
 }

@@ -1,6 +1,6 @@
 //! Measures one row of `tribunal bench checkers` in a process of its own.
 
-use super::corpus::{self, RecordedHistory};
+use super::corpus::{self, KnownFile, RecordedHistory};
 use super::rows::{Benchmark, CheckerChoice, HistorySource};
 use checkers::{Budget, Checker, Verdict, catalog};
 use cluster::HarnessError;
@@ -8,11 +8,13 @@ use history::History;
 use history::formats::{self, Options};
 use history::jsonl::ReadError;
 use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeVal;
 use serde::{Deserialize, Serialize};
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::hint::black_box;
 use std::io::BufReader;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -32,12 +34,12 @@ pub struct CheckerMeasurement {
     pub events: usize,
     /// The time for reading the events from disk, in seconds.
     pub reading: f64,
-    /// The processor time for reading, in seconds. Reading uses one core.
+    /// The CPU time for reading, in seconds. Reading uses one core.
     pub reading_processor: f64,
     /// The time for checking the events in memory, in seconds; `None` if they are only read.
     #[serde(rename = "judging")]
     pub checking: Option<f64>,
-    /// The processor time for checking on all cores, in seconds.
+    /// The CPU time for checking on all cores, in seconds.
     pub processor: f64,
     /// The peak memory for checking, without the history, in bytes.
     pub memory: u64,
@@ -71,22 +73,22 @@ pub struct Total {
 pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, HarnessError> {
     let batch = match row.source {
         HistorySource::Corpus(_) => corpus::files(path)?,
-        _ => vec![(path.to_owned(), row.verdict == Some(Verdict::Valid))],
+        _ => vec![KnownFile { path: path.to_owned(), valid: row.verdict == Some(Verdict::Valid) }],
     };
     // Run the other process first: its peak memory is known only as the maximum over all children, and a
     // child starts with the size of this process.
-    let (total, verdicts) = match row.checker {
+    let (total, command_verdicts) = match row.checker {
         CheckerChoice::Model(model, level) => {
             let (total, verdicts) = check(&batch, model, level)?;
             (Some(total), verdicts)
         }
         _ => (None, Vec::new()),
     };
-    let (events, reading, reading_processor) = read(row, &batch)?;
+    let Reading { events, seconds, cpu_seconds } = read(row, &batch)?;
     let blank = CheckerMeasurement {
         events,
-        reading,
-        reading_processor,
+        reading: seconds,
+        reading_processor: cpu_seconds,
         checking: None,
         processor: 0.0,
         memory: 0,
@@ -95,6 +97,7 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
         undecided: 0,
         total,
     };
+
     let checker: Box<dyn Checker> = match row.checker {
         CheckerChoice::ReadOnly => return Ok(blank),
         CheckerChoice::InMemory(model) => checkers::internal::checker_of(model),
@@ -108,16 +111,14 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
         _ => vec![read_history(row, path, events)?],
     };
     let checked = checked(&*checker, &histories);
-    let known = |recorded: &RecordedHistory| match row.source {
-        HistorySource::Corpus(_) => Some(if recorded.valid { Verdict::Valid } else { Verdict::Invalid }),
-        _ => row.verdict,
-    };
+
     let mut wrong = Vec::new();
     let mut undecided = 0;
-    for (place, (recorded, verdict)) in histories.iter().zip(&checked.verdicts).enumerate() {
-        let total = verdicts.get(place).cloned().unwrap_or_else(|| verdict.to_string());
-        let Some(known) = known(recorded).map(|known| known.to_string()) else { continue };
-        for verdict in [verdict.to_string(), total] {
+    for (index, (recorded, verdict)) in histories.iter().zip(&checked.verdicts).enumerate() {
+        let Some(known) = known_verdict(row, recorded) else { continue };
+        let known = known.to_string();
+        let of_command = command_verdicts.get(index).cloned().unwrap_or_else(|| verdict.to_string());
+        for verdict in [verdict.to_string(), of_command] {
             if verdict == Verdict::Unknown.to_string() {
                 undecided += 1;
             } else if verdict != known {
@@ -127,7 +128,7 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
     }
     Ok(CheckerMeasurement {
         checking: Some(checked.seconds),
-        processor: checked.processor,
+        processor: checked.cpu_seconds,
         memory: checked.memory,
         verdict: Some(summary(&checked.verdicts)),
         wrong,
@@ -136,94 +137,120 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
     })
 }
 
+fn known_verdict(row: &Benchmark, recorded: &RecordedHistory) -> Option<Verdict> {
+    match row.source {
+        HistorySource::Corpus(_) if recorded.valid => Some(Verdict::Valid),
+        HistorySource::Corpus(_) => Some(Verdict::Invalid),
+        _ => row.verdict,
+    }
+}
+
 /// Returns a single verdict, or the number of each.
 fn summary(verdicts: &[Verdict]) -> String {
     if let [verdict] = verdicts {
         return verdict.to_string();
     }
-    let count = |wanted: Verdict| verdicts.iter().filter(|verdict| **verdict == wanted).count();
-    let all = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown].map(|verdict| (count(verdict), verdict));
-    let counted =
-        all.iter().filter(|(count, _)| *count > 0).map(|(count, verdict)| format!("{count} {verdict}"));
-    counted.collect::<Vec<_>>().join(", ")
+    let mut parts = Vec::new();
+    for wanted in [Verdict::Valid, Verdict::Invalid, Verdict::Unknown] {
+        let count = verdicts.iter().filter(|verdict| **verdict == wanted).count();
+        if count > 0 {
+            parts.push(format!("{count} {wanted}"));
+        }
+    }
+    parts.join(", ")
 }
 
 /// Runs `tribunal check` on the files. Returns its time and memory, and the verdict on each file.
 fn check(
-    batch: &[(PathBuf, bool)],
+    batch: &[KnownFile],
     model: &str,
     level: Option<&str>,
 ) -> Result<(Total, Vec<String>), HarnessError> {
-    let wrong = |why: String| HarnessError::new("run `tribunal check`", why);
-    let program = std::env::current_exe().map_err(|error| wrong(error.to_string()))?;
+    let program = std::env::current_exe().map_err(check_failed)?;
     let mut command = Command::new(program);
     command.args(["check", "--json", "--model", model]);
-    command.args(level.iter().flat_map(|level| ["--expect", level]));
+    if let Some(level) = level {
+        command.args(["--expect", level]);
+    }
     command.args([
         "--memory-budget",
         &MEMORY_LIMIT.to_string(),
         "--time-budget",
         &format!("{TIME_LIMIT_SECONDS}s"),
     ]);
-    command.args(batch.iter().map(|(path, _)| path)).stdin(Stdio::null()).stderr(Stdio::inherit());
+    command.args(batch.iter().map(|file| &file.path)).stdin(Stdio::null()).stderr(Stdio::inherit());
+
     let began = Instant::now();
-    let output = command.output().map_err(|error| wrong(error.to_string()))?;
+    let output = command.output().map_err(check_failed)?;
     let seconds = began.elapsed().as_secs_f64();
-    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(|error| wrong(error.to_string()))?;
+    let usage = getrusage(UsageWho::RUSAGE_CHILDREN).map_err(check_failed)?;
     let memory = u64::try_from(usage.max_rss()).unwrap_or(0) << 10;
-    let verdict = |line: &str| {
-        let line: serde_json::Value = serde_json::from_str(line).unwrap_or_default();
-        line["verdict"].as_str().unwrap_or("nothing").to_owned()
-    };
-    let verdicts: Vec<String> = String::from_utf8_lossy(&output.stdout).lines().map(verdict).collect();
-    match verdicts.len() == batch.len() {
-        true => Ok((Total { seconds, memory }, verdicts)),
-        false => {
-            let count = verdicts.len();
-            let files = batch.len();
-            Err(wrong(format!("it printed {count} verdicts for {files} histories ({})", output.status)))
-        }
+
+    let verdicts: Vec<String> = String::from_utf8_lossy(&output.stdout).lines().map(verdict_in).collect();
+    if verdicts.len() != batch.len() {
+        let count = verdicts.len();
+        let files = batch.len();
+        return Err(check_failed(format!(
+            "it printed {count} verdicts for {files} histories ({})",
+            output.status
+        )));
     }
+    Ok((Total { seconds, memory }, verdicts))
 }
 
-/// Reads the files repeatedly. Returns the number of events, the shortest time and the least processor time,
-/// in seconds.
-fn read(row: &Benchmark, batch: &[(PathBuf, bool)]) -> Result<(usize, f64, f64), HarnessError> {
-    let mut events = 0;
-    let mut best = f64::MAX;
-    let mut least = f64::MAX;
+fn check_failed(why: impl Display) -> HarnessError {
+    HarnessError::new("run `tribunal check`", why)
+}
+
+/// Returns the verdict in a line that `tribunal check --json` has printed.
+fn verdict_in(line: &str) -> String {
+    let line: serde_json::Value = serde_json::from_str(line).unwrap_or_default();
+    line["verdict"].as_str().unwrap_or("nothing").to_owned()
+}
+
+/// The number of events in some files, and the shortest times for reading them.
+struct Reading {
+    events: usize,
+    seconds: f64,
+    cpu_seconds: f64,
+}
+
+/// Reads the files repeatedly, at least twice.
+fn read(row: &Benchmark, batch: &[KnownFile]) -> Result<Reading, HarnessError> {
+    let mut best = Reading { events: 0, seconds: f64::MAX, cpu_seconds: f64::MAX };
     let begun = Instant::now();
-    for time in 0..MAX_REPEATS {
-        if time > 1 && begun.elapsed() > REPEAT_TIME {
+    for round in 0..MAX_REPEATS {
+        if round > 1 && begun.elapsed() > REPEAT_TIME {
             break;
         }
         let began = Instant::now();
-        let used = processor();
-        events = 0;
-        for (path, _) in batch {
-            scan(row, path, |entry| {
+        let used = cpu_time();
+        let mut events = 0;
+        for file in batch {
+            scan(row, &file.path, |entry| {
                 black_box(entry);
                 events += 1;
                 Ok(())
             })?;
         }
-        best = best.min(began.elapsed().as_secs_f64());
-        least = least.min(processor() - used);
+        best.seconds = best.seconds.min(began.elapsed().as_secs_f64());
+        best.cpu_seconds = best.cpu_seconds.min(cpu_time() - used);
+        best.events = events;
     }
-    Ok((events, best, least))
+    Ok(best)
 }
 
+/// Reads a file, and calls `visit` with each event.
 fn scan(
     row: &Benchmark,
     path: &Path,
     mut visit: impl FnMut(history::TimedEvent) -> Result<(), history::Malformed>,
 ) -> Result<formats::Scanned, HarnessError> {
-    let wrong = |why: String| HarnessError::new(format!("read {}", path.display()), why);
-    let file = File::open(path).map_err(|error| wrong(error.to_string()))?;
+    let file = File::open(path).map_err(|why| unreadable(path, why))?;
     let format = match row.source {
         HistorySource::Corpus(_) => {
-            let bytes = fs::read(path).map_err(|error| wrong(error.to_string()))?;
-            formats::Format::detect(&bytes).ok_or_else(|| wrong("unknown format".to_owned()))?
+            let bytes = fs::read(path).map_err(|why| unreadable(path, why))?;
+            formats::Format::detect(&bytes).ok_or_else(|| unreadable(path, "unknown format"))?
         }
         _ => row.format,
     };
@@ -231,7 +258,11 @@ fn scan(
     let scanned = formats::scan(format, source, &Options::default(), |line, entry| {
         visit(entry).map_err(|source| ReadError::Malformed { line, source })
     });
-    scanned.map_err(|error| wrong(error.to_string()))
+    scanned.map_err(|why| unreadable(path, why))
+}
+
+fn unreadable(path: &Path, why: impl Display) -> HarnessError {
+    HarnessError::new(format!("read {}", path.display()), why)
 }
 
 /// Reads the history. Its memory is reserved in advance, because memory freed while a vector grows would be
@@ -244,35 +275,39 @@ fn read_history(row: &Benchmark, path: &Path, events: usize) -> Result<RecordedH
     Ok(RecordedHistory { name: row.name.to_owned(), history, valid: row.verdict == Some(Verdict::Valid) })
 }
 
-fn recorded(batch: &[(PathBuf, bool)]) -> Result<Vec<RecordedHistory>, HarnessError> {
-    let one = |(path, valid): &(PathBuf, bool)| {
-        let name = path.display().to_string();
-        let bytes = fs::read(path).map_err(|error| HarnessError::new(format!("read {name}"), error))?;
-        corpus::read(&name, &bytes, *valid)
-    };
-    batch.iter().map(one).collect()
+/// Reads the histories of the corpus.
+fn recorded(batch: &[KnownFile]) -> Result<Vec<RecordedHistory>, HarnessError> {
+    let mut histories = Vec::new();
+    for KnownFile { path, valid } in batch {
+        let bytes = fs::read(path).map_err(|why| unreadable(path, why))?;
+        histories.push(corpus::read(&path.display().to_string(), &bytes, *valid)?);
+    }
+    Ok(histories)
 }
 
+/// The shortest times and the peak memory for checking some histories, and their verdicts.
 struct Checked {
     seconds: f64,
-    processor: f64,
+    cpu_seconds: f64,
     memory: u64,
     verdicts: Vec<Verdict>,
 }
 
 /// Checks all histories repeatedly.
 fn checked(checker: &dyn Checker, histories: &[RecordedHistory]) -> Checked {
-    let mut checked = Checked { seconds: f64::MAX, processor: f64::MAX, memory: 0, verdicts: Vec::new() };
+    let mut checked = Checked { seconds: f64::MAX, cpu_seconds: f64::MAX, memory: 0, verdicts: Vec::new() };
     let begun = Instant::now();
     for _ in 0..MAX_REPEATS {
         let before = reset_peak_memory();
         let began = Instant::now();
-        let used = processor();
-        let budget = || Budget::new(Duration::from_secs(TIME_LIMIT_SECONDS), MEMORY_LIMIT);
-        checked.verdicts =
-            histories.iter().map(|recorded| checker.check(&recorded.history, &budget()).verdict).collect();
+        let used = cpu_time();
+        checked.verdicts.clear();
+        for recorded in histories {
+            let budget = Budget::new(Duration::from_secs(TIME_LIMIT_SECONDS), MEMORY_LIMIT);
+            checked.verdicts.push(checker.check(&recorded.history, &budget).verdict);
+        }
         checked.seconds = checked.seconds.min(began.elapsed().as_secs_f64());
-        checked.processor = checked.processor.min(processor() - used);
+        checked.cpu_seconds = checked.cpu_seconds.min(cpu_time() - used);
         checked.memory = checked.memory.max(status("VmHWM").saturating_sub(before));
         if begun.elapsed() > REPEAT_TIME {
             break;
@@ -283,6 +318,7 @@ fn checked(checker: &dyn Checker, histories: &[RecordedHistory]) -> Checked {
 
 /// Returns the current memory of this process and resets its peak.
 fn reset_peak_memory() -> u64 {
+    // This value resets `VmHWM` (proc_pid_clear_refs(5)).
     let _ = fs::write("/proc/self/clear_refs", "5");
     status("VmRSS")
 }
@@ -294,11 +330,14 @@ fn status(what: &str) -> u64 {
     line.and_then(|line| line.split_whitespace().nth(1)?.parse().ok()).map_or(0, |kib: u64| kib << 10)
 }
 
-/// Returns the processor time of this process, in seconds.
-fn processor() -> f64 {
-    let usage = getrusage(UsageWho::RUSAGE_SELF).ok();
-    let seconds = |time: nix::sys::time::TimeVal| time.tv_sec() as f64 + time.tv_usec() as f64 / 1e6;
-    usage.map_or(0.0, |usage| seconds(usage.user_time()) + seconds(usage.system_time()))
+/// Returns the CPU time of this process, in seconds.
+fn cpu_time() -> f64 {
+    let Ok(usage) = getrusage(UsageWho::RUSAGE_SELF) else { return 0.0 };
+    in_seconds(usage.user_time()) + in_seconds(usage.system_time())
+}
+
+fn in_seconds(time: TimeVal) -> f64 {
+    time.tv_sec() as f64 + time.tv_usec() as f64 / 1e6
 }
 
 #[cfg(test)]

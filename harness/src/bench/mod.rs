@@ -26,6 +26,9 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+/// The number of events of a generated history that are written at a time.
+const EVENTS_PER_COMMIT: usize = 1 << 12;
+
 /// Which benchmarks to run.
 #[derive(Debug, Clone)]
 pub struct Selection {
@@ -40,12 +43,18 @@ pub struct Selection {
 impl Selection {
     /// Returns the selected benchmarks of checkers.
     pub fn checkers(&self) -> Vec<Benchmark> {
-        let has_wanted_size = |row: &Benchmark| match row.size {
+        rows::all()
+            .into_iter()
+            .filter(|row| self.includes_size(row.size) && self.includes(row.name))
+            .collect()
+    }
+
+    fn includes_size(&self, size: Size) -> bool {
+        match size {
             Size::Quick => true,
             Size::Usual => !self.quick,
             Size::Large => self.large,
-        };
-        rows::all().into_iter().filter(|row| has_wanted_size(row) && self.includes(row.name)).collect()
+        }
     }
 
     fn includes(&self, name: &str) -> bool {
@@ -65,7 +74,7 @@ pub fn measure_in_child(
     peer: Option<&Path>,
     scratch: &Scratch,
 ) -> Result<Option<(CheckerMeasurement, Option<PeerMeasurement>)>, HarnessError> {
-    let doing = || format!("measure {}", row.name);
+    let doing = format!("measure {}", row.name);
     let file = match row.source {
         HistorySource::Corpus(folder) => match corpus::folder(corpus, folder) {
             Some(found) => found,
@@ -73,45 +82,57 @@ pub fn measure_in_child(
         },
         _ => {
             let file = scratch.path.join(format!("history.{}", row.format.name()));
-            write(row, &file).map_err(|error| HarnessError::new(doing(), error))?;
+            write(row, &file).map_err(|error| HarnessError::new(&doing, error))?;
             file
         }
     };
 
-    let program = std::env::current_exe().map_err(|error| HarnessError::new(doing(), error))?;
+    let program = std::env::current_exe().map_err(|error| HarnessError::new(&doing, error))?;
     let mut command = Command::new(program);
     command.args(["bench", "checkers", "--measure", row.name, "--file"]).arg(&file);
     command.stderr(Stdio::inherit()).stdin(Stdio::null());
 
-    let output = scratch.run(&mut command).map_err(|error| HarnessError::new(doing(), error))?;
+    let output = scratch.run(&mut command).map_err(|error| HarnessError::new(&doing, error))?;
     if !output.status.success() {
-        return Err(HarnessError::new(doing(), format!("the measuring process failed ({})", output.status)));
+        return Err(HarnessError::new(doing, format!("the measuring process failed ({})", output.status)));
     }
-    let ours = serde_json::from_slice(&output.stdout).map_err(|error| HarnessError::new(doing(), error))?;
+    let ours = serde_json::from_slice(&output.stdout).map_err(|error| HarnessError::new(doing, error))?;
 
-    let theirs = peer.map(|program| peer::measure(program, row, &file, scratch)).transpose()?;
-    Ok(Some((ours, theirs.flatten())))
+    let theirs = match peer {
+        Some(program) => peer::measure(program, row, &file, scratch)?,
+        None => None,
+    };
+    Ok(Some((ours, theirs)))
 }
 
 /// Writes the history of a row event by event.
 fn write(row: &Benchmark, path: &Path) -> std::io::Result<()> {
-    let mut failed = None;
+    // A generator cannot be stopped, so the first error is kept until it has ended.
+    let mut first_error = None;
     let sink = BufWriter::with_capacity(1 << 20, File::create(path)?);
-    let mut keep = |written: std::io::Result<()>| failed = failed.take().or(written.err());
 
     if row.format == Format::Edn {
         let mut edn = Edn::new(sink);
-        row.generate(&mut |entry: TimedEvent| keep(edn.add(&entry)));
+        row.generate(&mut |entry: TimedEvent| {
+            if let Err(error) = edn.add(&entry) {
+                first_error.get_or_insert(error);
+            }
+        });
         edn.finish()?.flush()?;
     } else {
         let mut writer = jsonl::Writer::new(sink)?;
         let mut count = 0usize;
         row.generate(&mut |entry: TimedEvent| {
             count += 1;
-            let added = writer.add(entry.time, entry.event).map(drop);
-            keep(if count.is_multiple_of(1 << 12) { added.and_then(|()| writer.commit()) } else { added });
+            if let Err(error) = writer.add(entry.time, entry.event) {
+                first_error.get_or_insert(error);
+            } else if count.is_multiple_of(EVENTS_PER_COMMIT)
+                && let Err(error) = writer.commit()
+            {
+                first_error.get_or_insert(error);
+            }
         });
         writer.finish()?.flush()?;
     }
-    failed.map_or(Ok(()), Err)
+    first_error.map_or(Ok(()), Err)
 }

@@ -41,16 +41,17 @@ pub fn measure(
     if !applies_to(row) {
         return Ok(None);
     }
-    let failed = |why: String| HarnessError::new(format!("run {} for --peer", program.display()), why);
+    let doing = format!("run {} for --peer", program.display());
 
     let mut command = Command::new(program);
     command.arg(history).stdin(Stdio::null()).stderr(Stdio::inherit());
-    let output = scratch.run(&mut command).map_err(|error| failed(error.to_string()))?;
+    let output = scratch.run(&mut command).map_err(|error| HarnessError::new(&doing, error))?;
     if !output.status.success() {
-        return Err(failed(format!("it failed ({})", output.status)));
+        return Err(HarnessError::new(doing, format!("it failed ({})", output.status)));
     }
 
     serde_json::from_slice(&output.stdout).map(Some).map_err(|error| {
-        failed(format!("it must print one JSON object with name, verdict, seconds and memory ({error})"))
+        let why = format!("it must print one JSON object with name, verdict, seconds and memory ({error})");
+        HarnessError::new(doing, why)
     })
 }

@@ -148,22 +148,32 @@ pub fn measure(protocol: &'static str) -> Result<ProtocolMeasurement, HarnessErr
 
 fn without_faults(result: &TrialResult) -> WithoutFaults {
     let history = &result.history;
-    let entries = history.entries();
-    let took = |op: Op<'_>| {
-        let done = op.completed.filter(|_| op.outcome.is_ok())?;
-        Some((entries[done].time.0 - entries[op.invoked].time.0) / 1000)
-    };
-    let mut latencies: Vec<u64> = main_ops(history).filter_map(took).collect();
-    latencies.sort_unstable();
-    let at =
-        |part: usize| latencies.get(latencies.len().saturating_sub(1) * part / 100).copied().unwrap_or(0);
+    let mut latencies_us = Vec::new();
+    for op in main_ops(history) {
+        if let Some(succeeded) = time_of_success(history, &op) {
+            let invoked = history.entries()[op.invoked].time;
+            latencies_us.push((succeeded.0 - invoked.0) / 1000);
+        }
+    }
+    latencies_us.sort_unstable();
+
     // Messages are counted over all phases.
     let ok = history.ops().filter(|op| op.outcome.is_ok()).count().max(1) as f64;
     WithoutFaults {
-        ok_per_second: latencies.len() as f64 / FAULTLESS_SECONDS as f64,
-        latency_us: [at(50), at(99)],
+        ok_per_second: latencies_us.len() as f64 / FAULTLESS_SECONDS as f64,
+        latency_us: [percentile(&latencies_us, 50), percentile(&latencies_us, 99)],
         messages_per_ok: result.messages as f64 / ok,
     }
+}
+
+fn percentile(sorted: &[u64], percent: usize) -> u64 {
+    sorted.get(sorted.len().saturating_sub(1) * percent / 100).copied().unwrap_or(0)
+}
+
+/// Returns when an operation has completed, if it has succeeded.
+fn time_of_success(history: &History, op: &Op<'_>) -> Option<Time> {
+    let completed = op.completed?;
+    if op.outcome.is_ok() { Some(history.entries()[completed].time) } else { None }
 }
 
 /// Returns the operations that began in the main phase.
@@ -174,10 +184,7 @@ fn main_ops(history: &History) -> impl Iterator<Item = Op<'_>> {
 
 /// Returns the percentage of successful operations in the main phase, and its longest outage.
 fn availability(history: &History) -> (f64, Duration) {
-    let success =
-        |op: Op<'_>| op.completed.filter(|_| op.outcome.is_ok()).map(|done| history.entries()[done].time);
-    let results: Vec<Option<Time>> = main_ops(history).map(success).collect();
-    let successes = || results.iter().copied().flatten();
-    let percent = 100.0 * successes().count() as f64 / results.len().max(1) as f64;
-    (percent, longest_outage(successes(), main_phase(history)))
+    let successes: Vec<Time> = main_ops(history).filter_map(|op| time_of_success(history, &op)).collect();
+    let percent = 100.0 * successes.len() as f64 / main_ops(history).count().max(1) as f64;
+    (percent, longest_outage(successes.into_iter(), main_phase(history)))
 }

@@ -223,46 +223,55 @@ fn registers_with_goals() -> Vec<Benchmark> {
     ]
 }
 
+/// One register with unique values. `unknown` is the share of operations with an unknown outcome, in
+/// thousandths.
+fn unique(ops: usize, clients: u32, unknown: u16) -> registers::Shape {
+    registers::Shape { ops, clients, unknown, ..UNIQUE }
+}
+
 /// Registers with histories of all sizes.
 fn registers_of_all_sizes() -> Vec<Benchmark> {
-    let of = |ops, clients, unknown| registers::Shape { ops, clients, unknown, ..UNIQUE };
     vec![
-        register("register: 10k, 5 clients, unique", of(10_000, 5, 0), None),
-        register("register: 100k, 25 clients, unique, 20 % unknown", of(100_000, 25, 200), None),
-        register("register: 1M, 10 clients, unique, 1 % unknown", of(1_000_000, 10, 10), None)
+        register("register: 10k, 5 clients, unique", unique(10_000, 5, 0), None),
+        register("register: 100k, 25 clients, unique, 20 % unknown", unique(100_000, 25, 200), None),
+        register("register: 1M, 10 clients, unique, 1 % unknown", unique(1_000_000, 10, 10), None)
             .size(Size::Usual),
-        register("register: 1M, 100 clients, unique, 20 % unknown", of(1_000_000, 100, 200), None)
+        register("register: 1M, 100 clients, unique, 20 % unknown", unique(1_000_000, 100, 200), None)
             .size(Size::Usual),
-        register("register: 10M, 10 clients, unique", of(10_000_000, 10, 0), None).size(Size::Large),
-        register("register: 10M, 100 clients, unique, 20 % unknown", of(10_000_000, 100, 200), None)
+        register("register: 10M, 10 clients, unique", unique(10_000_000, 10, 0), None).size(Size::Large),
+        register("register: 10M, 100 clients, unique, 20 % unknown", unique(10_000_000, 100, 200), None)
             .size(Size::Large),
     ]
 }
 
+/// A million operations on one object, which are checked in memory.
+fn object(name: &'static str, shape: objects::Shape, model: &'static str) -> Benchmark {
+    let source = HistorySource::Objects(objects::Shape { ops: 1_000_000, ..shape });
+    Benchmark::new(name, source, CheckerChoice::InMemory(model), VALID).size(Size::Usual)
+}
+
 fn other_objects() -> Vec<Benchmark> {
-    use objects::Kind;
-    let kind = Kind::Text;
-    let ops = 9_180;
-    let clients = 10;
-    let looks = 500;
-    let text = objects::Shape { kind, ops, clients, unknown: 0, looks, elements: 0, drains: false };
-    let texts = HistorySource::Several(text, 100);
-    let row = |name, kind, looks, elements, model| {
-        let shape =
-            objects::Shape { kind, ops: 1_000_000, clients: 10, unknown: 0, looks, elements, drains: false };
-        Benchmark::new(name, HistorySource::Objects(shape), CheckerChoice::InMemory(model), VALID)
-            .size(Size::Usual)
+    use objects::{Kind, Shape};
+    let text = Shape {
+        kind: Kind::Text,
+        ops: 9_180,
+        clients: 10,
+        unknown: 0,
+        looks: 500,
+        elements: 0,
+        drains: false,
     };
+    let texts = HistorySource::Several(text, 100);
     vec![
         Benchmark::new("texts: 918k, 100 keys", texts, CheckerChoice::Model("text", None), VALID)
             .within(0.1)
             .mib(150)
             .size(Size::Usual),
-        row("queue: 1M", Kind::Fifo, 500, 0, "fifo-queue"),
-        row("stack: 1M", Kind::Stack, 500, 0, "stack"),
-        row("set: 1M, by element", Kind::Elements, 500, 200_000, "exact-set"),
-        row("counter: 1M", Kind::Counter, 500, 0, "exact-counter"),
-        row("lock: 1M", Kind::Lock, 0, 0, "lock"),
+        object("queue: 1M", Shape { kind: Kind::Fifo, ..text }, "fifo-queue"),
+        object("stack: 1M", Shape { kind: Kind::Stack, ..text }, "stack"),
+        object("set: 1M, by element", Shape { kind: Kind::Elements, elements: 200_000, ..text }, "exact-set"),
+        object("counter: 1M", Shape { kind: Kind::Counter, ..text }, "exact-counter"),
+        object("lock: 1M", Shape { kind: Kind::Lock, looks: 0, ..text }, "lock"),
     ]
 }
 
@@ -298,8 +307,17 @@ fn with_lost_update(row: Benchmark) -> Benchmark {
 
 const STRICT: &str = "strict-serializable";
 
+/// Transactions on lists, checked for strict serializability.
+fn lists(name: &'static str, count: usize, database: Database) -> Benchmark {
+    txns(name, count, Objects::Lists, database, STRICT)
+}
+
+/// Transactions on the registers of a strictly serializable database.
+fn rw_registers(name: &'static str, count: usize, level: &'static str) -> Benchmark {
+    txns(name, count, Objects::Registers, Database::Strict, level)
+}
+
 fn list_transactions() -> Vec<Benchmark> {
-    let lists = |name, count, database| txns(name, count, Objects::Lists, database, STRICT);
     let stale = Database::Stale(3);
     vec![
         lists("lists: 10k", 10_000, Database::Strict),
@@ -314,25 +332,21 @@ fn list_transactions() -> Vec<Benchmark> {
 }
 
 fn register_transactions() -> Vec<Benchmark> {
-    let registers = |name, count, level| txns(name, count, Objects::Registers, Database::Strict, level);
-    let hundred = || registers("rw-registers: 100k, serializable", 100_000, "serializable");
     vec![
-        hundred().within(0.2),
-        with_lost_update(Benchmark { name: "rw-registers: 100k, a lost update", ..hundred() }),
-        registers("rw-registers: 10k, strict", 10_000, STRICT).within(0.1),
-        registers("rw-registers: 100k, strict", 100_000, STRICT).size(Size::Usual),
-        registers("rw-registers: 1M, serializable", 1_000_000, "serializable").size(Size::Usual),
+        rw_registers("rw-registers: 100k, serializable", 100_000, "serializable").within(0.2),
+        with_lost_update(rw_registers("rw-registers: 100k, a lost update", 100_000, "serializable")),
+        rw_registers("rw-registers: 10k, strict", 10_000, STRICT).within(0.1),
+        rw_registers("rw-registers: 100k, strict", 100_000, STRICT).size(Size::Usual),
+        rw_registers("rw-registers: 1M, serializable", 1_000_000, "serializable").size(Size::Usual),
     ]
 }
 
 fn read() -> Vec<Benchmark> {
     let keyed = registers::Shape { ops: 500_000, clients: 10, keys: 100, ..FEW };
-    let registers = |name| register(name, keyed, None);
-    let lists = |name| txns(name, 100_000, Objects::Lists, Database::Strict, STRICT);
     vec![
-        registers("reading: 1M events of registers, JSONL").only_read(Format::Jsonl),
-        registers("reading: 1M events of registers, EDN").only_read(Format::Edn),
-        lists("reading: 200k events of lists, JSONL").only_read(Format::Jsonl),
-        lists("reading: 200k events of lists, EDN").only_read(Format::Edn),
+        register("reading: 1M events of registers, JSONL", keyed, None).only_read(Format::Jsonl),
+        register("reading: 1M events of registers, EDN", keyed, None).only_read(Format::Edn),
+        lists("reading: 200k events of lists, JSONL", 100_000, Database::Strict).only_read(Format::Jsonl),
+        lists("reading: 200k events of lists, EDN", 100_000, Database::Strict).only_read(Format::Edn),
     ]
 }

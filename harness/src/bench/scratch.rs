@@ -4,10 +4,13 @@ use cluster::HarnessError;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fs, io};
+
+/// How often the directory is removed after a signal, while another thread may still create files in it.
+const REMOVAL_TRIES: u32 = 100;
 
 /// Removes a [`Scratch`] from another thread. The process must exit afterwards.
 pub type Abort = Box<dyn FnOnce() + Send>;
@@ -26,25 +29,15 @@ impl Scratch {
     /// If either fails.
     pub fn new(on_signal: impl FnOnce(Abort) -> io::Result<()>) -> Result<Scratch, HarnessError> {
         let path = std::env::temp_dir().join(format!("tribunal-bench-{}", std::process::id()));
-        let wrong = |error| HarnessError::new(format!("create {}", path.display()), error);
+        let doing = format!("create {}", path.display());
         let measuring: Arc<Mutex<Option<Pid>>> = Arc::default();
         let scratch = Scratch { path: path.clone(), measuring: Arc::clone(&measuring) };
 
-        let made = path.clone();
-        on_signal(Box::new(move || {
-            let measuring = measuring.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(group) = *measuring {
-                let _ = killpg(group, Signal::SIGKILL);
-            }
-            // Another thread may still be creating a file there.
-            let gone = || fs::remove_dir_all(&made).is_ok() || !made.exists();
-            let _ = (0..100).any(|_| gone());
-            // Keep the lock, so that other threads wait for the exit instead of reporting errors.
-            std::mem::forget(measuring);
-        }))
-        .map_err(wrong)?;
+        let directory = path.clone();
+        on_signal(Box::new(move || abort(&directory, &measuring)))
+            .map_err(|why| HarnessError::new(&doing, why))?;
 
-        fs::create_dir(&path).map_err(wrong)?;
+        fs::create_dir(&path).map_err(|why| HarnessError::new(doing, why))?;
         Ok(scratch)
     }
 
@@ -59,6 +52,21 @@ impl Scratch {
         *self.measuring.lock().unwrap_or_else(PoisonError::into_inner) = None;
         output
     }
+}
+
+/// Kills the measuring process and removes the directory, before this process exits.
+fn abort(directory: &Path, measuring: &Mutex<Option<Pid>>) {
+    let measuring = measuring.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(group) = *measuring {
+        let _ = killpg(group, Signal::SIGKILL);
+    }
+    for _ in 0..REMOVAL_TRIES {
+        if fs::remove_dir_all(directory).is_ok() || !directory.exists() {
+            break;
+        }
+    }
+    // Keep the lock, so that other threads wait for the exit instead of reporting errors.
+    std::mem::forget(measuring);
 }
 
 impl Drop for Scratch {

@@ -15,7 +15,7 @@ pub struct Line<'l> {
     pub row: &'l Benchmark,
     /// The measurements.
     pub measured: &'l CheckerMeasurement,
-    /// Those of another checker on the same history.
+    /// The measurements of another checker on the same history.
     pub peer: Option<&'l PeerMeasurement>,
 }
 
@@ -31,6 +31,17 @@ pub struct Table {
 /// The minimum time for reading and checking, in seconds, from which the total time of the process is
 /// compared with it. Below that, process startup dominates.
 const MIN_COMPARED_SECONDS: f64 = 0.05;
+
+/// The goal for the total time of `tribunal check`, as a multiple of the time for reading and checking.
+const MAX_OVERHEAD: f64 = 2.0;
+
+/// A goal that a benchmark has missed.
+struct MissedGoal {
+    /// The column of the table that shows it.
+    column: &'static str,
+    /// Its name in JSON.
+    name: &'static str,
+}
 
 impl Line<'_> {
     /// Returns the verdicts that differ from the expected ones, each with the name of its history.
@@ -73,26 +84,27 @@ impl Line<'_> {
         if parts >= MIN_COMPARED_SECONDS { Some(total.seconds / parts) } else { None }
     }
 
-    /// Returns the missed goals: the column of the table, and the name in JSON.
-    fn missed(&self) -> Vec<(&'static str, &'static str)> {
+    /// Returns the missed goals.
+    fn missed(&self) -> Vec<MissedGoal> {
         let goal = self.row.goal;
         let measured = self.measured;
         let mut missed = Vec::new();
-        let over = |limit: Option<f64>, is: Option<f64>| limit.zip(is).is_some_and(|(limit, is)| is > limit);
         if measured.undecided > 0 {
-            missed.push(("verdict", "undecided"));
+            missed.push(MissedGoal { column: "verdict", name: "undecided" });
         }
-        if over(goal.seconds, measured.checking) {
-            missed.push(("check", "time"));
+        if let (Some(limit), Some(checking)) = (goal.seconds, measured.checking)
+            && checking > limit
+        {
+            missed.push(MissedGoal { column: "check", name: "time" });
         }
-        if over(goal.mib.map(|mib| mib as f64), Some((measured.memory >> 20) as f64)) {
-            missed.push(("memory", "memory"));
+        if goal.mib.is_some_and(|limit| measured.memory >> 20 > limit) {
+            missed.push(MissedGoal { column: "memory", name: "memory" });
         }
-        if over(Some(2.0), self.overhead()) {
-            missed.push(("total", "whole"));
+        if self.overhead().is_some_and(|overhead| overhead > MAX_OVERHEAD) {
+            missed.push(MissedGoal { column: "total", name: "whole" });
         }
         if goal.rate.is_some_and(|rate| self.rate() < rate) {
-            missed.push(("read", "reading"));
+            missed.push(MissedGoal { column: "read", name: "reading" });
         }
         missed
     }
@@ -110,7 +122,7 @@ impl Line<'_> {
             goal.rate.map(|rate| format!("{:.0} M/s", rate / 1e6)),
         ];
         let goal: Vec<String> = parts.into_iter().flatten().collect();
-        let missed: Vec<&str> = self.missed().into_iter().map(|(column, _)| column).collect();
+        let missed: Vec<&str> = self.missed().iter().map(|missed| missed.column).collect();
         match (goal.is_empty(), missed.is_empty()) {
             (true, true) => String::new(),
             (false, true) => format!("{}: met", goal.join(", ")),
@@ -149,12 +161,17 @@ impl Table {
         let missed = line.missed();
         let wrong = line.wrong();
         self.lines += 1;
-        self.missed += usize::from(!missed.is_empty());
-        self.wrong += usize::from(!wrong.is_empty());
+        if !missed.is_empty() {
+            self.missed += 1;
+        }
+        if !wrong.is_empty() {
+            self.wrong += 1;
+        }
+
         if self.json {
             let ratio = line.ratio();
             let overhead = line.overhead();
-            let missed: Vec<&str> = missed.into_iter().map(|(_, name)| name).collect();
+            let missed: Vec<&str> = missed.iter().map(|missed| missed.name).collect();
             let row = json!({
                 "work": row.name, "measured": measured, "goal_seconds": row.goal.seconds, "goal_mib": row.goal.mib,
                 "goal_rate": row.goal.rate, "peer": line.peer(), "ratio": ratio,
@@ -162,9 +179,10 @@ impl Table {
             });
             return format!("{row}\n");
         }
-        let checked = measured.checking.is_some();
-        let mib = |bytes: u64| format!("{} MiB", bytes >> 20);
-        let only = |text: String| if checked { text } else { String::new() };
+
+        let is_checked = measured.checking.is_some();
+        let cpu = if is_checked { seconds(measured.processor) } else { String::new() };
+        let memory = if is_checked { mib(measured.memory) } else { String::new() };
         let total = measured.total.as_ref();
         let total = total.map(|total| format!("{}, {}", seconds(total.seconds), mib(total.memory)));
         let mut text = columns([
@@ -172,8 +190,8 @@ impl Table {
             &measured.events.to_string(),
             &format!("{:.2} M/s", line.rate() / 1e6),
             &measured.checking.map(seconds).unwrap_or_default(),
-            &only(seconds(measured.processor)),
-            &only(mib(measured.memory)),
+            &cpu,
+            &memory,
             measured.verdict.as_deref().unwrap_or_default(),
             &total.unwrap_or_default(),
             &line.goal(),
@@ -187,24 +205,24 @@ impl Table {
 
     /// Returns the text after the last line: the number of benchmarks, wrong verdicts and missed goals.
     pub fn footer(&self) -> String {
-        match self.json {
-            true => String::new(),
-            false => format!(
-                "\n{}, {} with a wrong verdict, {} that missed a goal\n",
-                counted(self.lines, "row", "rows"),
-                self.wrong,
-                self.missed
-            ),
+        if self.json {
+            return String::new();
         }
+        let rows = counted(self.lines, "row", "rows");
+        format!("\n{rows}, {} with a wrong verdict, {} that missed a goal\n", self.wrong, self.missed)
     }
 }
 
 fn columns(cells: [&str; 10]) -> String {
-    let [work, events, read, checker, cpu, memory, verdict, check, goal, peer] = cells;
+    let [work, events, read, check, cpu, memory, verdict, total, goal, peer] = cells;
     let line = format!(
-        "{work:<51} {events:>9} {read:>9} {checker:>9} {cpu:>9} {memory:>8}  {verdict:<9} {check:<18} {goal:<34} {peer}"
+        "{work:<51} {events:>9} {read:>9} {check:>9} {cpu:>9} {memory:>8}  {verdict:<9} {total:<18} {goal:<34} {peer}"
     );
     format!("{}\n", line.trim_end())
+}
+
+fn mib(bytes: u64) -> String {
+    format!("{} MiB", bytes >> 20)
 }
 
 /// Formats a duration in a suitable unit.

@@ -7,7 +7,11 @@ impl FaultAttempt {
     /// Returns [`history::Fault::label`]. A fault that [`FaultKind`] lacks has the kind `Damage`, and its
     /// words begin with its name.
     pub(crate) fn label(&self) -> &str {
-        let name = self.fault.split([' ', ':']).next();
-        name.filter(|_| self.kind == FaultKind::Damage).unwrap_or(self.kind.name())
+        if self.kind == FaultKind::Damage
+            && let Some(name) = self.fault.split([' ', ':']).next()
+        {
+            return name;
+        }
+        self.kind.name()
     }
 }

@@ -217,14 +217,16 @@ fn group(name: &'static str) -> ArgGroup {
 fn with_options_of(today: fn(Command) -> Command, ids: &[&str], command: Command) -> Command {
     let today = today(Command::new("today"));
     let options = today.get_arguments().filter(|option| ids.contains(&option.get_id().as_str())).cloned();
-    let with_old_targets = |option: Arg| {
-        if option.get_id() == "on" { option.value_parser(clap::value_parser!(Target)) } else { option }
-    };
 
     command
         .args(options.map(with_old_targets))
         .after_help(Resettable::from(today.get_after_help().cloned()))
         .after_long_help(Resettable::from(today.get_after_long_help().cloned()))
+}
+
+/// Lets `--on` accept only the targets of the released type.
+fn with_old_targets(option: Arg) -> Arg {
+    if option.get_id() == "on" { option.value_parser(clap::value_parser!(Target)) } else { option }
 }
 
 fn optional<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, id: &str) -> Result<Option<T>, Error> {
@@ -242,9 +244,9 @@ fn many<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, id: &str) -> Res
 
 /// Reads the name as it was typed, because matches of `args::command` have today's type.
 fn optional_target(matches: &ArgMatches, id: &str) -> Result<Option<Target>, Error> {
-    let name = matches.get_raw(id).into_iter().flatten().next();
-    let target = name.map(|name| Target::from_str(&name.to_string_lossy(), false)).transpose();
-    target.map_err(|why| Error::raw(ErrorKind::InvalidValue, why))
+    let Some(name) = matches.get_raw(id).and_then(|mut names| names.next()) else { return Ok(None) };
+    let target = Target::from_str(&name.to_string_lossy(), false);
+    target.map(Some).map_err(|why| Error::raw(ErrorKind::InvalidValue, why))
 }
 
 fn target(matches: &ArgMatches, id: &str) -> Result<Target, Error> {

@@ -23,28 +23,32 @@ pub fn cluster(engine: &EngineOptions, request: &Request<'_>) -> Result<Box<dyn 
         SystemSpec::Defined(definition) => definition.ports().get(&definition.client.port).copied(),
         SystemSpec::Protocol(_) => None,
     };
-    let node = |node: NodeId| ServiceNode {
-        service: application.roles.of(node).unwrap_or_default().to_owned(),
-        client_port: port.filter(|_| application.serves_clients(node)),
-    };
-    let nodes = NodeId::all(request.nodes).into_iter().map(node).collect();
+    let mut nodes = Vec::new();
+    for node in NodeId::all(request.nodes) {
+        let service = application.roles.of(node).unwrap_or_default().to_owned();
+        let client_port = if application.serves_clients(node) { port } else { None };
+        nodes.push(ServiceNode { service, client_port });
+    }
     let command = engine.command.clone();
     let file = application.compose.clone().unwrap_or_default();
-    let of_helper = engine.for_engine().program.map_or_else(program::find, Ok)?;
+    let helper_program = match engine.for_engine().program {
+        Some(given) => given,
+        None => program::find()?,
+    };
 
     processes::cluster(request, program::find()?, StartedBy::Container, |system, count, home, seed| {
         let platform = ComposePlatform { command, file, nodes, start_timeout: system.start_timeout() };
-        let mut run = ComposeRun::new(platform, of_helper);
-        (run.overrides, run.logs) =
-            (application.compose_overrides.clone(), Some(request.home.join("nodes/services")));
+        let mut run = ComposeRun::new(platform, helper_program);
+        run.overrides = application.compose_overrides.clone();
+        run.logs = Some(request.home.join("nodes/services"));
         run.selection.services.clone_from(&application.services);
         run.selection.has_suite = request.suite_service.is_some();
         LiveCluster::with_platform(run, system, count, home, seed)
     })
 }
 
-/// Returns why the services cannot be tested so. They have images of their own, and no process of Tribunal
-/// beside them.
+/// Returns why the services cannot be tested with these options or this definition. Services have images of
+/// their own, and no process of Tribunal beside them.
 fn obstacle(engine: &EngineOptions, system: &SystemSpec) -> Option<&'static str> {
     let application = system.application();
     let reconfigures = application.own.faults().keys().any(|name| application.own.reconfigures(name));
@@ -53,13 +57,11 @@ fn obstacle(engine: &EngineOptions, system: &SystemSpec) -> Option<&'static str>
         Some("its services name their images: remove --image")
     } else if application.has_assertions() {
         Some("the assertions of its services are not collected: remove that [[check]]")
+    } else if reconfigures {
+        Some(
+            "its services cannot get other settings or `restore`: use `restart_with = {}`, or describe them as [[process]]",
+        )
     } else {
-        if reconfigures {
-            Some(
-                "its services cannot get other settings or `restore`: use `restart_with = {}`, or describe them as [[process]]",
-            )
-        } else {
-            None
-        }
+        None
     }
 }

@@ -61,7 +61,9 @@ impl Backend for EngineOptions {
             let why = "they cannot have roles; use --on docker with --image";
             return Err(HarnessError::new("use existing containers", why));
         }
-        if let Some(nodes) = given.filter(|nodes| *nodes != count) {
+        if let Some(nodes) = given
+            && nodes != count
+        {
             let why = format!("there are {count} containers, and each has one node");
             return Err(HarnessError::new(format!("use --nodes {nodes}"), why));
         }
@@ -86,7 +88,8 @@ impl Backend for EngineOptions {
     }
 
     fn make_portable(&mut self) {
-        (self.command, self.program) = (EngineOptions::default().command, None);
+        self.command = EngineOptions::default().command;
+        self.program = None;
     }
 
     fn complete_from_environment(&mut self) {

@@ -47,17 +47,18 @@ impl EngineOptions {
         needs_image: bool,
     ) -> Result<DockerOptions, HarnessError> {
         let options = self.for_engine();
-        let refused = |why: &str| HarnessError::new("use --image", why);
         let definition = match system {
             SystemSpec::Protocol(_) if self.image.is_some() => {
-                return Err(refused("protocols of the reference node run in an image that Tribunal creates"));
+                let why = "protocols of the reference node run in an image that Tribunal creates";
+                return Err(HarnessError::new("use --image", why));
             }
             SystemSpec::Protocol(_) => return Ok(options),
             SystemSpec::Defined(definition) => definition,
         };
 
         if self.image.is_some() && !options.existing.is_empty() {
-            return Err(refused("the containers of --containers and --compose exist already"));
+            let why = "the containers of --containers and --compose exist already";
+            return Err(HarnessError::new("use --image", why));
         }
         let image = self.image.clone().or_else(|| definition.image.clone());
         if needs_image && image.is_none() && options.existing.is_empty() {

@@ -148,7 +148,9 @@ impl dyn Backend + '_ {
     /// # Errors
     /// If it is one.
     pub fn admit(&self, request: &Request<'_>) -> Result<(), HarnessError> {
-        request.form().map_or(Ok(()), |form| form.require_of(self))?;
+        if let Some(form) = request.form() {
+            form.require_of(self)?;
+        }
 
         let Properties { is_simulated, is_enclosed, .. } = self.properties();
         if request.client.is_some() && (is_simulated || is_enclosed) {

@@ -8,7 +8,7 @@ use cluster::HarnessError;
 pub enum Form {
     /// The services of a Compose file.
     Compose,
-    /// The workloads of manifests for Kubernetes.
+    /// The workloads of Kubernetes manifests.
     Manifests,
     /// Programs that speak Maelstrom's protocol on their standard input and output.
     Maelstrom,
@@ -22,7 +22,7 @@ impl Form {
     /// Refuses a backend that does not run systems of this form.
     ///
     /// # Errors
-    /// If it is one.
+    /// If the backend does not list this form.
     pub fn require_of(self, backend: &dyn Backend) -> Result<(), HarnessError> {
         if backend.forms().contains(&self) {
             return Ok(());

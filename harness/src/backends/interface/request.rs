@@ -30,7 +30,7 @@ pub struct Request<'r> {
     /// The directory for the files of the cluster, such as the nodes' logs; in a test the run directory. It
     /// is empty in a run without files.
     pub home: PathBuf,
-    /// The known bug to enable in the system, if any.
+    /// The planted bug to enable in the system, if any.
     pub bug: Option<Bug>,
     /// Whether clients retry unanswered operations.
     pub retry: bool,
@@ -142,8 +142,10 @@ impl Request<'_> {
             Some(Form::Compose)
         } else if definition.application().manifests.is_some() {
             Some(Form::Manifests)
+        } else if definition.uses_systemd() {
+            Some(Form::Systemd)
         } else {
-            if definition.uses_systemd() { Some(Form::Systemd) } else { None }
+            None
         }
     }
 

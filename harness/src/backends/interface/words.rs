@@ -17,12 +17,16 @@ impl Words {
 
     /// Adds an option with its value, if it has one.
     pub fn if_some(&mut self, name: &str, value: Option<impl Display>) {
-        self.0.extend(value.into_iter().flat_map(|value| [name.to_owned(), value.to_string()]));
+        if let Some(value) = value {
+            self.0.extend([name.to_owned(), value.to_string()]);
+        }
     }
 
     /// Adds an option with its value, unless that is the `usual` one.
     pub fn unless<T: Display + PartialEq>(&mut self, name: &str, value: T, usual: T) {
-        self.if_some(name, Some(value).filter(|value| *value != usual));
+        if value != usual {
+            self.if_some(name, Some(value));
+        }
     }
 
     /// Adds an option with its path, if it has one.

@@ -59,14 +59,15 @@ impl Backend for KubernetesOptions {
             return Ok(None);
         }
 
-        let count = u16::try_from(nodes::of(self, &self.kubectl()?, system)?.1.len()).unwrap_or(u16::MAX);
-        match given.filter(|given| *given != count) {
-            Some(given) => Err(HarnessError::new(
-                format!("use --nodes {given}"),
-                format!("there are {count} pods, and each is one node"),
-            )),
-            None => Ok(Some(count)),
+        let (_, pod_nodes) = nodes::of(self, &self.kubectl()?, system)?;
+        let count = u16::try_from(pod_nodes.len()).unwrap_or(u16::MAX);
+        if let Some(given) = given
+            && given != count
+        {
+            let why = format!("there are {count} pods, and each is one node");
+            return Err(HarnessError::new(format!("use --nodes {given}"), why));
         }
+        Ok(Some(count))
     }
 
     fn spares(&self, _: u16) -> Result<u16, HarnessError> {
@@ -82,12 +83,12 @@ impl Backend for KubernetesOptions {
         words.if_some("--kube-context", context.as_deref());
         words.if_some("--namespace", namespace.as_deref());
         words.if_some("--selector", selector.as_deref());
-        for file in manifests.iter() {
+        for file in manifests {
             words.path("--manifests", Some(file));
         }
         words.if_some("--tribunal-image", image.as_deref());
         words.flag("--unprivileged", *unprivileged);
-        for name in allow.iter() {
+        for name in allow {
             words.if_some("--allow", Some(name));
         }
     }
@@ -97,7 +98,8 @@ impl Backend for KubernetesOptions {
     }
 
     fn make_portable(&mut self) {
-        (self.context, self.image) = (None, None);
+        self.context = None;
+        self.image = None;
     }
 
     fn complete_from_environment(&mut self) {
@@ -111,21 +113,28 @@ impl Backend for KubernetesOptions {
             .and_then(PodPlatform::examine)
             .map_err(|error| error.to_string())?;
 
-        let lacking = |(what, why): &(&str, String)| Support {
-            host: None,
-            fault: Kind::built_in(what),
-            result: Err(why.clone()),
-        };
-        let missing: Vec<_> = platform.missing().iter().map(lacking).collect();
-        Ok(Support::of(cluster(platform, request))?.into_iter().chain(missing).collect())
+        let mut missing = Vec::new();
+        for (what, why) in platform.missing().iter() {
+            missing.push(Support { host: None, fault: Kind::built_in(what), result: Err(why.clone()) });
+        }
+        let mut rows = Support::of(cluster(platform, request))?;
+        rows.append(&mut missing);
+        Ok(rows)
     }
 
     fn clean(&self) -> Vec<Cleaned> {
-        let steps = self.kubectl().and_then(|kubectl| clean_context(&kubectl, self.namespace.as_deref()));
-        let step = |step: Result<String, HarnessError>| {
-            step.map_or_else(|error| Cleaned::Failed(error.to_string()), Cleaned::Done)
-        };
-        steps.unwrap_or_else(|error| vec![Err(error)]).into_iter().map(step).collect()
+        let steps =
+            match self.kubectl().and_then(|kubectl| clean_context(&kubectl, self.namespace.as_deref())) {
+                Ok(steps) => steps,
+                Err(error) => return vec![Cleaned::Failed(error.to_string())],
+            };
+        steps
+            .into_iter()
+            .map(|step| match step {
+                Ok(done) => Cleaned::Done(done),
+                Err(error) => Cleaned::Failed(error.to_string()),
+            })
+            .collect()
     }
 }
 
@@ -138,16 +147,16 @@ impl KubernetesOptions {
 
     /// Converts the options for the crate that runs pods, without the nodes.
     fn for_platform(&self, pods: Pods, request: &Request<'_>) -> Result<PodOptions, HarnessError> {
+        let image = match self.image.as_deref() {
+            None | Some("") => options::IMAGE,
+            Some(given) => given,
+        };
         Ok(PodOptions {
             kubectl: self.kubectl()?,
             pods,
             nodes: Vec::new(),
             service: request.system.application().client_service.clone(),
-            image: self
-                .image
-                .clone()
-                .filter(|image| !image.is_empty())
-                .unwrap_or_else(|| options::IMAGE.to_owned()),
+            image: image.to_owned(),
             is_unprivileged: self.unprivileged,
             allowed: self.allow.clone(),
             program: program::find()?,

@@ -27,12 +27,8 @@ pub fn of(
         }
         None => {
             let of_definition = definition.application().manifests.as_deref().unwrap_or_default();
-            let manifests = Manifests::read(if options.manifests.is_empty() {
-                of_definition
-            } else {
-                &options.manifests
-            })?
-            .allowing(&options.allow);
+            let files = if options.manifests.is_empty() { of_definition } else { &options.manifests };
+            let manifests = Manifests::read(files)?.allowing(&options.allow);
             let workloads = manifests.workloads();
             (Pods::Manifests(manifests), workloads)
         }
@@ -49,7 +45,7 @@ pub fn of(
 /// Returns how to keep the custom resources that a copy leaves out, if there are any.
 fn advice_on_operators(pods: &Pods) -> Option<String> {
     let Pods::Manifests(manifests) = pods else { return None };
-    let kinds = Vec::from_iter(manifests.custom_kinds_left_out()).join(", ");
+    let kinds = manifests.custom_kinds_left_out().into_iter().collect::<Vec<_>>().join(", ");
     if kinds.is_empty() {
         return None;
     }
@@ -62,29 +58,29 @@ fn advice_on_operators(pods: &Pods) -> Option<String> {
 /// If there are such options.
 pub fn refuse(options: &KubernetesOptions, system: &SystemSpec) -> Result<(), HarnessError> {
     let KubernetesOptions { namespace, selector, manifests, .. } = options;
-    let refused = |why: &str| Err(HarnessError::new(format!("test {} on kubernetes", system.name()), why));
     let application = system.application();
     let has_manifests = !manifests.is_empty();
 
-    match (system, namespace) {
-        (_, None) if selector.is_some() => refused(
-            "--selector chooses pods that Tribunal has not created, so you must also name their namespace with --namespace",
-        ),
-        (SystemSpec::Protocol(_), _) if has_manifests || namespace.is_some() => refused(
-            "Tribunal deploys reference nodes itself, in a namespace of its own: remove --manifests and --namespace",
-        ),
-        (SystemSpec::Protocol(_), _) => Ok(()),
-        (_, Some(_)) if has_manifests => refused(
-            "--manifests are applied in a new namespace, and --namespace tests pods that run already: use one of them",
-        ),
-        (_, Some(_)) if selector.is_none() && application.roles.is_empty() => refused(
-            "its definition has no roles that name workloads: choose its pods with --selector, such as app=etcd",
-        ),
-        (_, None) if !has_manifests && application.manifests.as_ref().is_none_or(Vec::is_empty) => refused(
-            "it has no manifests: name them with --manifests FILE, or name the namespace in which its pods run with --namespace",
-        ),
-        _ => Ok(()),
-    }
+    let why = match (system, namespace) {
+        (_, None) if selector.is_some() => {
+            "--selector chooses pods that Tribunal has not created, so you must also name their namespace with --namespace"
+        }
+        (SystemSpec::Protocol(_), _) if has_manifests || namespace.is_some() => {
+            "Tribunal deploys reference nodes itself, in a namespace of its own: remove --manifests and --namespace"
+        }
+        (SystemSpec::Protocol(_), _) => return Ok(()),
+        (_, Some(_)) if has_manifests => {
+            "--manifests are applied in a new namespace, and --namespace tests pods that run already: use one of them"
+        }
+        (_, Some(_)) if selector.is_none() && application.roles.is_empty() => {
+            "its definition has no roles that name workloads: choose its pods with --selector, such as app=etcd"
+        }
+        (_, None) if !has_manifests && application.manifests.as_ref().is_none_or(Vec::is_empty) => {
+            "it has no manifests: name them with --manifests FILE, or name the namespace in which its pods run with --namespace"
+        }
+        _ => return Ok(()),
+    };
+    Err(HarnessError::new(format!("test {} on kubernetes", system.name()), why))
 }
 
 /// Returns the name of the workload of each node.
@@ -104,7 +100,10 @@ fn workload_names(
                  `tribunal init --manifests FILE` writes a definition with roles"
             ));
         }
-        return Ok(workloads.iter().flat_map(|it| vec![it.name.clone(); it.replicas.into()]).collect());
+        return Ok(workloads
+            .iter()
+            .flat_map(|workload| vec![workload.name.clone(); workload.replicas.into()])
+            .collect());
     }
 
     for (role, nodes) in roles.iter() {
@@ -132,7 +131,7 @@ fn node(definition: &Description, id: NodeId, workload: String) -> PodNode {
     let of_clients = ports.iter().find(|(name, _)| *name == definition.client.port).map(|(_, port)| *port);
     PodNode {
         workload,
-        client_port: of_clients.filter(|_| definition.application().serves_clients(id)),
+        client_port: if definition.application().serves_clients(id) { of_clients } else { None },
         ports: ports.into_iter().map(|(_, port)| port).collect(),
     }
 }

@@ -37,36 +37,43 @@ pub fn options(definition: &Description) -> Result<Options, HarnessError> {
 /// # Errors
 /// If the program is missing, or a setting is invalid.
 pub fn cluster(request: &Request<'_>, clock: Clock) -> Result<Box<dyn Cluster>, HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("run {}", request.system.name()), why);
+    let doing = format!("run {}", request.system.name());
     let (SystemSpec::Defined(definition), Some(details), Some(workload)) =
         (&request.system, request.details, &request.run.workload)
     else {
-        return Err(failed("a program that speaks Maelstrom's protocol runs only in a test".to_owned()));
+        return Err(HarnessError::new(
+            doing,
+            "a program that speaks Maelstrom's protocol runs only in a test",
+        ));
     };
 
     let process = &definition.processes[0];
     let variables = definition.imaginary_variables().swap_remove(0);
-    let mut command = variables.render_all(&process.start).map_err(failed)?;
-    let directory = definition.client.options.get("directory").and_then(|it| it.as_str()).map(PathBuf::from);
-    let homes: Vec<PathBuf> = definition.home.clone().into_iter().chain(directory).collect();
-    locate(&mut command, &homes).map_err(failed)?;
+    let homes = homes(definition);
+    let mut command = variables.render_all(&process.start).map_err(|why| HarnessError::new(&doing, why))?;
+    locate(&mut command, &homes).map_err(|why| HarnessError::new(&doing, why))?;
 
     let temporary = homes.iter().filter(|home| *home == Path::new("/tmp"));
+    let files = temporary.flat_map(|home| details.scripts_in(home)).collect();
     let environment = process.env.iter().map(|(name, value)| Ok((name.clone(), variables.render(value)?)));
+    let has_files = !request.home.as_os_str().is_empty();
     let mut config = Config {
         command,
-        files: temporary.flat_map(|home| details.scripts_in(home)).collect(),
-        environment: environment.collect::<Result<_, _>>().map_err(failed)?,
+        files,
+        environment: environment
+            .collect::<Result<_, String>>()
+            .map_err(|why| HarnessError::new(&doing, why))?,
         names: request.names.to_vec(),
         workload: workload.trim_start_matches(workloads::maelstrom::PREFIX).to_owned(),
         options: options(definition)?,
-        home: Some(request.home.clone()).filter(|home| !home.as_os_str().is_empty()),
+        home: if has_files { Some(request.home.clone()) } else { None },
         is_simulated: clock == Clock::Virtual,
         messages: details.named_messages(),
         rng: request.rng.clone(),
     };
 
-    // In real time, such a run would take ten seconds, and its result would vary.
+    // In real time, the run that learns the kinds of messages would take ten seconds, and its result would
+    // vary.
     if clock == Clock::Virtual
         && let Some(calls) = details.sample_operations()
     {
@@ -78,21 +85,37 @@ pub fn cluster(request: &Request<'_>, clock: Clock) -> Result<Box<dyn Cluster>, 
     Ok(Box::new(if details.names_fault_of_files() { cluster.with_lossy_disks(model) } else { cluster }))
 }
 
+/// Returns the directories in which the files of a command are looked up: that of the definition, and
+/// `directory` of its section `[client]`.
+fn homes(definition: &Description) -> Vec<PathBuf> {
+    let mut homes = Vec::new();
+    if let Some(home) = &definition.home {
+        homes.push(home.clone());
+    }
+    if let Some(directory) = definition.client.options.get("directory").and_then(|value| value.as_str()) {
+        homes.push(directory.into());
+    }
+    homes
+}
+
 /// Makes the program of a command absolute, and the arguments that name files in one of the `homes`: a node
 /// works in its data directory.
 fn locate(command: &mut [String], homes: &[PathBuf]) -> Result<(), String> {
-    let path = Vec::from_iter(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
-    for (place, word) in command.iter_mut().enumerate() {
-        let directories = if place == 0 && !word.contains('/') { &path } else { homes };
+    let path: Vec<PathBuf> = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
+    for (index, word) in command.iter_mut().enumerate() {
+        let is_program = index == 0;
+        let searches_path = is_program && !word.contains('/');
+        let directories = if searches_path { &path } else { homes };
         let mut files = directories.iter().map(|directory| directory.join(word.trim_start_matches("./")));
-        match files.find(|file| file.is_file()).and_then(|file| std::path::absolute(file).ok()) {
-            Some(file) => *word = file.display().to_string(),
-            None if place == 0 => {
-                let directory =
-                    homes.last().filter(|_| word.contains('/')).map(|home| home.display().to_string());
-                return Err(format!("there is no {word} in {}", directory.as_deref().unwrap_or("PATH")));
-            }
-            None => {}
+
+        if let Some(file) = files.find(|file| file.is_file()).and_then(|file| std::path::absolute(file).ok())
+        {
+            *word = file.display().to_string();
+        } else if is_program {
+            return Err(match homes.last() {
+                Some(home) if !searches_path => format!("there is no {word} in {}", home.display()),
+                _ => format!("there is no {word} in PATH"),
+            });
         }
     }
     Ok(())
@@ -131,5 +154,5 @@ fn observe_messages(config: Config, mut calls: Box<dyn Generator>) -> Option<Vec
     }
 
     let kinds: BTreeSet<_> = cluster.take_messages().into_iter().map(|message| message.kind).collect();
-    Some(Vec::from_iter(kinds))
+    Some(kinds.into_iter().collect())
 }

@@ -35,13 +35,15 @@ pub struct WithOwnClient {
     pub calls: Vec<CallKind>,
 }
 
-/// The way to the thread of a connection, which ends when this is dropped and its call has returned.
-struct Connection(mpsc::Sender<(Call, oneshot::Sender<io::Result<Outcome>>)>);
+/// The channel to the thread of a connection. The thread ends when this is dropped and its call has returned.
+struct Connection {
+    calls: mpsc::Sender<(Call, oneshot::Sender<io::Result<Outcome>>)>,
+}
 
 impl Client for Connection {
     fn call(&mut self, _: CallId, call: &Call) -> BoxFuture<Outcome> {
         let (reply, replied) = oneshot::channel();
-        let _ended = self.0.send((call.clone(), reply));
+        let _ended = self.calls.send((call.clone(), reply));
         Box::pin(async move {
             let outcome = replied.await.unwrap_or_else(|_| Err(panicked()));
             outcome.unwrap_or_else(|error| Outcome::Unknown(UnknownReason::Other(error.to_string())))
@@ -59,14 +61,17 @@ impl System for WithOwnClient {
         let (report, opened) = oneshot::channel();
         let started = thread::Builder::new().name("client".to_owned()).spawn(move || {
             let (calls, received) = mpsc::channel();
-            match connect(address) {
-                Err(error) => drop(report.send(Err(error))),
-                Ok(mut execute) => {
-                    let _too_late = report.send(Ok(Connection(calls))).is_err();
-                    for (call, reply) in received {
-                        drop(reply.send(execute(&call)));
-                    }
+            let mut execute = match connect(address) {
+                Ok(execute) => execute,
+                Err(error) => {
+                    let _ = report.send(Err(error));
+                    return;
                 }
+            };
+            // A send fails only if the harness has stopped waiting for it.
+            let _ = report.send(Ok(Connection { calls }));
+            for (call, reply) in received {
+                let _ = reply.send(execute(&call));
             }
         });
         Box::pin(async move {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use systems::internal::SystemSpec;
 use systems::{DefinedSystem, ReferenceSystem};
 
-/// Who starts the processes of the nodes.
+/// What starts the processes of the nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum StartedBy {
     Tribunal,
@@ -33,8 +33,9 @@ pub fn cluster<G: Platform + 'static>(
     let system = system(request, program, started_by)?;
 
     // Nodes run in their own directories, so the path must be absolute.
-    let missing = |error| HarnessError::new(format!("find the directory {}", request.home.display()), error);
-    let home = request.home.canonicalize().map_err(missing)?;
+    let home = request.home.canonicalize().map_err(|error| {
+        HarnessError::new(format!("find the directory {}", request.home.display()), error)
+    })?;
     let cluster = create(system, request.nodes, home, request.rng.split("nodes").bits());
 
     let disk_model = request.disk_model.unwrap_or_else(|| request.system.application().disk_model);

@@ -3,7 +3,7 @@
 
 use cluster::HarnessError;
 use std::env;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,7 +35,7 @@ pub fn use_own() {
 pub fn find() -> Result<PathBuf, HarnessError> {
     static INSTALLED: OnceLock<Result<PathBuf, HarnessError>> = OnceLock::new();
     if IS_THIS_PROCESS.load(Ordering::Relaxed) {
-        return own();
+        return this_executable();
     }
     INSTALLED.get_or_init(installed).clone()
 }
@@ -45,7 +45,10 @@ pub fn find() -> Result<PathBuf, HarnessError> {
 /// # Errors
 /// Those of [`find`].
 pub fn of_library() -> Result<Option<PathBuf>, HarnessError> {
-    (!IS_THIS_PROCESS.load(Ordering::Relaxed)).then(find).transpose()
+    if IS_THIS_PROCESS.load(Ordering::Relaxed) {
+        return Ok(None);
+    }
+    Ok(Some(find()?))
 }
 
 /// Returns the static build that the environment names, if any.
@@ -57,28 +60,52 @@ pub fn static_of_environment() -> Option<PathBuf> {
 ///
 /// # Errors
 /// If the kernel does not report it.
-fn own() -> Result<PathBuf, HarnessError> {
+fn this_executable() -> Result<PathBuf, HarnessError> {
     env::current_exe().map_err(|error| HarnessError::new("find Tribunal's own program", error))
 }
 
+/// Finds the program for a test that uses the library.
 fn installed() -> Result<PathBuf, HarnessError> {
     let version = cluster::version!();
-    let failed = |why: String| {
+    let found = search().ok_or_else(|| "it is not in PATH".to_owned());
+    found.and_then(|file| with_version(&file, version)).map_err(|why| {
         HarnessError::new("find the program `tribunal`, which runs real nodes", why).advise(format!(
             "Install version {version} (docs/guides/install.md), or set {VARIABLE} to its path. The simulator needs none."
         ))
-    };
-    let built = own().ok().and_then(|test| Some(test.parent()?.parent()?.to_owned()));
-    let path = env::var_os("PATH").unwrap_or_default();
-    let mut places = built.into_iter().chain(env::split_paths(&path)).map(|folder| folder.join("tribunal"));
-    let named = env::var_os(VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from);
-    let found = named.or_else(|| places.find(|file| file.is_file()));
-    let found = found.ok_or_else(|| failed("it is not in PATH".to_owned()))?;
-    let unusable = |error| failed(format!("{}: {error}", found.display()));
-    let program = found.canonicalize().map_err(unusable)?;
-    let printed = Command::new(&program).arg("--version").output().map_err(unusable)?.stdout;
-    match String::from_utf8_lossy(&printed).trim() {
-        printed if printed.split(' ').take(2).eq(["tribunal", version]) => Ok(program),
-        printed => Err(failed(format!("{} --version prints {printed:?}", program.display()))),
+    })
+}
+
+/// Looks for the program in [`VARIABLE`], in Cargo's directory of this test, and in `PATH`.
+fn search() -> Option<PathBuf> {
+    if let Some(named) = env::var_os(VARIABLE)
+        && !named.is_empty()
+    {
+        return Some(named.into());
     }
+
+    let mut folders = Vec::new();
+    // Cargo puts tests into `deps`, one level below the programs.
+    if let Ok(test) = this_executable()
+        && let Some(built) = test.parent().and_then(Path::parent)
+    {
+        folders.push(built.to_owned());
+    }
+    folders.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
+    folders.iter().map(|folder| folder.join("tribunal")).find(|file| file.is_file())
+}
+
+/// Returns the absolute path of a file, if it is the program `tribunal` of this version.
+fn with_version(file: &Path, version: &str) -> Result<PathBuf, String> {
+    let program = file.canonicalize().map_err(|error| format!("{}: {error}", file.display()))?;
+    let output = Command::new(&program)
+        .arg("--version")
+        .output()
+        .map_err(|error| format!("{}: {error}", file.display()))?;
+
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let printed = printed.trim();
+    if !printed.split(' ').take(2).eq(["tribunal", version]) {
+        return Err(format!("{} --version prints {printed:?}", program.display()));
+    }
+    Ok(program)
 }

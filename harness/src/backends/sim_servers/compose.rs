@@ -32,10 +32,9 @@ pub fn read(application: &Application) -> Result<Option<SimulatedProject>, Harne
     }
 
     let files = [vec![first], application.compose_overrides.clone()].concat();
-    let file = ComposeFile::read_recent(&EngineOptions::default().command, &files);
-    file.and_then(|file| SimulatedProject::new(file.selected(&application.services)?, &application.roles))
-        .map(Some)
-        .map_err(failed)
+    let file = ComposeFile::read_recent(&EngineOptions::default().command, &files).map_err(failed)?;
+    let selected = file.selected(&application.services).map_err(failed)?;
+    Ok(Some(SimulatedProject::new(selected, &application.roles).map_err(failed)?))
 }
 
 /// Returns the containers of a project, and the warnings for a run in which disks may fail or not.
@@ -63,31 +62,60 @@ pub fn load(
     Ok((containers, notes))
 }
 
+/// The groups of containers by the faults that they get, in the order in which they are listed.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Group {
+    Servers,
+    Clients,
+    Jobs,
+    Others,
+}
+
+impl Group {
+    fn of(container: &Container) -> Group {
+        if !container.is_bystander {
+            Group::Servers
+        } else if container.is_client {
+            Group::Clients
+        } else if container.is_job {
+            Group::Jobs
+        } else {
+            Group::Others
+        }
+    }
+
+    fn line(&self, names: &str) -> String {
+        match self {
+            Group::Servers => format!("servers: {names} (all faults of the run)"),
+            Group::Clients => format!("clients: {names} (only faults of their requests and connections)"),
+            Group::Jobs => format!("jobs: {names} (no faults)"),
+            Group::Others => {
+                format!("others: {names} (no faults, by [roles] or a mark com.antithesis.exclude)")
+            }
+        }
+    }
+}
+
 /// Returns the lines that say which services get which faults.
 pub fn purposes(containers: &Containers) -> Vec<String> {
-    let mut groups = BTreeMap::<_, BTreeSet<String>>::new();
-    for Container { name, is_bystander, is_client, is_job, is_idle, .. } in containers.machines.values() {
-        let group = match (is_bystander, is_client, is_job) {
-            (false, ..) => (0, "servers", "all faults of the run"),
-            (_, true, _) => (1, "clients", "only faults of their requests and connections"),
-            (.., true) => (2, "jobs", "no faults"),
-            _ => (3, "others", "no faults, by [roles] or a mark com.antithesis.exclude"),
-        };
-        groups.entry(group).or_default().insert(if *is_idle {
-            format!("the suite in a new {name}")
-        } else {
-            name.clone()
-        });
+    let mut groups = BTreeMap::<Group, BTreeSet<String>>::new();
+    for container in containers.machines.values() {
+        let name = &container.name;
+        let shown = if container.is_idle { format!("the suite in a new {name}") } else { name.clone() };
+        groups.entry(Group::of(container)).or_default().insert(shown);
     }
-    let lines = groups.into_iter().map(|((_, label, faults), names)| {
-        format!("{label}: {} ({faults})", Vec::from_iter(names).join(", "))
-    });
-    lines.collect()
+
+    let mut lines = Vec::new();
+    for (group, names) in groups {
+        let names: Vec<String> = names.into_iter().collect();
+        lines.push(group.line(&names.join(", ")));
+    }
+    lines
 }
 
 /// Returns a warning for each container that has exited by itself in the run with this directory, without
 /// being an anomaly.
-pub fn restarts(containers: &Containers, run: &Path) -> impl Iterator<Item = String> {
+pub fn restarts(containers: &Containers, run: &Path) -> Vec<String> {
     const MARKS: [(&str, &str); 2] = [
         (RESTARTED, "has exited, and its restart policy has started it again"),
         (
@@ -95,10 +123,15 @@ pub fn restarts(containers: &Containers, run: &Path) -> impl Iterator<Item = Str
             "has ended with 0 before any fault, so it is taken for a job, and its faults hit nothing",
         ),
     ];
-    containers.machines.values().flat_map(move |it| {
-        let marks = MARKS.into_iter().filter(move |(file, _)| run.join(&it.directory).join(file).exists());
-        marks.map(|(_, what)| format!("{} {what}; see {}", it.name, it.directory.display()))
-    })
+    let mut warnings = Vec::new();
+    for Container { name, directory, .. } in containers.machines.values() {
+        for (file, what) in MARKS {
+            if run.join(directory).join(file).exists() {
+                warnings.push(format!("{name} {what}; see {}", directory.display()));
+            }
+        }
+    }
+    warnings
 }
 
 /// Returns the machines for the nodes of a definition that run in an image.
@@ -110,7 +143,9 @@ pub fn of_image(name: &str, home: Option<&Path>, nodes: u16) -> Result<Container
 /// Returns the services that are clients, and whether any service has test commands of Antithesis.
 pub fn clients(application: &Application) -> Result<(Vec<String>, bool), HarnessError> {
     let Some(project) = read(application)? else { return Ok(Default::default()) };
-    let machines = load(&project, true)?.0.machines;
-    let clients = machines.values().filter(|it| project.purpose(it) == Purpose::Client);
-    Ok((clients.map(|it| it.name.clone()).collect(), machines.values().any(|it| it.has(TEST_TEMPLATES))))
+    let (containers, _) = load(&project, true)?;
+    let clients = containers.machines.values().filter(|machine| project.purpose(machine) == Purpose::Client);
+    let names = clients.map(|client| client.name.clone()).collect();
+    let has_tests = containers.machines.values().any(|machine| machine.has(TEST_TEMPLATES));
+    Ok((names, has_tests))
 }

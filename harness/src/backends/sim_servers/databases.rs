@@ -19,14 +19,16 @@ const SCRIPTS: &str = "/docker-entrypoint-initdb.d";
 
 /// Returns whether a container is a database whose first start depends on no other container.
 pub fn is_database(container: &Container) -> bool {
-    let volumes = container
-        .mounts
-        .values()
-        .filter_map(|it| if let Mount::Volume(path, _) = &it.0 { Some(path) } else { None });
-    let has_own_volumes =
-        volumes.clone().count() > 0 && volumes.clone().all(|it| it.starts_with(&container.directory));
+    let mut volumes = Vec::new();
+    for (mount, _) in container.mounts.values() {
+        if let Mount::Volume(path, _) = mount {
+            volumes.push(path);
+        }
+    }
+    let has_private_volumes =
+        !volumes.is_empty() && volumes.iter().all(|path| path.starts_with(&container.directory));
     container.has(SCRIPTS)
-        && has_own_volumes
+        && has_private_volumes
         && container.dependencies.is_empty()
         && container.hooks.is_empty()
         && !container.is_bystander
@@ -37,30 +39,9 @@ pub fn is_database(container: &Container) -> bool {
 /// # Errors
 /// If the cache cannot be used.
 pub fn initialise(project: &SimulatedProject, container: &mut Container) -> io::Result<()> {
-    let bound = container.sources[1..].iter().map(|it| digest(it)).collect::<io::Result<Vec<_>>>()?;
+    let bound = container.sources[1..].iter().map(|source| digest(source)).collect::<io::Result<Vec<_>>>()?;
     let key = json!([REVISION, container, container.sources[0].file_name(), bound]);
-    let volumes = cached_files(&key, |to| {
-        let plan = to.with_file_name("plan.json");
-        let store = to.with_file_name("store");
-        fs::write(&plan, r#"[["1s", "kill:terminate:all"]]"#)?;
-        let mut test = Command::new(program::find().map_err(io::Error::other)?);
-        test.arg("test")
-            .arg("--compose")
-            .arg(std::env::join_paths(project.files()).map_err(io::Error::other)?);
-        test.args(["--services", &container.name]).arg("--plan").arg(plan).arg("--store").arg(&store);
-        test.args("--on sim --seed 1 --time-limit 15s --no-heal --keep-data -- sleep 5".split(' '))
-            .env_remove("GITHUB_ACTIONS");
-
-        // Without a repair, the verdict is unknown. After a signal, the cache must not keep that the database
-        // cannot start.
-        match test.stdin(Stdio::null()).output()?.status.code() {
-            Some(0 | 2) if fs::read_to_string(store.join("latest/history.jsonl"))?.contains("\"done\"") => {
-                fs::rename(store.join("latest/nodes/n1/data"), to)
-            }
-            Some(1 | 255) => Ok(()),
-            _ => Err(io::Error::other("its first start was interrupted")),
-        }
-    })?;
+    let volumes = cached_files(&key, |to| start_alone(project, &container.name, to))?;
 
     if fs::read_dir(&volumes)?.next().is_some() {
         container.mounts.insert(FIRST_VOLUMES.into(), (Mount::Bind(container.sources.len()), true));
@@ -69,13 +50,41 @@ pub fn initialise(project: &SimulatedProject, container: &mut Container) -> io::
     Ok(())
 }
 
+/// Starts and stops one service in a test of its own, and moves its volumes to `to`. Moves nothing if the
+/// service cannot start alone.
+fn start_alone(project: &SimulatedProject, service: &str, to: &Path) -> io::Result<()> {
+    let plan = to.with_file_name("plan.json");
+    let store = to.with_file_name("store");
+    fs::write(&plan, r#"[["1s", "kill:terminate:all"]]"#)?;
+
+    let mut test = Command::new(program::find().map_err(io::Error::other)?);
+    let files = std::env::join_paths(project.files()).map_err(io::Error::other)?;
+    test.arg("test").arg("--compose").arg(files).args(["--services", service]);
+    test.arg("--plan").arg(plan).arg("--store").arg(&store);
+    test.args("--on sim --seed 1 --time-limit 15s --no-heal --keep-data -- sleep 5".split(' '));
+    test.env_remove("GITHUB_ACTIONS");
+
+    // Without a repair, the verdict is unknown (exit code 2). After a signal, the cache must not record that
+    // the database cannot start.
+    match test.stdin(Stdio::null()).output()?.status.code() {
+        Some(0 | 2) if fs::read_to_string(store.join("latest/history.jsonl"))?.contains("\"done\"") => {
+            fs::rename(store.join("latest/nodes/n1/data"), to)
+        }
+        Some(1 | 255) => Ok(()),
+        _ => Err(io::Error::other("its first start was interrupted")),
+    }
+}
+
 /// Returns a digest of the names and the contents in a file or a directory.
 fn digest(path: &Path) -> io::Result<u64> {
     if !path.symlink_metadata()?.is_dir() {
-        return if path.is_file() { fs::read(path).map(|it| xxh3_64(&it)) } else { Ok(0) };
+        return if path.is_file() { Ok(xxh3_64(&fs::read(path)?)) } else { Ok(0) };
     }
-    fs::read_dir(path)?.try_fold(0, |all, entry| {
+    // With XOR, the order of the entries does not matter.
+    let mut all = 0;
+    for entry in fs::read_dir(path)? {
         let path = entry?.path();
-        Ok(all ^ xxh3_64(format!("{:?} {}", path.file_name(), digest(&path)?).as_bytes()))
-    })
+        all ^= xxh3_64(format!("{:?} {}", path.file_name(), digest(&path)?).as_bytes());
+    }
+    Ok(all)
 }

@@ -30,29 +30,36 @@ pub type Variables = BTreeMap<OsString, OsString>;
 pub fn inherited(all: &Variables, text: &str) -> Variables {
     let words: BTreeSet<&str> =
         text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').collect();
-    let is_needed = |name: &str| {
-        NAMES.contains(&name)
-            || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-            || words.contains(name)
-    };
     let mut needed = all.clone();
-    needed.retain(|name, _| name.to_str().is_some_and(is_needed));
+    needed.retain(|name, _| name.to_str().is_some_and(|name| is_search_path(name) || words.contains(name)));
     needed.retain(|name, value| name != "HOME" || needs_files_in(Path::new(value), text));
 
     // Python looks for the packages of `pip install --user` below the home directory.
-    let user_base = all.get(&OsString::from("HOME")).map(|home| Path::new(home).join(".local"));
-    if let Some(base) = user_base.filter(|base| base.join("lib").is_dir() && text.contains("python")) {
-        needed.entry("PYTHONUSERBASE".into()).or_insert(base.into());
+    if let Some(home) = all.get(OsStr::new("HOME")) {
+        let base = Path::new(home).join(".local");
+        if base.join("lib").is_dir() && text.contains("python") {
+            needed.entry("PYTHONUSERBASE".into()).or_insert(base.into());
+        }
     }
     needed
 }
 
+/// Returns whether programs or their libraries are found by this variable.
+fn is_search_path(name: &str) -> bool {
+    NAMES.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
 /// Returns whether a text names something that is in the user's home directory, such as `$HOME/bin/server`.
 fn needs_files_in(home: &Path, text: &str) -> bool {
-    let rests =
-        ["$HOME/", "${HOME}/", "$HOME\"/", "${HOME}\"/"].into_iter().flat_map(|it| text.split(it).skip(1));
-    let mut paths = rests.filter_map(|rest| rest.split(|letter| !is_of_path(letter)).next());
-    paths.any(|path| path.contains(char::is_alphanumeric) && home.join(path).exists())
+    for prefix in ["$HOME/", "${HOME}/", "$HOME\"/", "${HOME}\"/"] {
+        for rest in text.split(prefix).skip(1) {
+            let path = rest.split(|letter| !is_of_path(letter)).next().unwrap_or_default();
+            if path.contains(char::is_alphanumeric) && home.join(path).exists() {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// Returns whether a variable has a password of a repeated run, which the controller needs.

@@ -19,7 +19,7 @@ use linux::virtual_time::internal::is_inside;
 use live::SimulatedCluster;
 use std::fs;
 use systems::internal::SystemSpec;
-use world::Plan;
+use world::{Image, Plan, Services};
 
 /// The backend of servers in virtual time.
 pub struct Servers;
@@ -60,28 +60,37 @@ impl Backend for Servers {
             }
             SystemSpec::Protocol(_) => Default::default(),
         };
-        let scripts = request.details.zip(home.as_ref()).map(|(details, home)| details.scripts_in(home));
         let mut text = source.clone();
-        text.extend(scripts.into_iter().flatten().filter_map(|script| fs::read_to_string(script).ok()));
+        if let (Some(details), Some(home)) = (request.details, &home) {
+            for script in details.scripts_in(home) {
+                text += &fs::read_to_string(script).unwrap_or_default();
+            }
+        }
 
-        // This cluster never starts: it only reports what its like in the world can do.
+        // This cluster never starts: it only reports what the cluster inside the world will be able to do.
         let abilities = cluster.abilities();
         let named_faults = cluster.named_faults();
+
+        let application = request.system.application();
+        let shared = paths::shared(&shared)?;
+        let services = compose::read(application)?.map(|project| {
+            let project = match &request.suite_service {
+                Some((service, is_new)) => project.with_suite(service, *is_new),
+                None => project,
+            };
+            Services { project, definition: source }
+        });
+        let image = application
+            .simulated_image
+            .clone()
+            .map(|name| Image { name, nodes: request.nodes + request.spares });
         Ok(Deployed::Enclosure(Box::new(Plan {
             run: request.home.clone(),
             home,
             text,
-            shared: paths::shared(&shared)?,
-            services: compose::read(request.system.application())?.map(|it| match &request.suite_service {
-                Some((service, is_new)) => (it.with_suite(service, *is_new), source),
-                None => (it, source),
-            }),
-            image: request
-                .system
-                .application()
-                .simulated_image
-                .clone()
-                .map(|name| (name, request.nodes + request.spares)),
+            shared,
+            services,
+            image,
             has_plain_disks: !request.lossy_disks,
             abilities,
             named_faults,

@@ -11,12 +11,17 @@ pub fn is_of_path(letter: char) -> bool {
 
 /// Returns the absolute paths in a definition or a script that nodes need from this machine.
 pub fn named_in(text: &str) -> impl Iterator<Item = PathBuf> {
-    // What servers have left in these directories on other targets must not affect the run.
-    let is_needed = |path: &&Path| match path.starts_with("/run") {
-        true => path.is_file() && path.extension().is_none_or(|it| it != "pid" && it != "lock"),
-        false => path.is_absolute() && !["/tmp", "/dev", "/proc"].iter().any(|own| path.starts_with(own)),
-    };
-    text.split(|letter| !is_of_path(letter)).map(Path::new).filter(is_needed).map(Path::to_owned)
+    text.split(|letter| !is_of_path(letter)).map(Path::new).filter(|path| is_needed(path)).map(Path::to_owned)
+}
+
+/// Returns whether nodes get this path from this machine. What servers have left in temporary directories on
+/// other targets must not affect the run.
+fn is_needed(path: &Path) -> bool {
+    if path.starts_with("/run") {
+        return path.is_file()
+            && path.extension().is_none_or(|extension| extension != "pid" && extension != "lock");
+    }
+    path.is_absolute() && !["/tmp", "/dev", "/proc"].iter().any(|private| path.starts_with(private))
 }
 
 /// Returns the directories of `shared` in `[cluster]`, without links.
@@ -24,17 +29,19 @@ pub fn named_in(text: &str) -> impl Iterator<Item = PathBuf> {
 /// # Errors
 /// If one is missing, or cannot be shared.
 pub fn shared(written: &[PathBuf]) -> Result<Vec<PathBuf>, HarnessError> {
-    let real = |path: &PathBuf| {
-        let doing = format!("share {} between the nodes", path.display());
-        match path.join(".").canonicalize() {
-            Ok(real) if Layout::can_share(&real) => Ok(real),
-            Ok(_) => Err(HarnessError::new(doing, "each node needs its own")
-                .advise("Name another directory in `shared` of [cluster].")),
-            Err(error) => Err(HarnessError::new(doing, error)
-                .advise("Create the directory, or remove it from `shared` of [cluster].")),
-        }
-    };
-    written.iter().map(real).collect()
+    written.iter().map(|path| shared_directory(path)).collect()
+}
+
+fn shared_directory(path: &Path) -> Result<PathBuf, HarnessError> {
+    let doing = format!("share {} between the nodes", path.display());
+    // With the dot, a file that is no directory is an error.
+    match path.join(".").canonicalize() {
+        Ok(real) if Layout::can_share(&real) => Ok(real),
+        Ok(_) => Err(HarnessError::new(doing, "each node needs its own")
+            .advise("Name another directory in `shared` of [cluster].")),
+        Err(error) => Err(HarnessError::new(doing, error)
+            .advise("Create the directory, or remove it from `shared` of [cluster].")),
+    }
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 const VARIABLE: &str = "TRIBUNAL_SETUPS";
 
 /// Returns the path of the file of this process. Without one, each run has its own setup.
-pub fn own() -> Option<PathBuf> {
+pub fn of_this_process() -> Option<PathBuf> {
     static FILE: OnceLock<Option<File>> = OnceLock::new();
     let file = FILE.get_or_init(|| tempfile::tempfile().ok()).as_ref()?;
     Some(format!("/proc/{}/fd/{}", process::id(), file.as_raw_fd()).into())
@@ -24,10 +24,12 @@ pub fn inherited() -> Option<PathBuf> {
     // The variable also reaches later descendants, for which the process id may have another meaning.
     let path = PathBuf::from(std::env::var_os(VARIABLE)?);
     let is_of_parent = path.starts_with(format!("/proc/{}/fd", parent_id()));
-    if is_of_parent && path.metadata().is_ok_and(|it| it.nlink() == 0) { Some(path) } else { None }
+    if is_of_parent && path.metadata().is_ok_and(|file| file.nlink() == 0) { Some(path) } else { None }
 }
 
 /// Lets another process of this program use the file of this one.
 pub fn share_setups(command: &mut Command) {
-    command.envs(own().map(|path| (VARIABLE, path)));
+    if let Some(path) = of_this_process() {
+        command.env(VARIABLE, path);
+    }
 }

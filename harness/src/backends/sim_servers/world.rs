@@ -33,51 +33,63 @@ const OTHER_TARGETS: &str = "This is a limit of the simulator, not a fault of th
 
 /// A world that is yet to be started.
 pub struct Plan {
-    /// The run directory, and the directory of the definition if it is a file.
+    /// The run directory.
     pub run: PathBuf,
+    /// The directory of the definition, if that is a file.
     pub home: Option<PathBuf>,
     /// The definition with its scripts.
     pub text: String,
     /// The other directories that nodes share with this machine.
     pub shared: Vec<PathBuf>,
-    /// The services of its Compose file, with the text of the definition.
-    pub services: Option<(SimulatedProject, String)>,
-    /// The image in which the processes of the definition run, and the number of its nodes.
-    pub image: Option<(String, u16)>,
+    pub services: Option<Services>,
+    pub image: Option<Image>,
     /// Whether no fault needs disks that can lose data.
     pub has_plain_disks: bool,
     pub abilities: Abilities,
     pub named_faults: NamedFaults,
 }
 
+/// The services of a Compose file.
+pub struct Services {
+    pub project: SimulatedProject,
+    /// The text of the definition that stands for the file.
+    pub definition: String,
+}
+
+/// The image in which the processes of a definition run.
+pub struct Image {
+    pub name: String,
+    /// The number of nodes, including spares.
+    pub nodes: u16,
+}
+
 impl Plan {
+    /// Lets the databases among the services begin with initialised volumes.
     fn initialise_databases(&self, containers: &mut Containers) -> Result<(), HarnessError> {
-        let Some((project, _)) = &self.services else { return Ok(()) };
-        // Replicas would get one identity.
-        let names: Vec<_> = containers.machines.values().map(|it| it.name.clone()).collect();
-        let single = containers
-            .machines
-            .values_mut()
-            .filter(|it| names.iter().filter(|name| **name == it.name).count() == 1);
-        for it in single.filter(|it| databases::is_database(it)) {
-            databases::initialise(project, it)
-                .map_err(|why| HarnessError::new(format!("initialise {}", it.name), why))?;
+        let Some(Services { project, .. }) = &self.services else { return Ok(()) };
+        let names: Vec<_> = containers.machines.values().map(|container| container.name.clone()).collect();
+        for container in containers.machines.values_mut() {
+            // Replicas of a database would all get the same identity.
+            let has_replicas = names.iter().filter(|name| **name == container.name).count() > 1;
+            if !has_replicas && databases::is_database(container) {
+                databases::initialise(project, container)
+                    .map_err(|why| HarnessError::new(format!("initialise {}", container.name), why))?;
+            }
         }
         Ok(())
     }
 
-    /// Returns the containers, and reports what nodes get. Those without containers inherit these variables.
+    /// Returns the containers, and reports what nodes get. Nodes without containers inherit the `variables`.
     fn load_nodes(
         &self,
         variables: &str,
         notify: &mut dyn FnMut(Notice<'_>),
     ) -> Result<Containers, HarnessError> {
-        let Some((project, _)) = &self.services else {
+        let Some(Services { project, .. }) = &self.services else {
             notify(Notice::Output(&format!("environment: nodes inherit only {variables}")));
-            let home = self.home.as_ref().and_then(|it| it.canonicalize().ok());
-            return self.image.as_ref().map_or(Ok(Containers::default()), |(name, nodes)| {
-                compose::of_image(name, home.as_deref(), *nodes)
-            });
+            let Some(Image { name, nodes }) = &self.image else { return Ok(Containers::default()) };
+            let home = self.home.as_ref().and_then(|home| home.canonicalize().ok());
+            return compose::of_image(name, home.as_deref(), *nodes);
         };
 
         notify(Notice::Progress("preparing the images"));
@@ -85,7 +97,7 @@ impl Plan {
         for line in compose::purposes(&containers) {
             notify(Notice::Output(&line));
         }
-        for note in notes.iter() {
+        for note in &notes {
             notify(Notice::Warning(note));
         }
         Ok(containers)
@@ -111,24 +123,17 @@ impl Enclosure for Plan {
         notify: &mut dyn FnMut(Notice<'_>),
         _: &AtomicBool,
     ) -> Result<Box<dyn Guest>, HarnessError> {
-        let real = |path: &Path| {
-            path.canonicalize().map_err(|error| HarnessError::new(format!("find {}", path.display()), error))
-        };
-        let run = real(&self.run)?;
-        let project = self.home.as_deref().map(real).transpose()?;
-        let inside =
-            |path: PathBuf| match project.as_ref().and_then(|project| path.strip_prefix(project).ok()) {
-                Some(relative) => Path::new(PROJECT).join(relative),
-                None => path,
-            };
-
+        let run = real_path(&self.run)?;
+        let project = self.home.as_deref().map(real_path).transpose()?;
         let system = match &project {
             Some(_) if self.services.is_some() => format!("{PROJECT}/compose.yaml"),
-            Some(_) => inside(real(Path::new(task.system))?).display().to_string(),
+            Some(project) => {
+                path_inside(real_path(Path::new(task.system))?, Some(project)).display().to_string()
+            }
             None => task.system.to_owned(),
         };
         // Only a command of the user depends on where it was typed.
-        let typed_in = task.has_command.then(|| real(Path::new("."))).transpose()?;
+        let typed_in = if task.has_command { Some(real_path(Path::new("."))?) } else { None };
 
         let all = maelstrom::inherited_environment();
         let mut of_nodes = environment::inherited(&all, &self.text);
@@ -149,19 +154,21 @@ impl Enclosure for Plan {
         for environment in [&mut of_controller, &mut of_nodes] {
             environment.insert(systems::supervisor::PURGE_DELAY.into(), "-1".into());
         }
-        of_controller.extend(self.services.iter().map(|(_, text)| (compose::DEFINITION.into(), text.into())));
+        if let Some(services) = &self.services {
+            of_controller.insert(compose::DEFINITION.into(), services.definition.clone().into());
+        }
+
+        let mut visible: Vec<PathBuf> = std::env::split_paths(&search_path).collect();
+        visible.extend([&project, &typed_in].into_iter().flatten().cloned());
+        visible.extend_from_slice(&self.shared);
+        visible.extend(paths::named_in(&self.text));
 
         let layout = Layout {
             run,
             program: program::find()?,
-            visible: std::env::split_paths(&search_path)
-                .chain(project.clone())
-                .chain(typed_in.clone())
-                .chain(self.shared.clone())
-                .chain(paths::named_in(&self.text))
-                .collect(),
+            visible,
             shared: self.shared.clone(),
-            directory: typed_in.map(inside),
+            directory: typed_in.map(|path| path_inside(path, project.as_deref())),
             project,
             controller_environment: environment::completed(of_controller),
             environment: environment::completed(of_nodes),
@@ -172,12 +179,31 @@ impl Enclosure for Plan {
             requests: task.requests,
             containers,
             has_plain_disks: self.has_plain_disks,
-            setups: setups::inherited().or_else(|| task.is_one_of_many.then(setups::own)?),
+            setups: match setups::inherited() {
+                None if task.is_one_of_many => setups::of_this_process(),
+                inherited => inherited,
+            },
         };
         let command =
             [PROGRAM.to_owned()].into_iter().chain((task.arguments)(system)).map(OsString::from).collect();
         Ok(Box::new(Loaded { layout, command, seed: task.seed, survey: Cell::default() }))
     }
+}
+
+fn real_path(path: &Path) -> Result<PathBuf, HarnessError> {
+    path.canonicalize().map_err(|error| HarnessError::new(format!("find {}", path.display()), error))
+}
+
+/// Returns the path under which the world has a file. Only the directory of the `project` is elsewhere.
+fn path_inside(path: PathBuf, project: Option<&Path>) -> PathBuf {
+    match project.and_then(|project| path.strip_prefix(project).ok()) {
+        Some(relative) => Path::new(PROJECT).join(relative),
+        None => path,
+    }
+}
+
+fn failed(why: String) -> HarnessError {
+    HarnessError::new("run the test in the simulator", why)
 }
 
 /// A world with its test.
@@ -200,7 +226,6 @@ impl Guest for Loaded {
         stop: &AtomicBool,
         on_interrupt: OnInterrupt,
     ) -> Result<(), HarnessError> {
-        let failed = |why: String| HarnessError::new("run the test in the simulator", why);
         let started =
             World::start(self.layout.clone(), self.command.clone(), Rng::new(self.seed).split("world"));
         let mut world = started.map_err(|why| failed(why).advise("Use --on local."))?;
@@ -248,8 +273,8 @@ impl Guest for Loaded {
             notify(Notice::Warning(difference));
         }
         report_outside_files(&world, &self.layout.run, notify).map_err(failed)?;
-        for it in compose::restarts(&self.layout.containers, &self.layout.run) {
-            notify(Notice::Warning(&it));
+        for warning in compose::restarts(&self.layout.containers, &self.layout.run) {
+            notify(Notice::Warning(&warning));
         }
         let times =
             world.save_assertions().map_err(|why| failed(format!("cannot store the assertions: {why}")))?;

@@ -27,8 +27,8 @@ impl HostOptions {
 
         let hosts = HostLine::read(file)?;
         let options = self.for_connection();
-        for host in hosts.iter() {
-            Route::find(host, &options).map(drop)?;
+        for host in &hosts {
+            Route::find(host, &options)?;
         }
         Ok(hosts)
     }
@@ -65,8 +65,13 @@ pub fn cluster(options: &HostOptions, request: &Request<'_>) -> Result<Box<dyn C
     lines.truncate(usize::from(request.nodes + request.spares));
 
     let mut connection = options.for_connection();
-    connection.program = connection.program.map_or_else(program::of_library, |given| Ok(Some(given)))?;
-    let program = connection.program.clone().map_or_else(program::find, Ok)?;
+    if connection.program.is_none() {
+        connection.program = program::of_library()?;
+    }
+    let program = match &connection.program {
+        Some(program) => program.clone(),
+        None => program::find()?,
+    };
 
     processes::cluster(request, program, StartedBy::Tribunal, |system, nodes, home, seed| {
         LiveCluster::with_platform(SshPlatform::new(lines, connection), system, nodes, home, seed)
@@ -76,7 +81,10 @@ pub fn cluster(options: &HostOptions, request: &Request<'_>) -> Result<Box<dyn C
 /// Asks each host which faults it can inject. Without a number of `nodes`, all hosts are nodes.
 pub fn probe(options: &HostOptions, nodes: Option<u16>) -> Result<Vec<Support>, HarnessError> {
     let lines = options.lines()?;
-    let spares = nodes.map_or(Ok(0), |nodes| options.spares(nodes))?;
+    let spares = match nodes {
+        Some(nodes) => options.spares(nodes)?,
+        None => 0,
+    };
 
     let rows = live::ssh::probe(&lines, &options.for_connection())?.into_iter().map(|row| {
         let lacks_spares = row.fault == FaultKind::Members && spares == 0 && row.able.is_ok();

@@ -85,10 +85,8 @@ impl Backend for HostOptions {
     }
 
     fn secrets(&self) -> Vec<SecretOption<'_>> {
-        let passwords = self.password.iter();
-        passwords
-            .map(|it| SecretOption { field: "password", variable: SSH_PASSWORD_VARIABLE, text: &it.0 })
-            .collect()
+        let Some(Secret(text)) = &self.password else { return Vec::new() };
+        vec![SecretOption { field: "password", variable: SSH_PASSWORD_VARIABLE, text }]
     }
 
     fn needs_trust(&self) -> Option<&'static str> {

@@ -44,7 +44,7 @@ impl Backend for VmOptions {
         // Refuses an image for a system that has none.
         self.engine.for_system(&request.system, false)?;
 
-        // This cluster never starts: it only reports what its like in the machine can do.
+        // This cluster never starts: it only reports what the cluster inside the machine will be able to do.
         let inside = netns::without_fault_checks(request)?;
         let abilities = vm::abilities(inside.abilities());
         let named_faults = inside.named_faults();
@@ -65,13 +65,17 @@ impl Backend for VmOptions {
         // The environment belongs to this machine.
         let chooses_program = program.is_some() && *program != program::static_of_environment();
 
-        let options = [
-            (self.kernel.is_some(), "--kernel"),
-            (*command != EngineOptions::default().command, "--docker-command"),
-            (chooses_program, "--static-binary"),
-            (image.is_some(), "--image"),
-        ];
-        options.into_iter().find_map(|(is_used, option)| is_used.then_some(option))
+        if self.kernel.is_some() {
+            Some("--kernel")
+        } else if *command != EngineOptions::default().command {
+            Some("--docker-command")
+        } else if chooses_program {
+            Some("--static-binary")
+        } else if image.is_some() {
+            Some("--image")
+        } else {
+            None
+        }
     }
 
     fn make_portable(&mut self) {

@@ -10,8 +10,9 @@ use super::Selection;
 use super::scratch::Scratch;
 use crate::check::statistics::main_phase;
 use cluster::HarnessError;
-use history::{History, Op, jsonl};
+use history::{History, jsonl};
 use serde::Serialize;
+use std::error::Error;
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::process::{Command, Stdio};
@@ -111,18 +112,25 @@ impl ClientMeasurement {
         let (begin, end) = main_phase(history);
         let half = end.since(begin) / 2;
         let entries = history.entries();
-        let took = |op: Op<'_>| {
-            let invoked = entries[op.invoked].time;
-            let completed = entries[op.completed?].time;
-            let counts = !op.outcome.is_unknown() && completed > begin + half && completed <= end;
-            if counts { Some(completed.since(invoked).as_secs_f64() * 1e3) } else { None }
-        };
-        let mut latencies: Vec<f64> = history.ops().filter_map(took).collect();
-        latencies.sort_unstable_by(f64::total_cmp);
-        let at = |percent: usize| latencies.get(latencies.len() * percent / 100).copied().unwrap_or(0.0);
-        let operations_per_second = latencies.len() as f64 / half.as_secs_f64().max(1e-3);
-        ClientMeasurement { operations_per_second, latency_ms: [at(50), at(99)] }
+        let mut latencies_ms = Vec::new();
+        for op in history.ops() {
+            let Some(completed) = op.completed else { continue };
+            let completed = entries[completed].time;
+            if !op.outcome.is_unknown() && completed > begin + half && completed <= end {
+                latencies_ms.push(completed.since(entries[op.invoked].time).as_secs_f64() * 1e3);
+            }
+        }
+        latencies_ms.sort_unstable_by(f64::total_cmp);
+
+        ClientMeasurement {
+            operations_per_second: latencies_ms.len() as f64 / half.as_secs_f64().max(1e-3),
+            latency_ms: [percentile(&latencies_ms, 50), percentile(&latencies_ms, 99)],
+        }
     }
+}
+
+fn percentile(sorted: &[f64], percent: usize) -> f64 {
+    sorted.get(sorted.len() * percent / 100).copied().unwrap_or(0.0)
 }
 
 impl ClientKind {
@@ -145,16 +153,21 @@ impl ClientKind {
     }
 }
 
-/// Runs the test of a row. A verdict other than valid is an error, since the node is correct.
 fn measure(row: &ClientKind, scratch: &Scratch) -> Result<ClientMeasurement, HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("measure {}", row.name), why);
-    let io_failed = |error: std::io::Error| failed(error.to_string());
+    let history =
+        run_test(row, scratch).map_err(|why| HarnessError::new(format!("measure {}", row.name), why))?;
+    Ok(ClientMeasurement::of(&history))
+}
+
+/// Runs the test of a row, and returns its history. A verdict other than valid is an error, since the node is
+/// correct.
+fn run_test(row: &ClientKind, scratch: &Scratch) -> Result<History, Box<dyn Error>> {
     let definition = scratch.path.join("stub.toml");
     let store = scratch.path.join("store");
-    fs::write(&definition, format!("{DEFINITION}\n[client]\n{}\n", row.client)).map_err(io_failed)?;
-    fs::write(scratch.path.join("client.py"), PYTHON_CLIENT).map_err(io_failed)?;
+    fs::write(&definition, format!("{DEFINITION}\n[client]\n{}\n", row.client))?;
+    fs::write(scratch.path.join("client.py"), PYTHON_CLIENT)?;
 
-    let program = std::env::current_exe().map_err(io_failed)?;
+    let program = std::env::current_exe()?;
     let mut command = Command::new(&program);
     command.arg("test").arg(&definition).arg("--store").arg(&store);
     command.args(["--set", &format!("program={}", program.display())]);
@@ -163,13 +176,12 @@ fn measure(row: &ClientKind, scratch: &Scratch) -> Result<ClientMeasurement, Har
     // In CI, the default is to check the history during the run.
     command.arg("--fail-fast=false").env_remove("GITHUB_ACTIONS");
 
-    let output = scratch.run(command.stdin(Stdio::null())).map_err(io_failed)?;
+    let output = scratch.run(command.stdin(Stdio::null()))?;
     if !output.status.success() {
         let text = String::from_utf8_lossy(&output.stdout);
-        return Err(failed(format!("the test failed ({}) {}", output.status, text.trim())));
+        return Err(format!("the test failed ({}) {}", output.status, text.trim()).into());
     }
 
-    let recorded = File::open(store.join("latest/history.jsonl")).map_err(io_failed)?;
-    let reading = jsonl::read(BufReader::new(recorded)).map_err(|error| failed(error.to_string()))?;
-    Ok(ClientMeasurement::of(&reading.history))
+    let recorded = File::open(store.join("latest/history.jsonl"))?;
+    Ok(jsonl::read(BufReader::new(recorded))?.history)
 }

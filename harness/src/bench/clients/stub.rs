@@ -138,8 +138,10 @@ fn length(mark: u8, bytes: &[u8]) -> io::Result<Option<(usize, &[u8])>> {
     let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else { return Ok(None) };
     let digits = bytes[..end].strip_prefix(&[mark]).and_then(|line| line.strip_suffix(b"\r"));
     let number = digits.and_then(|digits| std::str::from_utf8(digits).ok()?.parse().ok());
-    let invalid = || io::Error::new(io::ErrorKind::InvalidData, "not a command of the protocol");
-    Ok(Some((number.ok_or_else(invalid)?, &bytes[end + 1..])))
+    let Some(number) = number else {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "not a command of the protocol"));
+    };
+    Ok(Some((number, &bytes[end + 1..])))
 }
 
 #[cfg(test)]
