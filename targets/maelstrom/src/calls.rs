@@ -1,11 +1,15 @@
 //! Translates calls into the requests of Maelstrom's workloads, and replies into outcomes.
 
 use crate::message::Breach;
+use history::internal::CallView;
 use history::{Call, FailReason, Key, Mop, MopResult, Outcome, Reply, UnknownReason, Value};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
+
+/// The code of the error for a key that was never written.
+const KEY_DOES_NOT_EXIST: i64 = 20;
 
 /// The codes of the errors after which a request certainly has no effect, with their names.
 const DEFINITE: [(i64, &str); 9] = [
@@ -14,7 +18,7 @@ const DEFINITE: [(i64, &str); 9] = [
     (11, "temporarily-unavailable"),
     (12, "malformed-request"),
     (14, "abort"),
-    (20, "key-does-not-exist"),
+    (KEY_DOES_NOT_EXIST, "key-does-not-exist"),
     (21, "key-already-exists"),
     (22, "precondition-failed"),
     (30, "txn-conflict"),
@@ -45,13 +49,30 @@ fn malformed(why: String, rule: String) -> Breach {
     Breach { name: "malformed reply", why, rule }
 }
 
-/// Returns a member of a reply. Go writes an empty list or map as null.
+/// Returns the member `name` of a reply. `what` describes its value, for the error.
 fn member<T: DeserializeOwned>(reply: &Json, name: &str, what: &str) -> Result<T, Breach> {
-    let rule = || format!("{} has `{name}`, {what}", reply["type"].as_str().unwrap_or("a reply"));
-    let value = reply.get(name).ok_or_else(|| malformed(format!("`{name}` is missing"), rule()))?;
-    let empty =
-        || [json!([]), json!({})].iter().filter(|_| value.is_null()).find_map(|it| T::deserialize(it).ok());
-    T::deserialize(value).or_else(|error| empty().ok_or_else(|| malformed(error.to_string(), rule())))
+    let why = match reply.get(name) {
+        None => format!("`{name}` is missing"),
+        Some(value) => match deserialize(value) {
+            Ok(member) => return Ok(member),
+            Err(error) => error.to_string(),
+        },
+    };
+    let kind = reply["type"].as_str().unwrap_or("a reply");
+    Err(malformed(why, format!("{kind} has `{name}`, {what}")))
+}
+
+/// Deserializes a value, and accepts null for an empty list or map, as Go writes those.
+fn deserialize<T: DeserializeOwned>(value: &Json) -> serde_json::Result<T> {
+    let parsed = T::deserialize(value);
+    if parsed.is_err() && value.is_null() {
+        for empty in [json!([]), json!({})] {
+            if let Ok(empty) = T::deserialize(&empty) {
+                return Ok(empty);
+            }
+        }
+    }
+    parsed
 }
 
 /// Returns the outcome of a call whose request was answered by an error.
@@ -61,8 +82,8 @@ fn failure(call: &Call, reply: &Json) -> Result<Outcome, Breach> {
     let text = reply["text"].as_str().map(|text| format!(": {}", crate::message::quote(text)));
     let why = format!("error {code}{}{}", name.as_deref().unwrap_or_default(), text.unwrap_or_default());
     Ok(match (call, code) {
-        (Call::Read { .. }, 20) => Outcome::Ok(Reply::Read(None)),
-        (Call::Cas { .. }, 20) => Outcome::Fail(FailReason::Mismatch { found: None }),
+        (Call::Read { .. }, KEY_DOES_NOT_EXIST) => Outcome::Ok(Reply::Read(None)),
+        (Call::Cas { .. }, KEY_DOES_NOT_EXIST) => Outcome::Fail(FailReason::Mismatch { found: None }),
         _ if name.is_some() => Outcome::Fail(FailReason::Other(why)),
         _ => Outcome::Unknown(UnknownReason::Other(why)),
     })
@@ -84,26 +105,43 @@ pub fn check_type(request: &Json, reply: &Json) -> Result<(), Breach> {
 fn results(mops: &[Mop], reply: &Json, has_lists: bool) -> Result<Vec<MopResult>, Breach> {
     let what = "the steps of the request, in which each read has null or the value that it found";
     let steps: Vec<(String, Key, Json)> = member(reply, "txn", what)?;
-    let result = |(mop, (function, key, value)): (&Mop, &(String, Key, Json))| match mop {
-        _ if step(mop)[0] != **function || step(mop)[1] != key.0 => None,
+    if steps.len() == mops.len() {
+        let results = mops.iter().zip(&steps).map(|(mop, (function, key, value))| {
+            let requested = step(mop);
+            let is_same_step = requested[0] == **function && requested[1] == key.0;
+            if is_same_step { result(mop, value, has_lists) } else { None }
+        });
+        if let Some(results) = results.collect() {
+            return Ok(results);
+        }
+    }
+    let why = format!("it does not fit the request {}", transaction(mops));
+    Err(malformed(why, format!("txn_ok has `txn`, {what}")))
+}
+
+/// Returns the result of one step, whose reply has this value; `None` if the value has the wrong type.
+fn result(mop: &Mop, value: &Json, has_lists: bool) -> Option<MopResult> {
+    match mop {
         Mop::Read { .. } if has_lists => {
-            Option::deserialize(value).ok().map(|list| MopResult::List(list.unwrap_or_default()))
+            let list = Option::deserialize(value).ok()?;
+            Some(MopResult::List(list.unwrap_or_default()))
         }
         // Many nodes read 0 from a key that was never written. Maelstrom accepts that, and 0 is never
         // written.
-        Mop::Read { .. } => {
-            Option::deserialize(value).ok().map(|value| MopResult::Value(value.filter(|it| *it != Value(0))))
-        }
+        Mop::Read { .. } => match Option::deserialize(value).ok()? {
+            Some(Value(0)) => Some(MopResult::Value(None)),
+            read => Some(MopResult::Value(read)),
+        },
         _ => Some(MopResult::Done),
-    };
-    let results: Option<Vec<MopResult>> = mops.iter().zip(&steps).map(result).collect();
-    let request = || Json::from_iter(mops.iter().map(step));
-    let wrong = || {
-        malformed(format!("it does not fit the request {}", request()), format!("txn_ok has `txn`, {what}"))
-    };
-    results.filter(|_| steps.len() == mops.len()).ok_or_else(wrong)
+    }
 }
 
+/// Returns the member `txn` of a request.
+fn transaction(mops: &[Mop]) -> Json {
+    mops.iter().map(step).collect()
+}
+
+/// Returns one step of a transaction, as `[function, key, value]`.
 fn step(mop: &Mop) -> Json {
     match mop {
         Mop::Read { key } => json!(["r", key, null]),
@@ -116,10 +154,16 @@ fn step(mop: &Mop) -> Json {
 impl Session {
     /// Begins a call of the workload with this name.
     pub fn begin(&mut self, call: &Call, workload: &str) -> Step {
-        if let Some(mut own) = call.as_own().filter(|own| own.arguments.is_object()) {
-            own.arguments["type"] = own.name.into();
-            return Step::Request(own.arguments);
+        if let Some(mut custom) = call.as_own()
+            && custom.arguments.is_object()
+        {
+            custom.arguments["type"] = custom.name.into();
+            return Step::Request(custom.arguments);
         }
+        if let CallView::Assign { keys, shared } = call.view() {
+            return self.assign(keys, shared);
+        }
+
         Step::Request(match call {
             Call::Read { key } => json!({"type": "read", "key": key}),
             Call::Write { key, value } => json!({"type": "write", "key": key, "value": value}),
@@ -135,17 +179,32 @@ impl Session {
             Call::Txn { mops } => match &mops[..] {
                 [Mop::Send { key, value }] => json!({"type": "send", "key": key.0.to_string(), "msg": value}),
                 [Mop::Poll] => json!({"type": "poll", "offsets": self.offsets}),
-                _ => json!({"type": "txn", "txn": Json::from_iter(mops.iter().map(step))}),
+                _ => json!({"type": "txn", "txn": transaction(mops)}),
             },
-            Call::Assign { keys, shared: true } => {
-                json!({"type": "list_committed_offsets", "keys": Json::from_iter(keys.iter().map(|key| key.0.to_string()))})
-            }
-            Call::Assign { keys, .. } => {
-                self.offsets = keys.iter().map(|key| (*key, 0)).collect();
-                return done(Reply::Done);
-            }
             _ => return Step::Done(Outcome::Fail(FailReason::Unserved)),
         })
+    }
+
+    /// Begins to assign logs to this client. With a `shared` assignment it continues at the committed
+    /// offsets, and otherwise at the beginning.
+    fn assign(&mut self, keys: &[Key], shared: bool) -> Step {
+        if shared {
+            let keys: Vec<String> = keys.iter().map(|key| key.0.to_string()).collect();
+            return Step::Request(json!({"type": "list_committed_offsets", "keys": keys}));
+        }
+        self.offsets = keys.iter().map(|key| (*key, 0)).collect();
+        done(Reply::Done)
+    }
+
+    /// Continues each of these logs at the offset that a reply lists as committed.
+    fn resume(&mut self, keys: &[Key], reply: &Json) -> Result<(), Breach> {
+        let committed: BTreeMap<Key, Option<i64>> = member(reply, "offsets", "a map from keys to integers")?;
+        self.offsets.clear();
+        for key in keys {
+            let offset = committed.get(key).copied().flatten().unwrap_or(0);
+            self.offsets.insert(*key, offset.max(0) as u64);
+        }
+        Ok(())
     }
 
     /// Goes on with a call after the reply to its last request.
@@ -160,16 +219,20 @@ impl Session {
             return failure(call, reply).map(Step::Done);
         }
         check_type(request, reply)?;
+        if let CallView::Assign { keys, .. } = call.view() {
+            self.resume(keys, reply)?;
+            return Ok(done(Reply::Done));
+        }
+
         Ok(done(match (call, request["type"].as_str().unwrap_or_default()) {
             (_, "echo") => Reply::own(&member(reply, "echo", "that of the request")?),
             (_, "generate") => Reply::own(&member(reply, "id", "any value")?),
             (Call::Read { .. }, _) => Reply::Read(member(reply, "value", "the integer that was written")?),
             (Call::Count { .. }, _) => Reply::Count(member(reply, "value", "an integer")?),
-            (Call::Elements { .. }, _) => Reply::List(member(
-                reply,
-                if workload == "broadcast" { "messages" } else { "value" },
-                "a list of integers",
-            )?),
+            (Call::Elements { .. }, _) => {
+                let name = if workload == "broadcast" { "messages" } else { "value" };
+                Reply::List(member(reply, name, "a list of integers")?)
+            }
             (_, "send") => {
                 Reply::Txn(vec![MopResult::Offset(Some(member(reply, "offset", "an integer from 0")?))])
             }
@@ -180,15 +243,6 @@ impl Session {
                 }
                 Reply::Txn(vec![MopResult::Messages(std::mem::take(&mut self.polled))])
             }
-            (Call::Assign { keys, .. }, _) => {
-                let committed: BTreeMap<Key, Option<i64>> =
-                    member(reply, "offsets", "a map from keys to integers")?;
-                let offset = |key: &Key| {
-                    committed.get(key).copied().flatten().map_or(0, |offset| offset.max(0) as u64)
-                };
-                self.offsets = keys.iter().map(|key| (*key, offset(key))).collect();
-                Reply::Done
-            }
             (Call::Txn { mops }, _) => Reply::Txn(results(mops, reply, workload == "txn-list-append")?),
             _ => Reply::Done,
         }))
@@ -198,15 +252,18 @@ impl Session {
     fn commit(&mut self, reply: &Json) -> Result<Step, Breach> {
         let logs: BTreeMap<Key, Option<Vec<(u64, Value)>>> =
             member(reply, "msgs", "a map from keys to lists of [offset, message]")?;
-        let of_log = |(key, messages): (Key, Option<Vec<_>>)| {
-            messages.into_iter().flatten().map(move |(offset, value)| (key, offset, value))
-        };
-        self.polled = logs.into_iter().flat_map(of_log).collect();
+        self.polled.clear();
+        for (key, messages) in logs {
+            for (offset, value) in messages.unwrap_or_default() {
+                self.polled.push((key, offset, value));
+            }
+        }
+        if self.polled.is_empty() {
+            return Ok(done(Reply::Txn(vec![MopResult::Messages(Vec::new())])));
+        }
+
         let last: BTreeMap<Key, u64> = self.polled.iter().map(|(key, offset, _)| (*key, *offset)).collect();
-        Ok(match last.is_empty() {
-            true => done(Reply::Txn(vec![MopResult::Messages(Vec::new())])),
-            false => Step::Request(json!({"type": "commit_offsets", "offsets": last})),
-        })
+        Ok(Step::Request(json!({"type": "commit_offsets", "offsets": last})))
     }
 }
 

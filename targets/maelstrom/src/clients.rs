@@ -16,9 +16,16 @@ pub const SETUP: u32 = 0;
 #[derive(Default)]
 pub struct Clients {
     all: BTreeMap<ProcessId, Client>,
+    /// The number of calls so far, which also numbers them.
     calls: u64,
-    /// The number of messages to clients that answer no request, and a description of the first.
-    stray: Option<(u64, String)>,
+    stray: Option<StrayMessages>,
+}
+
+/// The messages to clients that answer no request.
+struct StrayMessages {
+    count: u64,
+    /// A description of the first.
+    first: String,
 }
 
 #[derive(Default)]
@@ -40,8 +47,9 @@ struct OpenCall {
 }
 
 impl Clients {
+    /// Returns a remark if messages to clients were ignored.
     pub fn remark(&self) -> Option<String> {
-        let (count, first) = self.stray.as_ref()?;
+        let StrayMessages { count, first } = self.stray.as_ref()?;
         Some(format!(
             "{count} messages to clients were ignored, because they answer no request: `in_reply_to` must be the `msg_id` of one. The \
              first: {first}"
@@ -89,8 +97,10 @@ impl Programs {
     }
 
     pub(crate) fn time_out(&mut self, process: ProcessId, number: u64) {
-        let open = self.clients.all.get(&process).and_then(|client| client.open.as_ref());
-        if let Some(open) = open.filter(|open| open.number == number) {
+        if let Some(client) = self.clients.all.get(&process)
+            && let Some(open) = &client.open
+            && open.number == number
+        {
             let outcome = open.known.clone().unwrap_or(Outcome::Unknown(UnknownReason::Timeout));
             self.take_step(process, Step::Done(outcome));
         }
@@ -106,24 +116,31 @@ impl Programs {
             _ => id.is_some_and(|id| (1..=last_id).contains(&id)),
         };
         if !is_answer {
-            let first =
-                || (0, format!("{} sent c{client} {}", message.from.name(&self.names), quote(&message.body)));
-            self.clients.stray.get_or_insert_with(first).0 += 1;
+            match &mut self.clients.stray {
+                Some(stray) => stray.count += 1,
+                None => {
+                    self.clients.stray =
+                        Some(StrayMessages { count: 1, first: self.describe_reply(client, message) })
+                }
+            }
         }
+
         // Late and repeated replies are ignored.
-        let Some(Client { session, open: Some(open), .. }) =
-            self.clients.all.get_mut(&process).filter(|_| id == Some(last_id))
-        else {
+        if id != Some(last_id) {
+            return;
+        }
+        let Some(Client { session, open: Some(open), .. }) = self.clients.all.get_mut(&process) else {
             return;
         };
         if open.known.is_none() {
             match session.receive(&open.call, &open.request, &reply, &self.config.workload) {
                 Ok(step) => self.take_step(process, step),
-                Err(breach) => self.violate(
-                    &format!("{} sent c{client} {}", message.from.name(&self.names), quote(&message.body)),
-                    breach,
-                ),
+                Err(breach) => self.violate(&self.describe_reply(client, message), breach),
             }
         }
+    }
+
+    fn describe_reply(&self, client: u32, message: &Message) -> String {
+        format!("{} sent c{client} {}", message.from.name(&self.names), quote(&message.body))
     }
 }

@@ -20,21 +20,25 @@ const DEFAULTS: [(&str, &str); 4] =
 
 /// Returns the variables that a node inherits from this process.
 pub fn inherited() -> BTreeMap<OsString, OsString> {
-    let is_passed = |name: &str| !OF_SHELL.contains(&name) && !name.starts_with(OWN_PREFIX);
     let passed = std::env::vars_os().filter(|(name, _)| is_passed(&name.to_string_lossy()));
     DEFAULTS.into_iter().map(|(name, value)| (name.into(), value.into())).chain(passed).collect()
 }
 
+fn is_passed(name: &str) -> bool {
+    !OF_SHELL.contains(&name) && !name.starts_with(OWN_PREFIX)
+}
+
 /// Returns one byte for each variable. That shows nearly every change, and is too little to recover even a
 /// short password.
-fn fingerprints(variables: BTreeMap<OsString, OsString>) -> BTreeMap<String, u8> {
-    let fingerprint = |(name, value): (OsString, OsString)| {
+fn fingerprints(variables: &BTreeMap<OsString, OsString>) -> BTreeMap<String, u8> {
+    let mut fingerprints = BTreeMap::new();
+    for (name, value) in variables {
         let name = name.to_string_lossy().into_owned();
         let value = value.to_string_lossy();
-        let byte = Rng::new(0).split(&format!("{name}={value}")).bits().to_le_bytes()[0];
-        (name, byte)
-    };
-    variables.into_iter().map(fingerprint).collect()
+        let hash = Rng::new(0).split(&format!("{name}={value}")).bits();
+        fingerprints.insert(name, hash.to_le_bytes()[0]);
+    }
+    fingerprints
 }
 
 /// Writes [`ENVIRONMENT_FILE`] with these variables into a run directory.
@@ -42,7 +46,7 @@ fn fingerprints(variables: BTreeMap<OsString, OsString>) -> BTreeMap<String, u8>
 /// # Errors
 /// If it cannot be written.
 pub fn record(run: &Path, variables: &BTreeMap<OsString, OsString>) -> io::Result<()> {
-    fs::write(run.join(ENVIRONMENT_FILE), serde_json::to_vec_pretty(&fingerprints(variables.clone()))?)
+    fs::write(run.join(ENVIRONMENT_FILE), serde_json::to_vec_pretty(&fingerprints(variables))?)
 }
 
 /// Describes in which variables the environment of this process differs from that of a recorded run. Returns
@@ -51,7 +55,7 @@ pub fn record(run: &Path, variables: &BTreeMap<OsString, OsString>) -> io::Resul
 pub fn environment_changes(run: &Path, is_partial: bool) -> Option<String> {
     let before: BTreeMap<String, u8> =
         serde_json::from_slice(&fs::read(run.join(ENVIRONMENT_FILE)).ok()?).ok()?;
-    let now = fingerprints(inherited());
+    let now = fingerprints(&inherited());
 
     let mut changes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for name in before.keys().chain(now.keys()).collect::<BTreeSet<_>>() {
@@ -66,5 +70,5 @@ pub fn environment_changes(run: &Path, is_partial: bool) -> Option<String> {
 
     let parts: Vec<_> =
         changes.iter().map(|(change, names)| format!("{change}: {}", names.join(" "))).collect();
-    if !parts.is_empty() { Some(parts.join("; ")) } else { None }
+    if parts.is_empty() { None } else { Some(parts.join("; ")) }
 }

@@ -39,14 +39,30 @@ pub struct Record<'r> {
 #[derive(Debug, Default)]
 pub struct Journal {
     home: Option<PathBuf>,
-    /// The journal, and the log of each node, with their sizes.
-    files: BTreeMap<Option<NodeId>, (BufWriter<File>, u64)>,
+    /// The log of each node, and the journal under `None`.
+    files: BTreeMap<Option<NodeId>, OpenFile>,
     /// Why a file is incomplete.
     pub error: Option<String>,
 }
 
+#[derive(Debug)]
+struct OpenFile {
+    writer: BufWriter<File>,
+    /// The number of bytes that were written.
+    size: u64,
+}
+
+/// Returns the directory of a node in the run directory `home`.
 pub fn directory_of(home: &Path, node: NodeId) -> PathBuf {
     home.join(format!("nodes/n{}", node.0))
+}
+
+/// Returns the path of the log of a node, or without a node that of the journal.
+fn path_of(home: &Path, node: Option<NodeId>) -> PathBuf {
+    match node {
+        Some(node) => directory_of(home, node).join("node.log"),
+        None => home.join(JOURNAL),
+    }
 }
 
 impl Journal {
@@ -76,33 +92,47 @@ impl Journal {
         });
     }
 
+    /// Adds a line to the log of a node, or without a node to the journal. `line` is called only if it is
+    /// written.
     fn append(&mut self, node: Option<NodeId>, line: impl FnOnce() -> Vec<u8>) {
         let Some(home) = &self.home else { return };
-        let path =
-            || node.map_or_else(|| home.join(JOURNAL), |node| directory_of(home, node).join("node.log"));
-        let write = || {
-            let (file, size) = match self.files.entry(node) {
-                Entry::Occupied(open) => open.into_mut(),
-                Entry::Vacant(place) => {
-                    path().parent().map_or(Ok(()), fs::create_dir_all)?;
-                    place.insert((BufWriter::new(File::create(path())?), 0))
-                }
-            };
-            if *size >= MAX_SIZE {
-                return Err(io::Error::other("it has reached 1 GiB"));
+        let written = match self.files.entry(node) {
+            Entry::Occupied(open) => open.into_mut().append(line),
+            Entry::Vacant(place) => {
+                OpenFile::create(&path_of(home, node)).and_then(|file| place.insert(file).append(line))
             }
-            let line = line();
-            *size += line.len() as u64 + 1;
-            file.write_all(&line).and_then(|()| file.write_all(b"\n"))
         };
-        if let Err(error) = write() {
-            self.error.get_or_insert_with(|| format!("{} is incomplete: {error}", path().display()));
+        if let Err(error) = written {
+            self.error
+                .get_or_insert_with(|| format!("{} is incomplete: {error}", path_of(home, node).display()));
         }
     }
 
     pub fn flush(&mut self) {
-        if let Err(error) = self.files.values_mut().try_for_each(|(file, _)| file.flush()) {
-            self.error.get_or_insert_with(|| format!("the logs and the journal are incomplete: {error}"));
+        for file in self.files.values_mut() {
+            if let Err(error) = file.writer.flush() {
+                self.error.get_or_insert_with(|| format!("the logs and the journal are incomplete: {error}"));
+                return;
+            }
         }
+    }
+}
+
+impl OpenFile {
+    fn create(path: &Path) -> io::Result<OpenFile> {
+        if let Some(directory) = path.parent() {
+            fs::create_dir_all(directory)?;
+        }
+        Ok(OpenFile { writer: BufWriter::new(File::create(path)?), size: 0 })
+    }
+
+    fn append(&mut self, line: impl FnOnce() -> Vec<u8>) -> io::Result<()> {
+        if self.size >= MAX_SIZE {
+            return Err(io::Error::other("it has reached 1 GiB"));
+        }
+        let line = line();
+        self.size += line.len() as u64 + 1;
+        self.writer.write_all(&line)?;
+        self.writer.write_all(b"\n")
     }
 }

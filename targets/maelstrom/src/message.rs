@@ -51,18 +51,54 @@ pub struct Breach {
     pub rule: String,
 }
 
+impl Breach {
+    /// A line that is JSON, but no message.
+    fn malformed_message(why: String) -> Breach {
+        let rule = "a message is an object with `src`, `dest` and the object `body`, and no other member";
+        Breach { name: "malformed message", why, rule: rule.to_owned() }
+    }
+
+    /// A line that could not be parsed as a message, with this error.
+    fn unparsed(line: &[u8], error: &serde_json::Error) -> Breach {
+        if serde_json::from_slice::<serde::de::IgnoredAny>(line).is_ok() {
+            return Breach::malformed_message(error.to_string().replace(" at line 1 column", " at column"));
+        }
+        Breach {
+            name: "output that is no JSON",
+            why: "it is no JSON".to_owned(),
+            rule: "each line of standard output is one message, and logs go to standard error".to_owned(),
+        }
+    }
+
+    fn unknown_address(name: &str, nodes: &[String]) -> Breach {
+        let rule = format!(
+            "`src` and `dest` name a client, a node ({}) or a service ({})",
+            nodes.join(", "),
+            SERVICES.join(", ")
+        );
+        Breach { name: "unknown address", why: format!("there is no {name:?}"), rule }
+    }
+}
+
 /// Returns the beginning of a line, for an error.
 pub fn quote(line: &str) -> String {
     let line = line.trim_end();
-    line.char_indices().nth(QUOTED).map_or_else(|| line.to_owned(), |(end, _)| format!("{}…", &line[..end]))
+    match line.char_indices().nth(QUOTED) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line.to_owned(),
+    }
 }
 
 impl Address {
     fn parse(name: &str, nodes: &[String]) -> Option<Address> {
-        let node =
-            nodes.iter().position(|node| node == name).map(|place| Address::Node(NodeId(place as u16 + 1)));
-        let service = || SERVICES.into_iter().find(|service| *service == name).map(Address::Service);
-        node.or_else(service).or_else(|| name.strip_prefix('c')?.parse().ok().map(Address::Client))
+        if let Some(index) = nodes.iter().position(|node| node == name) {
+            return Some(Address::Node(NodeId(index as u16 + 1)));
+        }
+        if let Some(service) = SERVICES.into_iter().find(|service| *service == name) {
+            return Some(Address::Service(service));
+        }
+        let client = name.strip_prefix('c')?.parse().ok()?;
+        Some(Address::Client(client))
     }
 
     pub fn name(self, nodes: &[String]) -> String {
@@ -82,38 +118,16 @@ impl Message {
 
     /// Reads a line that a node has written. `nodes` are the names of all.
     pub fn parse(line: &[u8], from: NodeId, nodes: &[String]) -> Result<Message, Breach> {
-        let breach = |name, why: String, rule: &str| Breach { name, why, rule: rule.to_owned() };
-        let shape = "a message is an object with `src`, `dest` and the object `body`, and no other member";
-        let Envelope { src, dest, body, .. } = serde_json::from_slice(line).map_err(|error| {
-            let why = error.to_string().replace(" at line 1 column", " at column");
-            match serde_json::from_slice::<serde::de::IgnoredAny>(line) {
-                Ok(_) => breach("malformed message", why, shape),
-                Err(_) => breach(
-                    "output that is no JSON",
-                    "it is no JSON".to_owned(),
-                    "each line of standard output is one message, and logs go to standard error",
-                ),
-            }
-        })?;
+        let Envelope { src, dest, body, .. } =
+            serde_json::from_slice(line).map_err(|error| Breach::unparsed(line, &error))?;
         if !body.get().starts_with('{') || !line.trim_ascii_start().starts_with(b"{") {
-            return Err(breach("malformed message", "it or its body is no object".to_owned(), shape));
+            return Err(Breach::malformed_message("it or its body is no object".to_owned()));
         }
-        let address = |name: &str| {
-            let known = format!(
-                "`src` and `dest` name a client, a node ({}) or a service ({})",
-                nodes.join(", "),
-                SERVICES.join(", ")
-            );
-            Address::parse(name, nodes)
-                .ok_or_else(|| breach("unknown address", format!("there is no {name:?}"), &known))
-        };
-        address(&src)?;
-        Ok(Message {
-            from: Address::Node(from),
-            to: address(&dest)?,
-            source: src.into(),
-            body: body.get().into(),
-        })
+        if Address::parse(&src, nodes).is_none() {
+            return Err(Breach::unknown_address(&src, nodes));
+        }
+        let to = Address::parse(&dest, nodes).ok_or_else(|| Breach::unknown_address(&dest, nodes))?;
+        Ok(Message { from: Address::Node(from), to, source: src.into(), body: body.get().into() })
     }
 
     /// Returns where a reply to it goes.
@@ -140,11 +154,13 @@ impl Message {
         }
         let written = serde_json::from_str(&self.body).map(|Typed { r#type }| r#type).unwrap_or_default();
         let mut name = String::new();
-        for (letter, before) in written.chars().zip([' '].into_iter().chain(written.chars())) {
-            if letter.is_ascii_uppercase() && before.is_ascii_lowercase() {
+        let mut follows_lowercase = false;
+        for letter in written.chars() {
+            if letter.is_ascii_uppercase() && follows_lowercase {
                 name.push('-');
             }
             name.push(if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '-' });
+            follows_lowercase = letter.is_ascii_lowercase();
         }
         name.truncate(MessageKind::LONGEST);
         name.parse().unwrap_or_else(|_| MessageKind::of(&format_args!("untyped")))

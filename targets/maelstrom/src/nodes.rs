@@ -19,16 +19,21 @@ use std::time::Duration;
 
 /// How long a node may take to answer `init`, and `topology`.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long messages of other nodes wait for that. It may need them for its answer.
+/// How long messages of other nodes wait for these answers. The node may need the messages in order to
+/// answer.
 const LONGEST_HOLD: Duration = Duration::from_secs(1);
-/// How long it may take to end after SIGTERM or the end of its input.
+/// How long a node may take to end after SIGTERM or the end of its input.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The longest line, and the most lines and bytes of output and log in one second.
+/// The longest line of output or log, in bytes.
 const MAX_LINE: usize = 16 << 20;
+/// The most lines and bytes of output and log in one second.
 const MAX_LINES: u64 = 200_000;
 const MAX_BYTES: u64 = 256 << 20;
-/// The number of lines of its log that are shown when a node ends.
+/// The number of lines of its log that are shown when a node ends, and the number of bytes of each.
 const LAST_LINES: usize = 8;
+const LAST_LINE_BYTES: usize = 300;
+/// The number of bytes of a flood in which the line to quote is looked for.
+const SAMPLE_BYTES: usize = 1_000;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub enum Stage {
@@ -54,13 +59,31 @@ pub struct Node {
     /// The messages of other nodes that wait until it has answered `init`. Many programs could not handle
     /// them before.
     pub early: Option<Vec<Message>>,
-    /// The ends of its output and of its log that are not a whole line yet.
-    partial: [Vec<u8>; 2],
+    /// The end of its output that is not a whole line yet.
+    partial_output: Vec<u8>,
+    /// The same for its log.
+    partial_log: Vec<u8>,
     /// The number of lines of its output.
     lines: u64,
     last_log: VecDeque<Vec<u8>>,
-    /// A second, and how many lines and bytes it has written in it.
-    written: (u64, u64, u64),
+    written: Written,
+}
+
+/// How much a node has written to its output and its log in one second of the run.
+#[derive(Debug, Default)]
+struct Written {
+    second: u64,
+    lines: u64,
+    bytes: u64,
+}
+
+/// Where a node writes.
+#[derive(Clone, Copy)]
+enum Stream {
+    /// Standard output, with its messages.
+    Output,
+    /// Standard error.
+    Log,
 }
 
 impl Programs {
@@ -77,26 +100,29 @@ impl Programs {
         })
     }
 
+    /// Returns how a node runs this `file`, with `data` as its working directory.
     fn program(&self, file: ProgramFile, data: PathBuf) -> Program {
         let config = &self.config;
         let mut environment = environment::inherited();
-        let own = config.environment.iter().chain(&config.options.environment);
-        environment.extend(own.map(|(name, value)| (name.into(), value.into())));
+        let configured = config.environment.iter().chain(&config.options.environment);
+        environment.extend(configured.map(|(name, value)| (name.into(), value.into())));
 
-        let (shell, interpreter) = match file {
-            ProgramFile::Binary => (None, None),
-            ProgramFile::Script(interpreter) => (None, Some(interpreter)),
-            ProgramFile::Launcher => (Some(OsString::from(SHELL)), None),
-        };
-        let words = config.command.iter().chain(&config.options.arguments).map(OsString::from);
-        let command: Vec<OsString> = shell.into_iter().chain(words).collect();
+        let mut command = Vec::new();
+        if let ProgramFile::Launcher = file {
+            command.push(OsString::from(SHELL));
+        }
+        command.extend(config.command.iter().chain(&config.options.arguments).map(OsString::from));
 
-        let named = command.iter().chain(environment.values()).flat_map(std::env::split_paths);
-        let visible = named
-            .chain(interpreter)
-            .chain(std::fs::canonicalize(&config.command[0]))
-            .chain(config.files.clone())
-            .collect();
+        // The node sees all paths that its command and its environment name.
+        let mut visible: Vec<PathBuf> =
+            command.iter().chain(environment.values()).flat_map(std::env::split_paths).collect();
+        if let ProgramFile::Script(interpreter) = file {
+            visible.push(interpreter);
+        }
+        if let Ok(real_program) = std::fs::canonicalize(&config.command[0]) {
+            visible.push(real_program);
+        }
+        visible.extend_from_slice(&config.files);
         Program { command, environment: environment.into_iter().collect(), data, visible, pid: 0 }
     }
 
@@ -117,12 +143,28 @@ impl Programs {
         Ok(())
     }
 
+    /// Returns the names of all nodes in the order that programs expect: `n0` is the last node, but comes
+    /// first.
     fn sorted_names(&self) -> Vec<&String> {
         let mut names: Vec<&String> = self.names.iter().collect();
-        names.rotate_right(usize::from(self.names.ends_with(&["n0".to_owned()])));
+        if names.last().is_some_and(|name| *name == "n0") {
+            names.rotate_right(1);
+        }
         names
     }
 
+    /// Returns the names of the neighbours of each node, as the request `topology` has them.
+    fn neighbours(&self) -> Value {
+        let names = self.sorted_names();
+        let mut all = serde_json::Map::new();
+        for (index, name) in names.iter().enumerate() {
+            let neighbours = self.config.options.topology.neighbours(index, names.len());
+            all.insert((*name).clone(), neighbours.into_iter().map(|other| names[other].clone()).collect());
+        }
+        Value::Object(all)
+    }
+
+    /// Sends `init` or `topology` to a node, and lets it wait for the answer.
     fn prepare(&mut self, node: NodeId, mut request: Value) {
         request["msg_id"] = (self.node(node).limits + 1).into();
         let message = Message::new(Address::Client(SETUP), Address::Node(node), &request);
@@ -136,7 +178,8 @@ impl Programs {
         let limit = if matches!(stage, Stage::Preparing(_)) { SETUP_TIMEOUT } else { EXIT_TIMEOUT };
         let end = self.now() + limit;
         let state = self.node(node);
-        (state.stage, state.limits) = (stage, state.limits + 1);
+        state.stage = stage;
+        state.limits += 1;
         let number = state.limits;
         self.events.schedule(end, Event::Overdue(node, number));
         self.report_starts();
@@ -148,9 +191,12 @@ impl Programs {
             return reply["in_reply_to"].is_u64();
         };
         if reply["in_reply_to"] != request["msg_id"] {
-            return reply["in_reply_to"]
-                .as_u64()
-                .is_some_and(|id| Some(id) < request["msg_id"].as_u64() && id > 0);
+            // It may answer an earlier request.
+            let (Some(id), Some(last_id)) = (reply["in_reply_to"].as_u64(), request["msg_id"].as_u64())
+            else {
+                return false;
+            };
+            return (1..last_id).contains(&id);
         }
         self.release(node);
         if let Err(breach) = check_type(&request, reply) {
@@ -160,19 +206,12 @@ impl Programs {
                 Breach { rule, ..breach },
             );
         } else if request["type"] == "init" && self.config.workload == "broadcast" {
-            let names = self.sorted_names();
-            let topology = self.config.options.topology;
-            let neighbours = |place| {
-                Value::from_iter(
-                    topology.neighbours(place, names.len()).into_iter().map(|it| names[it].clone()),
-                )
-            };
-            let all =
-                Value::from_iter(names.iter().enumerate().map(|(place, name)| (*name, neighbours(place))));
-            self.prepare(node, json!({"type": "topology", "topology": all}));
+            self.prepare(node, json!({"type": "topology", "topology": self.neighbours()}));
         } else {
             // Restoring its files from now on would lose acknowledged writes.
-            self.disks.iter_mut().for_each(|disks| _ = disks.damaged.remove(&node));
+            if let Some(disks) = &mut self.disks {
+                disks.damaged.remove(&node);
+            }
             self.enter(node, Stage::Serving);
         }
         true
@@ -180,17 +219,20 @@ impl Programs {
 
     /// Delivers the messages that have waited for the start of a node.
     pub(crate) fn release(&mut self, node: NodeId) {
-        for message in self.node(node).early.take().into_iter().flatten() {
+        for message in self.node(node).early.take().unwrap_or_default() {
             self.deliver(message);
         }
     }
 
+    /// Handles the end of the time limit with the number `limit`, unless the node has got a later one.
     pub(crate) fn handle_overdue(&mut self, node: NodeId, limit: u32) -> Result<(), HarnessError> {
         let state = self.node(node);
+        if state.limits != limit {
+            return Ok(());
+        }
         match state.stage.clone() {
-            _ if state.limits != limit => {}
             stage @ Stage::Preparing(_) if state.is_paused => self.enter(node, stage),
-            Stage::Preparing(request) if state.lines == 0 && state.partial[0].is_empty() => {
+            Stage::Preparing(request) if state.lines == 0 && state.partial_output.is_empty() => {
                 self.processes.close_input(node);
                 self.enter(node, Stage::Silent(request));
             }
@@ -205,64 +247,78 @@ impl Programs {
         Ok(())
     }
 
+    /// Ends the run because a node has not answered `request`, with the likely reason.
     fn report_silence(&mut self, node: NodeId, request: &Value) {
         let kind = request["type"].as_str().unwrap_or_default();
         let state = &self.nodes[usize::from(node.0 - 1)];
-        let written = quote(&String::from_utf8_lossy(&state.partial[0]));
-        let (name, why, rule) = match (&state.stage, written.is_empty()) {
-            (Stage::Silent(_), false) => (
-                "output that is not flushed",
-                format!("it wrote this only when its input had ended: {written}"),
-                "a node flushes its output after each line, and answers without waiting for more input"
-                    .to_owned(),
-            ),
-            (_, false) => (
-                "unfinished line",
-                format!("its output ends with {written}"),
-                "each message ends with a line break".to_owned(),
-            ),
-            (_, true) => (
-                "no reply",
-                self.clients.remark().unwrap_or_else(|| format!("nothing answers it{}", state.log_excerpt())),
-                format!("a node answers {kind} with {kind}_ok and `in_reply_to`, and flushes its output"),
-            ),
+        let written = quote(&String::from_utf8_lossy(&state.partial_output));
+        let breach = if written.is_empty() {
+            Breach {
+                name: "no reply",
+                why: self
+                    .clients
+                    .remark()
+                    .unwrap_or_else(|| format!("nothing answers it{}", state.log_excerpt())),
+                rule: format!(
+                    "a node answers {kind} with {kind}_ok and `in_reply_to`, and flushes its output"
+                ),
+            }
+        } else if let Stage::Silent(_) = state.stage {
+            let rule =
+                "a node flushes its output after each line, and answers without waiting for more input";
+            Breach {
+                name: "output that is not flushed",
+                why: format!("it wrote this only when its input had ended: {written}"),
+                rule: rule.to_owned(),
+            }
+        } else {
+            Breach {
+                name: "unfinished line",
+                why: format!("its output ends with {written}"),
+                rule: "each message ends with a line break".to_owned(),
+            }
         };
-        self.violate(
-            &format!("{} did not answer {kind} within {} s", self.name(node), SETUP_TIMEOUT.as_secs()),
-            Breach { name, why, rule },
-        );
+        let happened =
+            format!("{} did not answer {kind} within {} s", self.name(node), SETUP_TIMEOUT.as_secs());
+        self.violate(&happened, breach);
     }
 
-    /// Ends the run, because of something that has `happened`.
+    /// Ends the run, because of something that has `happened`. Only the first violation is reported.
     pub(crate) fn violate(&mut self, happened: &str, Breach { name, why, rule }: Breach) {
-        if !std::mem::replace(&mut self.is_violated, true) {
-            let story = format!("{happened}; {why}");
-            let source = format!("the rule that {rule}");
-            let violation = InvariantViolation { property: name.to_owned(), source, story };
-            self.reported.push_back(ClusterEvent::Violated(violation).into());
+        if self.is_violated {
+            return;
         }
+        self.is_violated = true;
+        let story = format!("{happened}; {why}");
+        let source = format!("the rule that {rule}");
+        let violation = InvariantViolation { property: name.to_owned(), source, story };
+        self.reported.push_back(ClusterEvent::Violated(violation).into());
     }
 
+    /// Stores the new lines of a node's log, sends its new messages, and handles its exit.
     pub(crate) fn handle_activity(
         &mut self,
         Activity { node, output, exit }: Activity,
     ) -> Result<(), HarnessError> {
         let now = self.now();
-        let log = self.take_lines(node, 1, output.errors, exit.is_some())?;
+        let log = self.take_lines(node, Stream::Log, output.errors, exit.is_some())?;
         for line in log.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end) {
             self.journal.log(node, now, line);
             let last = &mut self.node(node).last_log;
-            last.push_back(line[..line.len().min(300)].to_vec());
+            last.push_back(line[..line.len().min(LAST_LINE_BYTES)].to_vec());
             last.drain(..last.len().saturating_sub(LAST_LINES));
         }
+
         if let Stage::Silent(request) = self.node(node).stage.clone() {
-            self.node(node).partial[0].extend(output.data);
+            self.node(node).partial_output.extend(output.data);
             if exit.is_some() {
                 self.report_silence(node, &request);
             }
             return Ok(());
         }
-        for line in self.take_lines(node, 0, output.data, false)?.split_inclusive(|byte| *byte == b'\n') {
+
+        let lines = self.take_lines(node, Stream::Output, output.data, false)?;
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
             self.node(node).lines += 1;
             match Message::parse(line, node, &self.names) {
                 Ok(message) => self.send(message),
@@ -276,6 +332,7 @@ impl Programs {
                 }
             }
         }
+
         let Some(status) = exit else { return Ok(()) };
         match self.node(node).stage {
             Stage::Terminating(true) => return self.start_node(node),
@@ -290,48 +347,50 @@ impl Programs {
         Ok(())
     }
 
-    /// Adds to the output (0) or the log (1) of a node, and returns its whole lines, or `all` of it.
+    /// Adds to a stream of a node, and returns the whole lines that it has now, or `all` of it.
+    ///
+    /// # Errors
+    /// If the node floods the stream.
     fn take_lines(
         &mut self,
         node: NodeId,
-        stream: usize,
+        stream: Stream,
         mut bytes: Vec<u8>,
         all: bool,
     ) -> Result<Vec<u8>, HarnessError> {
         let Time(now) = self.now();
         let state = self.node(node);
-        let second = now / 1_000_000_000;
-        let count = bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
-        let (_, lines, size) = Some(state.written).filter(|it| it.0 == second).unwrap_or_default();
-        state.written = (second, lines + count, size + bytes.len() as u64);
-        let end = if all {
+        state.written.add(now / 1_000_000_000, &bytes);
+        let (partial, stream_name) = match stream {
+            Stream::Output => (&mut state.partial_output, "output"),
+            Stream::Log => (&mut state.partial_log, "log"),
+        };
+
+        let end_of_lines = if all {
             Some(bytes.len())
         } else {
             bytes.iter().rposition(|byte| *byte == b'\n').map(|last| last + 1)
         };
-        let rest = bytes.split_off(end.unwrap_or(0));
         let mut whole = Vec::new();
-        if end.is_some() {
-            whole = [std::mem::take(&mut state.partial[stream]), bytes].concat();
+        if let Some(end) = end_of_lines {
+            whole = std::mem::take(partial);
+            whole.extend_from_slice(&bytes[..end]);
+            bytes.drain(..end);
         }
-        state.partial[stream].extend(rest);
-        let (limit, sample) = match state.written {
-            _ if state.partial[stream].len() > MAX_LINE => {
-                (format!("a line may have {} MiB", MAX_LINE >> 20), &state.partial[stream])
-            }
-            (_, lines, size) if lines > MAX_LINES || size > MAX_BYTES => (
-                format!("output and log may have {MAX_LINES} lines and {} MiB in a second", MAX_BYTES >> 20),
-                &whole,
-            ),
-            _ => return Ok(whole),
+        partial.extend(bytes);
+
+        let (limit, sample) = if partial.len() > MAX_LINE {
+            (format!("a line may have {} MiB", MAX_LINE >> 20), &*partial)
+        } else if state.written.lines > MAX_LINES || state.written.bytes > MAX_BYTES {
+            let mib = MAX_BYTES >> 20;
+            (format!("output and log may have {MAX_LINES} lines and {mib} MiB in a second"), &whole)
+        } else {
+            return Ok(whole);
         };
-        let sample =
-            sample[..sample.len().min(1_000)].split(|byte| *byte == b'\n').next().unwrap_or_default();
-        let why = format!(
-            "it floods its {}: {limit}. It writes: {}",
-            ["output", "log"][stream],
-            quote(&String::from_utf8_lossy(sample))
-        );
+        let sample = &sample[..sample.len().min(SAMPLE_BYTES)];
+        let first_line = sample.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        let quoted = quote(&String::from_utf8_lossy(first_line));
+        let why = format!("it floods its {stream_name}: {limit}. It writes: {quoted}");
         Err(HarnessError::new(format!("go on with {} at {}", self.name(node), Time(now)), why).advise(
             "Look for a loop that does not wait, or for nodes that answer each message with several.",
         ))
@@ -343,11 +402,22 @@ impl Programs {
             .nodes
             .iter()
             .zip(&self.names)
-            .filter(|(node, _)| node.stage == Stage::Serving && !node.partial[0].is_empty());
+            .filter(|(node, _)| node.stage == Stage::Serving && !node.partial_output.is_empty());
         unfinished.map(|(node, name)| {
-            let end = quote(&String::from_utf8_lossy(&node.partial[0]));
+            let end = quote(&String::from_utf8_lossy(&node.partial_output));
             format!("the output of {name} ends within a line; each message needs a line break, and must be flushed: {end}")
         })
+    }
+}
+
+impl Written {
+    /// Counts bytes that were written in this second. A new second begins a new count.
+    fn add(&mut self, second: u64, bytes: &[u8]) {
+        if second != self.second {
+            *self = Written { second, lines: 0, bytes: 0 };
+        }
+        self.lines += bytes.iter().filter(|byte| **byte == b'\n').count() as u64;
+        self.bytes += bytes.len() as u64;
     }
 }
 

@@ -51,8 +51,11 @@ struct Settings<'s>(&'s BTreeMap<String, Value>);
 
 impl Settings<'_> {
     fn get<T: DeserializeOwned>(&self, name: &str) -> Result<T, String> {
-        let value = self.0.get(name).unwrap_or(&Value::Null);
-        let value = value.as_str().map_or_else(|| value.clone(), |word| history::typed::name(word).into());
+        let value = match self.0.get(name) {
+            Some(Value::String(word)) => history::typed::name(word).into(),
+            Some(other) => other.clone(),
+            None => Value::Null,
+        };
         T::deserialize(&value).map_err(|error| format!("{name} = {value}: {error}"))
     }
 
@@ -65,10 +68,10 @@ impl Settings<'_> {
             Some(digits) => digits.parse().ok(),
             None => value.as_f64(),
         };
-        let number = number.filter(|number| (0.0..=most).contains(number));
-        number
-            .map(Some)
-            .ok_or_else(|| format!("{name} = {value}: use a number from 0 to {most}, without a unit"))
+        match number {
+            Some(number) if (0.0..=most).contains(&number) => Ok(Some(number)),
+            _ => Err(format!("{name} = {value}: use a number from 0 to {most}, without a unit")),
+        }
     }
 }
 
@@ -97,35 +100,30 @@ impl Options {
     }
 
     /// Returns the names of `count` nodes in the order of their numbers. They count from `n0`, unless the
-    /// settings have others. That one is the last node, so that every other name means the same node to a
+    /// settings have others. `n0` is the last node, so that every other name means the same node to a
     /// program as to plans and options.
     ///
     /// # Errors
     /// If the settings have too few names, or one that cannot be used.
     pub fn names(&self, count: u16) -> Result<Vec<String>, String> {
-        let name = |number: u16| {
-            if self.names.is_empty() {
-                Some(format!("n{number}"))
-            } else {
-                self.names.get(usize::from(number)).cloned()
+        let mut names: Vec<String> = if self.names.is_empty() {
+            (0..count).map(|number| format!("n{number}")).collect()
+        } else {
+            let given = self.names.get(..usize::from(count));
+            given.ok_or_else(|| format!("`names` has fewer than {count} names"))?.to_vec()
+        };
+
+        for name in &names {
+            let is_repeated = names.iter().filter(|other| *other == name).count() > 1;
+            if is_repeated || !is_usable_name(name) {
+                return Err(format!(
+                    "a node cannot be called {name:?}: use different words that do not begin with c, as clients do"
+                ));
             }
-        };
-        let names: Option<Vec<String>> = (0..count).map(name).collect();
-        let mut names = names.ok_or_else(|| format!("`names` has fewer than {count} names"))?;
-        let is_usable = |name: &String| {
-            let is_word =
-                name.bytes().all(|letter| letter.is_ascii_alphanumeric() || b"-_.".contains(&letter));
-            is_word && !name.is_empty() && !name.starts_with('c') && !SERVICES.contains(&name.as_str())
-        };
-        if let Some(name) =
-            names.iter().find(|name| !is_usable(name) || names.iter().filter(|it| it == name).count() > 1)
-        {
-            return Err(format!(
-                "a node cannot be called {name:?}: use different words that do not begin with c, as clients do"
-            ));
         }
-        let first = usize::from(names.first().is_some_and(|name| name == "n0"));
-        names.rotate_left(first);
+        if names.first().is_some_and(|name| name == "n0") {
+            names.rotate_left(1);
+        }
         Ok(names)
     }
 
@@ -137,4 +135,10 @@ impl Options {
             Distribution::Exponential => rng.exponential(self.latency),
         }
     }
+}
+
+/// Returns whether a name is a word that no client and no service could have.
+fn is_usable_name(name: &str) -> bool {
+    let is_word = name.bytes().all(|letter| letter.is_ascii_alphanumeric() || b"-_.".contains(&letter));
+    is_word && !name.is_empty() && !name.starts_with('c') && !SERVICES.contains(&name)
 }

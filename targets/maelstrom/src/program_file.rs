@@ -29,15 +29,16 @@ impl ProgramFile {
     /// # Errors
     /// If it cannot be executed on any target.
     pub fn of(path: &str) -> Result<ProgramFile, HarnessError> {
-        let failed = |why: String| HarnessError::new(format!("run {path}"), why);
-        let (head, mode) = head_and_mode(path).map_err(|error| failed(error.to_string()))?;
+        let doing = format!("run {path}");
+        let (head, mode) = head_and_mode(path).map_err(|error| HarnessError::new(&doing, error))?;
+        // The first line without `#!`, if it begins with that.
         let line = head.strip_prefix(b"#!").and_then(|rest| rest.split(|byte| *byte == b'\n').next());
         if line.is_none() && !head.contains(&0) {
             return Ok(ProgramFile::Launcher);
         }
 
         if mode & 0o111 == 0 {
-            let error = failed("Permission denied: it is not executable".to_owned());
+            let error = HarnessError::new(doing, "Permission denied: it is not executable");
             return Err(error.advise(format!("Use `chmod +x {path}`.")));
         }
         let Some(line) = line else { return Ok(ProgramFile::Binary) };
@@ -45,12 +46,12 @@ impl ProgramFile {
         let word = line.split(|byte| b" \t".contains(byte)).find(|word| !word.is_empty()).unwrap_or_default();
         let interpreter = Path::new(OsStr::from_bytes(word));
         if line.ends_with(b"\r") {
-            let error = failed("its first line ends with a carriage return, as on Windows".to_owned());
+            let error = HarnessError::new(doing, "its first line ends with a carriage return, as on Windows");
             return Err(error.advise("Save it with the line breaks of Unix, for example with `dos2unix`."));
         }
         match interpreter.metadata() {
             Ok(_) => Ok(ProgramFile::Script(interpreter.to_owned())),
-            Err(error) => Err(failed(format!("{}: {error}", interpreter.display()))
+            Err(error) => Err(HarnessError::new(doing, format!("{}: {error}", interpreter.display()))
                 .advise("The first line of a script must name its interpreter.")),
         }
     }

@@ -11,9 +11,10 @@ use sim::{DelaySeed, Environment, Network};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The least and the greatest time that a message takes without any latency. It is fixed for each link, which
-/// so keeps the order.
-const HOP: [Duration; 2] = [Duration::from_micros(100), Duration::from_micros(400)];
+/// The least and the greatest time that a message takes without any latency. That time is fixed for each
+/// link, so the link keeps the order of its messages.
+const SHORTEST_HOP: Duration = Duration::from_micros(100);
+const LONGEST_HOP: Duration = Duration::from_micros(400);
 /// The largest number of messages that are recorded for the page.
 const MAX_RECORDED: usize = 1_000_000;
 
@@ -40,26 +41,26 @@ pub struct Routes {
 
 impl Routes {
     pub fn new(nodes: u16, rng: &Rng) -> Routes {
-        let none = Duration::ZERO;
-        let loss = 0;
         let perfect = Environment {
-            delay_min: none,
-            delay_mean: none,
-            loss,
-            duplicate: loss,
-            sync_mean: none,
+            delay_min: Duration::ZERO,
+            delay_mean: Duration::ZERO,
+            loss: 0,
+            duplicate: 0,
+            sync_mean: Duration::ZERO,
             drift: 0,
         };
         let mut network = Network::new(nodes.into(), perfect, rng.split("network"));
         // Shrinking repeats the operations and faults of a run, and must meet the same delays and losses.
         network.delay_seed = DelaySeed::from_rng(rng);
-        let row = |from: u16| {
+
+        let mut hops = Vec::new();
+        for from in 0..=nodes {
             let mut rng = rng.split(&format!("links of {from}"));
-            (0..=nodes).map(|_| rng.span(HOP[0], HOP[1])).collect()
-        };
+            hops.push((0..=nodes).map(|_| rng.span(SHORTEST_HOP, LONGEST_HOP)).collect());
+        }
         Routes {
             network,
-            hops: (0..=nodes).map(row).collect(),
+            hops,
             last_sent: vec![vec![Time::ZERO; usize::from(nodes) + 1]; usize::from(nodes) + 1],
             rng: rng.split("latencies"),
             sent: 0,
@@ -87,8 +88,8 @@ impl Programs {
         let [from, to] = ends.map(|end| if let Address::Node(node) = end { node } else { NodeId(0) });
         let mut delay = routes.hops[usize::from(from.0)][usize::from(to.0)];
         if !ends.iter().any(|end| matches!(end, Address::Client(_))) {
-            (routes.sent, routes.bytes_sent) =
-                (routes.sent + 1, routes.bytes_sent + message.body.len() as u64);
+            routes.sent += 1;
+            routes.bytes_sent += message.body.len() as u64;
             let last = &mut routes.last_sent[usize::from(from.0)][usize::from(to.0)];
             now = now.max(Time(last.0 + 1));
             *last = now;
@@ -96,15 +97,19 @@ impl Programs {
             // The network draws its losses from the same seed.
             delay += self.config.options.delay(&mut routes.rng.split("latency"));
         }
+
         let is_between_nodes = from.0 != 0 && to.0 != 0;
-        let arrivals = match is_between_nodes && from != to {
-            true => routes.network.send(now, Link { from, to }, || message.kind(), || message.clone()),
-            false => [Some(now), None],
+        let arrivals = if is_between_nodes && from != to {
+            routes.network.send(now, Link { from, to }, || message.kind(), || message.clone())
+        } else {
+            [Some(now), None]
         };
         let arrivals = arrivals.map(|time| time.map(|time| time + delay));
         let arrives = arrivals.into_iter().flatten().min();
-        if let Some(recorded) =
-            routes.recorded.as_mut().filter(|it| is_between_nodes && it.len() < MAX_RECORDED)
+
+        if is_between_nodes
+            && let Some(recorded) = &mut routes.recorded
+            && recorded.len() < MAX_RECORDED
         {
             recorded.push(SentMessage { sent: now, arrives, from, to, kind: message.kind() });
         }
@@ -114,12 +119,15 @@ impl Programs {
         }
     }
 
+    /// Adds a message to the journal.
     pub(crate) fn record(&mut self, message: &Message, arrives: Option<Time>) {
-        if let Some(Ok(body)) = self.journal.is_kept().then(|| serde_json::from_str(&message.body)) {
-            let src = message.from.name(&self.names);
-            let dest = message.to.name(&self.names);
-            self.journal.record(&Record { sent: self.now(), arrives, src: &src, dest: &dest, body });
+        if !self.journal.is_kept() {
+            return;
         }
+        let Ok(body) = serde_json::from_str(&message.body) else { return };
+        let src = message.from.name(&self.names);
+        let dest = message.to.name(&self.names);
+        self.journal.record(&Record { sent: self.now(), arrives, src: &src, dest: &dest, body });
     }
 
     /// Returns a remark if the faults name a kind of message that no node has sent.
@@ -135,17 +143,20 @@ impl Programs {
     fn record_loss(&mut self, message: &Message, to: NodeId) {
         const RECENT: usize = 10_000;
         let now = self.now();
-        let recent = self.routes.recorded.iter_mut().flatten().rev().take(RECENT);
-        let of_link = recent.filter(|it| it.to == to && Address::Node(it.from) == message.from);
+        let Some(recorded) = &mut self.routes.recorded else { return };
+        let recent = recorded.iter_mut().rev().take(RECENT);
+        let of_link = recent.filter(|sent| sent.to == to && Address::Node(sent.from) == message.from);
 
         // In real time, a message is delivered a little after its planned arrival.
-        let has_arrived =
-            |it: &&mut SentMessage| it.arrives.is_some_and(|at| at <= now && now.since(at) < HOP[1] * 25);
-        if let Some(lost) = of_link.filter(has_arrived).max_by_key(|it| it.arrives) {
+        let lateness = LONGEST_HOP * 25;
+        let just_arrived =
+            of_link.filter(|sent| sent.arrives.is_some_and(|at| at <= now && now.since(at) < lateness));
+        if let Some(lost) = just_arrived.max_by_key(|sent| sent.arrives) {
             lost.arrives = None;
         }
     }
 
+    /// Hands a message that has arrived to its receiver.
     pub(crate) fn deliver(&mut self, message: Message) {
         match message.to {
             Address::Node(node) if self.node(node).stage == Stage::Down => self.record_loss(&message, node),
@@ -154,8 +165,10 @@ impl Programs {
                     return early.push(message);
                 }
                 if !self.routes.awaited.is_empty() && matches!(message.from, Address::Node(_)) {
-                    let kind = Some(message.kind()).filter(|kind| self.routes.awaited.contains(kind));
-                    self.routes.arrived.extend(kind.map(|kind| (kind, node)));
+                    let kind = message.kind();
+                    if self.routes.awaited.contains(&kind) {
+                        self.routes.arrived.push((kind, node));
+                    }
                 }
                 self.processes.write(node, message.line(self.routes.delivered, &self.names).as_bytes());
                 self.routes.delivered += 1;

@@ -10,8 +10,22 @@ pub const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 /// How many states `seq-kv` keeps, and so how many writes a read may miss.
 const STATES: u64 = 32;
 
-/// For the JSON of each key, its values with the numbers of their writes, ascending.
-type Versions = BTreeMap<String, Vec<(u64, Value)>>;
+/// The codes of Maelstrom's errors.
+const NOT_SUPPORTED: u32 = 10;
+const MALFORMED_REQUEST: u32 = 12;
+const KEY_DOES_NOT_EXIST: u32 = 20;
+const PRECONDITION_FAILED: u32 = 22;
+
+/// The values of each key, the oldest first. A key is the text of its JSON.
+type Versions = BTreeMap<String, Vec<Version>>;
+
+/// One value of a key.
+#[derive(Debug, Clone)]
+struct Version {
+    /// The number of the write that has stored it.
+    write: u64,
+    value: Value,
+}
 
 #[derive(Debug, Default)]
 pub struct Services {
@@ -30,30 +44,40 @@ fn error(code: u32, text: &str) -> Value {
     json!({"type": "error", "code": code, "text": text})
 }
 
+/// Returns the value of a key after the write with the number `state`.
 fn value_at<'v>(store: &'v Versions, key: &str, state: u64) -> Option<&'v Value> {
-    store.get(key)?.iter().rev().find(|(written, _)| *written <= state).map(|(_, value)| value)
+    let version = store.get(key)?.iter().rev().find(|version| version.write <= state)?;
+    Some(&version.value)
+}
+
+fn has_members(request: &Value, members: &[&str]) -> bool {
+    members.iter().all(|member| request.get(member).is_some())
 }
 
 /// Returns the reply to a request for a key with this value, and the new value if it writes one.
 fn execute(request: &Value, old: Option<&Value>) -> (Value, Option<Value>) {
-    let has = |members: &[&str]| members.iter().all(|member| request.get(member).is_some());
     match (request["type"].as_str().unwrap_or_default(), old) {
-        ("write", _) if has(&["key", "value"]) => {
+        ("write", _) if has_members(request, &["key", "value"]) => {
             (json!({"type": "write_ok"}), Some(request["value"].clone()))
         }
         ("read", Some(value)) => (json!({"type": "read_ok", "value": value}), None),
-        ("cas", _) if has(&["key", "to"]) => match old {
-            None if request["create_if_not_exists"] != true => (error(20, "key does not exist"), None),
+        ("cas", _) if has_members(request, &["key", "to"]) => match old {
+            None if request["create_if_not_exists"] != true => {
+                (error(KEY_DOES_NOT_EXIST, "key does not exist"), None)
+            }
             Some(value) if *value != request["from"] => {
-                (error(22, &format!("current value {value} is not {}", request["from"])), None)
+                let text = format!("current value {value} is not {}", request["from"]);
+                (error(PRECONDITION_FAILED, &text), None)
             }
             _ => (json!({"type": "cas_ok"}), Some(request["to"].clone())),
         },
-        ("read", None) if has(&["key"]) => (error(20, "key does not exist"), None),
-        ("read" | "write" | "cas", _) => {
-            (error(12, "read needs key; write, key and value; cas, key, from and to"), None)
+        ("read", None) if has_members(request, &["key"]) => {
+            (error(KEY_DOES_NOT_EXIST, "key does not exist"), None)
         }
-        _ => (error(10, "this service has read, write and cas"), None),
+        ("read" | "write" | "cas", _) => {
+            (error(MALFORMED_REQUEST, "read needs key; write, key and value; cas, key, from and to"), None)
+        }
+        _ => (error(NOT_SUPPORTED, "this service has read, write and cas"), None),
     }
 }
 
@@ -65,7 +89,7 @@ fn apply(store: &mut Versions, request: &Value, number: u64) -> Value {
     if let Some(new) = new {
         let versions = store.entry(key).or_default();
         versions.drain(..versions.len().saturating_sub(STATES as usize));
-        versions.push((number, new));
+        versions.push(Version { write: number, value: new });
     }
     reply
 }
@@ -81,7 +105,7 @@ impl Services {
                 self.timestamp += 1;
                 json!({"type": "ts_ok", "ts": self.timestamp - 1})
             }
-            _ => error(10, "this service has only ts"),
+            _ => error(NOT_SUPPORTED, "this service has only ts"),
         };
         reply["in_reply_to"] = request["msg_id"].clone();
         reply
@@ -101,14 +125,18 @@ impl Services {
         apply(&mut self.sequential, request, self.writes)
     }
 
-    /// A request goes to one of two copies. Half of the time, that has just got the other's value of the key,
-    /// if it is newer.
+    /// A request goes to one of two copies. Half of the time, that copy first gets the key's value from the
+    /// other copy, if that value is newer.
     fn eventually(&mut self, request: &Value, rng: &mut Rng) -> Value {
         let chosen = usize::from(rng.coin(0.5));
         let key = request["key"].to_string();
-        let [own, other] =
-            [chosen, 1 - chosen].map(|copy| self.copies[copy].get(&key).and_then(|it| it.last()).cloned());
-        if let Some(newer) = other.filter(|other| rng.coin(0.5) && own.is_none_or(|own| own.0 < other.0)) {
+        let ours = self.copies[chosen].get(&key).and_then(|versions| versions.last());
+        let theirs = self.copies[1 - chosen].get(&key).and_then(|versions| versions.last());
+        if let Some(theirs) = theirs
+            && rng.coin(0.5)
+            && ours.is_none_or(|ours| ours.write < theirs.write)
+        {
+            let newer = theirs.clone();
             self.copies[chosen].insert(key, vec![newer]);
         }
         self.clock += 1;

@@ -18,21 +18,26 @@ pub enum Topology {
 impl Topology {
     /// Returns the neighbours of one of `count` nodes, which are numbered from 0.
     pub fn neighbours(self, node: usize, count: usize) -> Vec<usize> {
-        let row = (1..=count).find(|side| side * side >= count).unwrap_or(1);
-        let are_neighbours = |other: &usize| {
-            let low = node.min(*other);
-            let high = node.max(*other);
-            low != high
-                && match self {
-                    Topology::Line => high == low + 1,
-                    Topology::Grid => high == low + row || high == low + 1 && high % row != 0,
-                    Topology::Tree2 => (high - 1) / 2 == low,
-                    Topology::Tree3 => (high - 1) / 3 == low,
-                    Topology::Tree4 => (high - 1) / 4 == low,
-                    Topology::Total => true,
-                }
-        };
-        (0..count).filter(are_neighbours).collect()
+        let row_length = (1..=count).find(|side| side * side >= count).unwrap_or(1);
+        (0..count)
+            .filter(|&other| other != node && self.links(node.min(other), node.max(other), row_length))
+            .collect()
+    }
+
+    /// Returns whether two nodes are neighbours. `low` has the smaller number.
+    fn links(self, low: usize, high: usize, row_length: usize) -> bool {
+        match self {
+            Topology::Line => high == low + 1,
+            Topology::Grid => {
+                let is_below = high == low + row_length;
+                let is_next_in_row = high == low + 1 && !high.is_multiple_of(row_length);
+                is_below || is_next_in_row
+            }
+            Topology::Tree2 => (high - 1) / 2 == low,
+            Topology::Tree3 => (high - 1) / 3 == low,
+            Topology::Tree4 => (high - 1) / 4 == low,
+            Topology::Total => true,
+        }
     }
 }
 

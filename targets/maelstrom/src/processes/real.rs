@@ -7,7 +7,7 @@ use linux::tether::Tether;
 use linux::virtual_time::{DATA_VARIABLE, Output, Program};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -20,11 +20,16 @@ const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct RealProcesses {
     begin: Instant,
     running: BTreeMap<NodeId, Running>,
-    outputs: (SyncSender<Written>, Receiver<Written>),
+    /// The channel on which the threads that read from the processes pass on what they have read.
+    sender: SyncSender<Written>,
+    receiver: Receiver<Written>,
 }
 
-/// The id of a process, and a part of its output.
-type Written = (u32, Output);
+/// A part of the output of a process.
+struct Written {
+    pid: u32,
+    output: Output,
+}
 
 struct Running {
     child: Child,
@@ -36,45 +41,62 @@ struct Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Until it is reaped, its id is its own.
+        // Until the process is reaped, no other can have its id.
         if self.exited.is_none() {
-            let _ended = (process::signal_all(self.child.id(), libc::SIGKILL), self.child.wait());
+            let _ = process::signal_all(self.child.id(), libc::SIGKILL);
+            let _ = self.child.wait();
         }
     }
 }
 
 impl RealProcesses {
     pub fn new() -> RealProcesses {
-        RealProcesses { begin: Instant::now(), running: BTreeMap::new(), outputs: mpsc::sync_channel(256) }
+        let (sender, receiver) = mpsc::sync_channel(256);
+        RealProcesses { begin: Instant::now(), running: BTreeMap::new(), sender, receiver }
     }
 
+    /// Starts a thread that passes on all that a process writes to `stream`.
     fn forward(&self, pid: u32, stream: Option<impl Read + Send + 'static>, wrap: fn(Vec<u8>) -> Output) {
-        let sender = self.outputs.0.clone();
-        let mut buffer = vec![0; 64 << 10];
         let Some(mut stream) = stream else { return };
+        let sender = self.sender.clone();
+        let mut buffer = vec![0; 64 << 10];
         thread::spawn(move || {
-            while let Ok(length @ 1..) = stream.read(&mut buffer)
-                && sender.send((pid, wrap(buffer[..length].to_vec()))).is_ok()
-            {}
+            while let Ok(length @ 1..) = stream.read(&mut buffer) {
+                let output = wrap(buffer[..length].to_vec());
+                if sender.send(Written { pid, output }).is_err() {
+                    break;
+                }
+            }
         });
     }
 
+    /// Sends a signal to all processes of a node. Returns the id of its first one, if that has worked.
     fn signal(&self, node: NodeId, signal: i32) -> Option<u32> {
         let pid = self.running.get(&node).filter(|running| running.exited.is_none())?.child.id();
         process::signal_all(pid, signal).ok().map(|()| pid)
     }
 
+    /// Removes a node whose process has exited so long ago that its last output has arrived.
     fn take_exit(&mut self) -> Option<Activity> {
-        let (node, status) = self.running.iter_mut().find_map(|(node, running)| {
-            let status = running.child.try_wait().ok()??;
-            if running.exited.get_or_insert_with(Instant::now).elapsed() > 2 * POLL_INTERVAL {
-                Some((*node, status))
-            } else {
-                None
+        for (&node, running) in &mut self.running {
+            let Ok(Some(status)) = running.child.try_wait() else { continue };
+            let exited = running.exited.get_or_insert_with(Instant::now);
+            if exited.elapsed() > 2 * POLL_INTERVAL {
+                self.running.remove(&node);
+                return Some(Activity { node, output: Output::default(), exit: Some(status) });
             }
-        })?;
-        self.running.remove(&node);
-        Some(Activity { node, output: Output::default(), exit: Some(status) })
+        }
+        None
+    }
+}
+
+/// Writes lines to the standard input of a process, until their channel or the input is closed.
+fn write_input(stdin: Option<ChildStdin>, lines: &Receiver<Vec<u8>>) {
+    let Some(mut stdin) = stdin else { return };
+    for line in lines {
+        if stdin.write_all(&line).is_err() {
+            return;
+        }
     }
 }
 
@@ -101,20 +123,22 @@ impl Processes for RealProcesses {
         self.forward(child.id(), child.stderr.take(), |errors| Output { errors, ..Output::default() });
         let (input, lines) = mpsc::channel::<Vec<u8>>();
         let stdin = child.stdin.take();
-        thread::spawn(move || {
-            stdin.map(|mut stdin| lines.iter().try_for_each(|line| stdin.write_all(&line)))
-        });
+        thread::spawn(move || write_input(stdin, &lines));
         self.running.insert(node, Running { child, input: Some(input), exited: None, _tether: tether });
         Ok(())
     }
 
     fn write(&mut self, node: NodeId, bytes: &[u8]) {
-        let _closed =
-            self.running.get(&node).and_then(|running| running.input.as_ref()?.send(bytes.to_vec()).ok());
+        if let Some(Running { input: Some(input), .. }) = self.running.get(&node) {
+            // This fails only if the process has closed its input.
+            let _ = input.send(bytes.to_vec());
+        }
     }
 
     fn close_input(&mut self, node: NodeId) {
-        self.running.entry(node).and_modify(|running| running.input = None);
+        if let Some(running) = self.running.get_mut(&node) {
+            running.input = None;
+        }
     }
 
     fn kill(&mut self, node: NodeId) {
@@ -141,9 +165,9 @@ impl Processes for RealProcesses {
             if let Some(exit) = self.take_exit() {
                 return Ok(Some(exit));
             }
-            match self.outputs.1.recv_timeout(until.since(self.now()).min(POLL_INTERVAL)) {
-                Ok((pid, output)) => {
-                    // Otherwise it was killed since.
+            match self.receiver.recv_timeout(until.since(self.now()).min(POLL_INTERVAL)) {
+                Ok(Written { pid, output }) => {
+                    // The output of a process that was killed in the meantime is dropped.
                     if let Some((node, _)) =
                         self.running.iter().find(|(_, running)| running.child.id() == pid)
                     {

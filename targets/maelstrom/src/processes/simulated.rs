@@ -11,6 +11,7 @@ use std::time::Duration;
 
 /// What the monotonic clocks show at the beginning.
 const UPTIME: Time = Time::from_secs(1_000);
+/// The rate of a correct clock, in parts per million.
 const TRUE_RATE: u32 = 1_000_000;
 /// The longest time before a process begins. Otherwise the timers of all nodes would expire together.
 const LONGEST_START: Duration = Duration::from_millis(5);
@@ -28,9 +29,11 @@ pub struct SimulatedProcesses {
 
 struct Machine {
     sandbox: Option<Sandbox>,
+    /// How often a process was started on it.
     starts: u32,
-    /// When the sandbox may first run, and when it runs next unless it gets input.
+    /// When the sandbox may first run.
     earliest: Time,
+    /// When the sandbox runs next, unless it gets input.
     due: Time,
     is_paused: bool,
     clock: Clock,
@@ -38,13 +41,9 @@ struct Machine {
     jumped: i64,
 }
 
-fn on_grid(time: Time) -> Time {
-    Time(time.0.checked_next_multiple_of(RESOLUTION).unwrap_or(u64::MAX))
-}
-
-impl SimulatedProcesses {
-    pub fn new(nodes: u16, disks: Option<Disks>, rng: Rng) -> Result<SimulatedProcesses, String> {
-        let machine = |_| Machine {
+impl Machine {
+    fn new() -> Machine {
+        Machine {
             sandbox: None,
             starts: 0,
             earliest: Time::ZERO,
@@ -52,10 +51,24 @@ impl SimulatedProcesses {
             is_paused: false,
             clock: Clock::new(UPTIME, TRUE_RATE),
             jumped: 0,
-        };
+        }
+    }
+
+    fn can_run(&self) -> bool {
+        self.sandbox.is_some() && !self.is_paused
+    }
+}
+
+/// Rounds a time up to the resolution of virtual time.
+fn on_grid(time: Time) -> Time {
+    Time(time.0.checked_next_multiple_of(RESOLUTION).unwrap_or(u64::MAX))
+}
+
+impl SimulatedProcesses {
+    pub fn new(nodes: u16, disks: Option<Disks>, rng: Rng) -> Result<SimulatedProcesses, String> {
         Ok(SimulatedProcesses {
             now: Time::ZERO,
-            machines: (0..nodes).map(machine).collect(),
+            machines: (0..nodes).map(|_| Machine::new()).collect(),
             disks,
             rng,
             inexact: None,
@@ -72,7 +85,9 @@ impl SimulatedProcesses {
     }
 
     fn with_sandbox(&mut self, node: NodeId, act: impl FnOnce(&mut Sandbox)) {
-        self.wake(node).sandbox.as_mut().map(act);
+        if let Some(sandbox) = &mut self.wake(node).sandbox {
+            act(sandbox);
+        }
     }
 }
 
@@ -92,8 +107,14 @@ impl Processes for SimulatedProcesses {
             None => self.supervisor.spawn(&program, &rng)?,
         });
         machine.earliest = on_grid(self.now + rng.span(Duration::ZERO, LONGEST_START));
-        (machine.starts, machine.due, machine.is_paused) = (machine.starts + 1, machine.earliest, false);
-        self.inexact = self.inexact.take().or_else(|| Some((None, self.supervisor.inexact()?)));
+        machine.due = machine.earliest;
+        machine.starts += 1;
+        machine.is_paused = false;
+        if self.inexact.is_none()
+            && let Some(why) = self.supervisor.inexact()
+        {
+            self.inexact = Some((None, why));
+        }
         Ok(())
     }
 
@@ -141,18 +162,19 @@ impl Processes for SimulatedProcesses {
 
     fn advance(&mut self, until: Time) -> Result<Option<Activity>, (NodeId, String)> {
         loop {
-            let running =
-                self.machines.iter_mut().zip(1..).filter(|(it, _)| it.sandbox.is_some() && !it.is_paused);
-            let Some((machine, number)) =
-                running.min_by_key(|(it, _)| it.due).filter(|(it, _)| it.due <= until)
-            else {
-                self.now = self.now.max(until);
-                return Ok(None);
+            let running = self.machines.iter_mut().zip(1..).filter(|(machine, _)| machine.can_run());
+            let (machine, number) = match running.min_by_key(|(machine, _)| machine.due) {
+                Some((machine, number)) if machine.due <= until => (machine, number),
+                _ => {
+                    self.now = self.now.max(until);
+                    return Ok(None);
+                }
             };
             self.now = self.now.max(machine.due);
-            for disks in self.disks.iter() {
+            if let Some(disks) = &self.disks {
                 disks.set_time(self.now.0);
             }
+
             // No two real machines show the same nanosecond, and programs seed their random numbers with it.
             let wall_offset =
                 (EPOCH_NS as u64 - UPTIME.0 + 97 * u64::from(number)).saturating_add_signed(machine.jumped);
@@ -160,10 +182,18 @@ impl Processes for SimulatedProcesses {
             let mut output = Output::default();
             let Some(sandbox) = &mut machine.sandbox else { continue };
             let state = sandbox.run(clocks, &mut output).map_err(|why| (NodeId(number), why))?;
-            self.inexact = self.inexact.take().or_else(|| Some((Some(NodeId(number)), sandbox.inexact()?)));
+            if self.inexact.is_none()
+                && let Some(why) = sandbox.inexact()
+            {
+                self.inexact = Some((Some(NodeId(number)), why));
+            }
             self.differences.append(&mut sandbox.take_differences());
+
             let exit = match state {
-                State::Exited(status) => machine.sandbox.take().map(|_| status),
+                State::Exited(status) => {
+                    machine.sandbox = None;
+                    Some(status)
+                }
                 State::Waiting(deadline) => {
                     let due = if deadline == u64::MAX {
                         Time::NEVER
