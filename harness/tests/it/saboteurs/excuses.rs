@@ -199,7 +199,10 @@ fn a_key_that_can_never_be_written_is_noticed() {
 #[ignore = "real: needs ptrace, namespaces and Python"]
 fn each_node_must_serve_custom_operations_again() {
     let project = project();
+    // Final reads would go through each node anyway.
     change(&project, "service.toml", r#"final = ["show"]"#, "");
+    change(&project, "service.toml", r#", show = { weight = 0, account = "key" }"#, "");
+    change(&project, "service.toml", "show = { request", "# show = { request");
     let test = simulated(&format!("{RESTART} --nodes 2 --workload deposits --rate 30"));
     project.write("restart.json", r#"[["1500ms", "kill:n2"], ["2s", "repair:kill"]]"#);
     project.expect(0, &test);
