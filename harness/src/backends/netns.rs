@@ -3,7 +3,8 @@
 use super::nodes::processes::{self, StartedBy};
 use super::nodes::program;
 use super::{Backend, Deployed, Properties, Request};
-use cluster::{Cluster, HarnessError};
+use cluster::HarnessError;
+use cluster::internal::Cluster;
 use live::NetnsCluster;
 
 /// The backend of network namespaces.

@@ -16,8 +16,8 @@ use crate::spec::secrets::Secrets;
 use crate::spec::{self, compose, setup};
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory};
 use checkers::{Budget, Verdict};
-use cluster::internal::FaultSupport;
-use cluster::{Cluster, ClusterEvent, HarnessError};
+use cluster::internal::{Cluster, FaultSupport};
+use cluster::{ClusterEvent, HarnessError};
 use history::{
     Call, Event, Fault, FaultKind, History, Injection, Key, Mop, NodeId, Outcome, ProcessId, Reply, Rng,
     Time, Value,

@@ -57,13 +57,14 @@ impl Deployment {
 
         let target = self.to_target();
         target.backend().admit(&request)?;
-        match self.target {
+        let cluster = match self.target {
             // These options have more than those of the target can say.
             Target::Docker if request.form() != Some(Form::Compose) => docker::cluster(engine, &request),
             // The cluster that runs in the machine.
             Target::Vm => netns::without_fault_checks(&request),
             _ => target.backend().deploy(&request)?.into_cluster(),
-        }
+        }?;
+        Ok(cluster)
     }
 
     fn to_target(&self) -> spec::Target {

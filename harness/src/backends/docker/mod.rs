@@ -10,7 +10,8 @@ use super::interface::{Cleaned, Support, Words};
 use super::nodes::processes::{self, StartedBy};
 use super::nodes::program;
 use super::{Backend, Deployed, Disks, Form, Properties, Request, SPARES};
-use cluster::{Cluster, HarnessError};
+use cluster::HarnessError;
+use cluster::internal::Cluster;
 use live::{DockerOptions, DockerPlatform, LiveCluster};
 use systems::internal::SystemSpec;
 

@@ -1,8 +1,8 @@
 //! The trait that each target implements.
 
 use super::{Enclosure, Form, Properties, Request, SecretOption, Words};
-use cluster::internal::{FaultSupport, NamedFaults};
-use cluster::{Abilities, Cluster, HarnessError};
+use cluster::internal::{Cluster, FaultSupport, NamedFaults};
+use cluster::{Abilities, HarnessError};
 use history::internal::Kind;
 use nemesis::internal::Registry;
 use systems::internal::SystemSpec;

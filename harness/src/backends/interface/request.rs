@@ -2,7 +2,7 @@
 
 use super::Form;
 use crate::backends::nodes::own_client::Connect;
-use cluster::Cluster;
+use cluster::internal::Cluster;
 use history::{Call, CallKind, MessageKind, Rng};
 use linux::disk::internal::DiskModel;
 use live::internal::FirstStart;

@@ -2,7 +2,9 @@
 //! real time.
 
 use crate::backends::Request;
-use cluster::{Cluster, HarnessError};
+use cluster::Cluster as _;
+use cluster::HarnessError;
+use cluster::internal::Cluster;
 use history::{MessageKind, ProcessId, Rng};
 use maelstrom::{Config, Options, Programs};
 use std::collections::{BTreeMap, BTreeSet};

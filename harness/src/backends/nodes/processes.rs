@@ -2,7 +2,8 @@
 
 use super::own_client::WithOwnClient;
 use crate::backends::Request;
-use cluster::{Cluster, HarnessError, System};
+use cluster::internal::Cluster;
+use cluster::{HarnessError, System};
 use live::{LiveCluster, Platform};
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -4,7 +4,8 @@
 use super::HostOptions;
 use crate::backends::Request;
 use crate::backends::interface::Support;
-use cluster::{Cluster, HarnessError};
+use cluster::HarnessError;
+use cluster::internal::Cluster;
 
 fn refused<T>() -> Result<T, HarnessError> {
     let error = HarnessError::new("connect to hosts", "the crate `tribunal` was built without SSH");

@@ -1,7 +1,8 @@
 //! Finds nodes that were ready, but have exited before the first operation or fault. That is a failed start
 //! and no anomaly.
 
-use cluster::{Cluster, HarnessError};
+use cluster::HarnessError;
+use cluster::internal::Cluster;
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};

@@ -7,7 +7,8 @@
 use super::{finding, look, undecided};
 use crate::spec::rules::{Check, Method};
 use checkers::{Report, fault_spans};
-use cluster::{Cluster, HarnessError};
+use cluster::HarnessError;
+use cluster::internal::Cluster;
 use history::{History, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -3,7 +3,8 @@
 
 use super::NAME;
 use checkers::{Budget, Checker, Report, UnexpectedExits, Verdict};
-use cluster::{Cluster, ClusterEvent};
+use cluster::ClusterEvent;
+use cluster::internal::Cluster;
 use history::{Event, History, Phase};
 
 /// Returns a report if a node has exited since the end of a history, and no fault explains that.

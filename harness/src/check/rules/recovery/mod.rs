@@ -13,7 +13,7 @@ pub use probes::{FreshValues, is_simple_write};
 
 use super::finding;
 use checkers::{Anomaly, Report};
-use cluster::Cluster;
+use cluster::internal::Cluster;
 use history::{Event, History, NodeId, Phase};
 use linux::virtual_time::internal::{Answer, Request, is_inside};
 use logs::{Log, TellingLine};

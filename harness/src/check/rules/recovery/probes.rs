@@ -1,6 +1,7 @@
 //! Finds the kinds of operations that have stopped working, and tries them again.
 
-use cluster::{Cluster, ClusterEvent};
+use cluster::ClusterEvent;
+use cluster::internal::Cluster;
 use history::{
     Call, Event, FailReason, History, Key, Mop, NodeId, Op, Outcome, ProcessId, UnknownReason, Value,
 };
