@@ -105,15 +105,23 @@ impl Container {
     /// Returns whether its image or its mounts have something at or below a path.
     pub fn has(&self, path: &str) -> bool {
         let path = std::path::Path::new(path);
-        let bound = self
-            .mounts
-            .iter()
-            .filter_map(|(at, it)| if let Mount::Bind(source) = it.0 { Some((&**at, source)) } else { None });
-        let is_in = |(at, source): (&std::path::Path, usize)| {
-            path.strip_prefix(at)
-                .is_ok_and(|below| self.sources[source].join(below).symlink_metadata().is_ok())
-        };
-        self.mounts.keys().any(|at| at.starts_with(path)) || bound.chain([("/".as_ref(), 0)]).any(is_in)
+        if self.mounts.keys().any(|mount_point| mount_point.starts_with(path)) {
+            return true;
+        }
+        for (mount_point, (mount, _)) in &self.mounts {
+            if let Mount::Bind(source) = mount
+                && let Ok(below) = path.strip_prefix(mount_point)
+                && self.source_has(*source, below)
+            {
+                return true;
+            }
+        }
+        // The first source is the image.
+        path.strip_prefix("/").is_ok_and(|below| self.source_has(0, below))
+    }
+
+    fn source_has(&self, source: usize, path: &std::path::Path) -> bool {
+        self.sources[source].join(path).symlink_metadata().is_ok()
     }
 }
 

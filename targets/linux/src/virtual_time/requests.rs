@@ -248,8 +248,10 @@ impl Request {
                 answer.as_mut_ptr(),
                 LONGEST_ANSWER,
             );
-            let failed = |_| format!("the simulator does not answer: {}", std::io::Error::last_os_error());
-            answer.set_len(usize::try_from(length).map_err(failed)?);
+            let Ok(length) = usize::try_from(length) else {
+                return Err(format!("the simulator does not answer: {}", std::io::Error::last_os_error()));
+            };
+            answer.set_len(length);
         }
         serde_json::from_slice(&answer).map_err(|error| error.to_string())?
     }

@@ -54,7 +54,10 @@ impl Sandbox {
             failure,
             tracer,
         };
-        sandbox.scheduler.obstacle.take().map_or(Ok(sandbox), Err)
+        match sandbox.scheduler.obstacle.take() {
+            Some(obstacle) => Err(obstacle),
+            None => Ok(sandbox),
+        }
     }
 
     /// Adds to the standard input of the program.
@@ -71,7 +74,7 @@ impl Sandbox {
 
     /// Sends a signal other than `SIGKILL` and `SIGSTOP` to each of its processes.
     pub fn signal(&mut self, signal: i32) {
-        for process in self.scheduler.processes.iter() {
+        for process in &self.scheduler.processes {
             process.leader.signal(signal);
         }
         self.scheduler.record_signal(None);
@@ -111,7 +114,8 @@ impl Sandbox {
     /// If it cannot be executed, or does something that cannot be followed.
     pub fn run(&mut self, clocks: Clocks, output: &mut Output) -> Result<State, String> {
         self.scheduler.set_clocks(clocks);
-        self.is_stirred |= self.scheduler.fire_timers() | self.machine.complete_io(&mut self.scheduler);
+        self.is_stirred |= self.scheduler.fire_timers();
+        self.is_stirred |= self.machine.complete_io(&mut self.scheduler);
         self.exchange(output);
 
         let flood = output.data.len() + output.errors.len() + MAX_OUTPUT;
@@ -136,8 +140,10 @@ impl Sandbox {
         }
 
         self.streams.collect([true; 2], output);
-        let failure = self.scheduler.obstacle.clone().or_else(|| launch::failure(&mut self.failure));
-        failure.map_or(Ok(State::Exited(self.scheduler.exit.unwrap_or_default())), Err)
+        match self.scheduler.obstacle.clone().or_else(|| launch::failure(&mut self.failure)) {
+            Some(failure) => Err(failure),
+            None => Ok(State::Exited(self.scheduler.exit.unwrap_or_default())),
+        }
     }
 
     /// Moves input, output and the data of sockets, and makes the threads ready that wait for ready
@@ -158,6 +164,7 @@ impl Sandbox {
             }
             streams::poll(&mut self.polled);
 
+            // The first three are standard output, standard error and the network.
             let (own, mut results) = self.polled.split_at(3);
             for thread in threads.iter_mut() {
                 let results = results.split_off(..thread.watched().len()).unwrap_or_default();
@@ -165,7 +172,7 @@ impl Sandbox {
             }
 
             // Taking data makes room for more.
-            if self.streams.collect([0, 1].map(|it| own[it].revents & libc::POLLIN != 0), output) {
+            if self.streams.collect([0, 1].map(|stream| own[stream].revents & libc::POLLIN != 0), output) {
                 // Python reads the clock for each line that it prints. That is work, and no loop that waits
                 // for a time.
                 for thread in threads.iter_mut() {
@@ -192,7 +199,8 @@ impl Sandbox {
 
         let is_written = answer.len() as u64 <= room && tracee.write(address, answer);
         let result = if is_written { answer.len() as i64 } else { -i64::from(libc::EMSGSIZE) };
-        (thread.waiting, thread.is_ready) = (Some(Waiting::Answer(Some(result))), true);
+        thread.waiting = Some(Waiting::Answer(Some(result)));
+        thread.is_ready = true;
     }
 
     /// Holds a thread before one of its next calls while the others go on, unless one is held.
@@ -222,8 +230,8 @@ impl Sandbox {
             if let (Some(program), Some(call)) = (program, &thread.call)
                 && let Some(stack) = places.stack(program, thread.tracee, call)
             {
-                let (name, call) = (thread.tracee.file("comm"), table::name(call.number()));
-                let line = format!("{}: {call}{stack}", name.trim_end());
+                let name = thread.tracee.file("comm");
+                let line = format!("{}: {}{stack}", name.trim_end(), table::name(call.number()));
                 *counts.entry((thread.deadline != super::NEVER, line)).or_insert(0) += 1;
             }
         }
@@ -236,7 +244,8 @@ impl Sandbox {
         let Some(thread) = self.scheduler.threads.iter_mut().find(|thread| thread.is_paused) else {
             return false;
         };
-        (thread.is_paused, thread.is_ready) = (false, true);
+        thread.is_paused = false;
+        thread.is_ready = true;
         true
     }
 }

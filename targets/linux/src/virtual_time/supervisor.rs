@@ -29,17 +29,19 @@ impl Supervisor {
     /// If not: why.
     pub fn check_support() -> Result<(), String> {
         static RESULT: OnceLock<Result<(), String>> = OnceLock::new();
-        let check = || {
-            let command = ["/bin/sh", "-c", "read -r line"].map(Into::into).to_vec();
-            let mut supervisor = Supervisor { not_isolated: Some(String::new()), ..Supervisor::new()? };
-            let mut shell = supervisor
-                .spawn(&Program { command, data: "/".into(), ..Program::default() }, &Rng::new(0))?;
-            match shell.run(Clocks::default(), &mut Output::default())? {
-                State::Waiting(_) => Ok(()),
-                State::Exited(status) => Err(format!("a shell that should wait has ended with {status}")),
-            }
-        };
-        RESULT.get_or_init(check).clone()
+        RESULT.get_or_init(Supervisor::run_shell).clone()
+    }
+
+    /// Runs a shell without namespaces, until it waits for its input.
+    fn run_shell() -> Result<(), String> {
+        let command = ["/bin/sh", "-c", "read -r line"].map(Into::into).to_vec();
+        let mut supervisor = Supervisor { not_isolated: Some(String::new()), ..Supervisor::new()? };
+        let mut shell =
+            supervisor.spawn(&Program { command, data: "/".into(), ..Program::default() }, &Rng::new(0))?;
+        match shell.run(Clocks::default(), &mut Output::default())? {
+            State::Waiting(_) => Ok(()),
+            State::Exited(status) => Err(format!("a shell that should wait has ended with {status}")),
+        }
     }
 
     /// Prepares the calling thread.
@@ -62,7 +64,10 @@ impl Supervisor {
     /// # Errors
     /// If no process can be started or traced.
     pub fn spawn(&mut self, program: &Program, rng: &Rng) -> Result<Sandbox, String> {
-        let shared = self.shared.take().map_or_else(|| Shared::new(0, rng), Ok)?;
+        let shared = match self.shared.take() {
+            Some(shared) => shared,
+            None => Shared::new(0, rng)?,
+        };
         let machine = Machine::new(1, Profile::PROGRAM, self.shared.insert(shared));
         self.spawn_inside(program, None, machine, rng)
     }

@@ -106,7 +106,10 @@ pub fn row(number: i64) -> &'static Row {
 }
 
 pub fn name(number: i64) -> String {
-    Some(row(number).name).filter(|name| !name.is_empty()).map_or_else(|| number.to_string(), str::to_owned)
+    match row(number).name {
+        "" => number.to_string(),
+        name => name.to_owned(),
+    }
 }
 
 /// Returns the seccomp filter of a sandbox.

@@ -2,11 +2,11 @@
 
 use super::NEVER;
 use super::calls::{Call, Machine, Step};
-use super::places::Passage;
+use super::places::{Passage, Program};
 use super::schedule::Scheduler;
 use super::schedule::clock::SECOND;
 use super::schedule::order::Interruption;
-use super::schedule::thread::Thread;
+use super::schedule::thread::{Stops, Thread};
 use super::table::{self, Policy};
 use super::trace::instructions;
 use super::trace::spins::{self, Finding};
@@ -55,19 +55,24 @@ impl Turn<'_> {
     /// Runs the thread at this place. Returns whether it may have made a descriptor ready.
     pub fn run(scheduler: &mut Scheduler, machine: &mut Machine, place: usize) -> bool {
         let mut thread = scheduler.threads.remove(place);
-        (thread.is_ready, thread.is_urgent) = (false, false);
-        if thread.stops.0 != scheduler.clocks.monotonic {
-            let stops = if thread.stops.1 > MAX_STOPS { MAX_STOPS - STOPS_OF_BUSY } else { 0 };
-            thread.stops = (scheduler.clocks.monotonic, stops);
+        debug_assert!(thread.can_run(), "a thread runs that waits, is stopped or is held");
+        thread.is_ready = false;
+        thread.is_urgent = false;
+        if thread.stops.instant != scheduler.clocks.monotonic {
+            let count = if thread.stops.count > MAX_STOPS { MAX_STOPS - STOPS_OF_BUSY } else { 0 };
+            thread.stops = Stops { instant: scheduler.clocks.monotonic, count };
             thread.throttled_turns =
                 if thread.is_throttled { thread.throttled_turns.saturating_add(1) } else { 0 };
         }
         thread.is_throttled = false;
 
         let mut turn = Turn { scheduler, machine, thread: &mut thread, has_stirred: false };
-        let end = std::iter::repeat_with(|| turn.step()).find(|next| *next != Next::Continues);
+        let mut next = Next::Continues;
+        while next == Next::Continues {
+            next = turn.step();
+        }
         let has_stirred = turn.has_stirred || machine.watches_files;
-        if end == Some(Next::Waits) {
+        if next == Next::Waits {
             scheduler.rouse_monitor(&thread);
             scheduler.threads.push(thread);
         }
@@ -75,14 +80,15 @@ impl Turn<'_> {
     }
 
     fn step(&mut self) -> Next {
-        if self.thread.stops.1 > MAX_STOPS && self.thread.waiting.is_none() && self.thread.signal == 0 {
+        if self.thread.stops.count > MAX_STOPS && self.thread.waiting.is_none() && self.thread.signal == 0 {
             return self.pause(PAUSE);
         }
         if !self.attempt() || self.scheduler.obstacle.is_some() {
             return Next::Waits;
         }
 
-        (self.thread.deadline, self.thread.known_signals) = (NEVER, 0);
+        self.thread.deadline = NEVER;
+        self.thread.known_signals = 0;
         // The first process of a machine is Tribunal's own.
         if self.machine.has_places && self.thread.leader != self.scheduler.first {
             let program = &mut self.scheduler.process(self.thread.leader).program;
@@ -106,9 +112,8 @@ impl Turn<'_> {
     /// Handles the breakpoint of a place, if the thread stands at one. That leaves no trace unless a fault
     /// strikes.
     fn pass_breakpoint(&mut self) -> Option<Next> {
-        let of = |leader| self.scheduler.processes.iter().find(|it| it.leader == leader)?.program.as_ref();
-        let program = of(self.thread.leader)?;
-        let parent = program.parent.and_then(|parent| Some((parent, of(parent)?)));
+        let program = program_of(self.scheduler, self.thread.leader)?;
+        let parent = program.parent.and_then(|parent| Some((parent, program_of(self.scheduler, parent)?)));
 
         let passage = self.machine.shared.borrow_mut().places.pass(program, self.thread.tracee, parent)?;
         Some(match passage {
@@ -122,7 +127,8 @@ impl Turn<'_> {
     }
 
     fn pause(&mut self, time: u64) -> Next {
-        (self.thread.deadline, self.thread.is_throttled) = (self.scheduler.after(time), true);
+        self.thread.deadline = self.scheduler.after(time);
+        self.thread.is_throttled = true;
         Next::Waits
     }
 
@@ -166,7 +172,8 @@ impl Turn<'_> {
             Ok(Step::Execute) => {}
             Ok(Step::Return(result)) => system_call.set_result(result),
             Ok(Step::Wait(waiting)) => {
-                (self.thread.call, self.thread.waiting) = (Some(system_call), Some(waiting))
+                self.thread.call = Some(system_call);
+                self.thread.waiting = Some(waiting);
             }
             Err(ERESTARTSYS) => system_call.rewind(),
             Err(error) => system_call.set_result(-i64::from(error)),
@@ -276,7 +283,10 @@ impl Turn<'_> {
             // These depend on real time, and must leave no trace.
             Stop::Event(libc::PTRACE_EVENT_STOP) => return Next::Continues,
             Stop::Event(libc::PTRACE_EVENT_SECCOMP) => return self.enter_call(),
-            _ => (thread.stops.1, self.has_stirred) = (thread.stops.1 + 1, true),
+            _ => {
+                thread.stops.count += 1;
+                self.has_stirred = true;
+            }
         }
 
         match stop {
@@ -302,7 +312,8 @@ impl Turn<'_> {
             }
             Stop::Group => {
                 scheduler.stop_process(thread.leader);
-                (thread.is_stopped, thread.is_ready) = (true, true);
+                thread.is_stopped = true;
+                thread.is_ready = true;
                 return Next::Waits;
             }
             Stop::Signal(libc::SIGSEGV) if scheduler.read_counter(thread) => {}
@@ -321,17 +332,20 @@ impl Turn<'_> {
         let scheduler = &mut *self.scheduler;
         let thread = &mut *self.thread;
         let call = thread.call.insert(SystemCall::of(thread.tracee));
-        let number = call.number();
-        thread.stops.1 += u32::from(!table::row(number).is_traceless);
+        let row = table::row(call.number());
+        if !row.is_traceless {
+            thread.stops.count += 1;
+        }
 
-        let subjects = table::row(call.number()).subjects;
-        if self.machine.footprint.as_mut().is_some_and(|it| !it.admits(thread.tracee, call, subjects)) {
+        if let Some(footprint) = &mut self.machine.footprint
+            && !footprint.admits(thread.tracee, call, row.subjects)
+        {
             scheduler.obstacle = Some("the setup needs its true node".to_owned());
             return Next::Waits;
         }
 
         // The first process of a machine is Tribunal's own.
-        if thread.leader == scheduler.first || !table::row(number).is_visible {
+        if thread.leader == scheduler.first || !row.is_visible {
             return Next::Continues;
         }
         match scheduler.order.interruption(thread, &scheduler.threads) {
@@ -344,6 +358,11 @@ impl Turn<'_> {
     }
 }
 
+/// Returns the program of a process, if its places are watched.
+fn program_of(scheduler: &Scheduler, leader: Tracee) -> Option<&Program> {
+    scheduler.processes.iter().find(|process| process.leader == leader)?.program.as_ref()
+}
+
 /// Stops a running thread. Returns its own stop if that has come first.
 fn interrupt(tracee: Tracee) -> Option<Halt> {
     tracee.interrupt();
@@ -352,5 +371,5 @@ fn interrupt(tracee: Tracee) -> Option<Halt> {
     if stop == Stop::Event(libc::PTRACE_EVENT_SECCOMP) {
         SystemCall::of(tracee).enter_again();
     }
-    (stop != Stop::Event(libc::PTRACE_EVENT_STOP)).then_some(Halt::At(stop))
+    if stop == Stop::Event(libc::PTRACE_EVENT_STOP) { None } else { Some(Halt::At(stop)) }
 }

@@ -64,18 +64,20 @@ impl Machine {
             running.extract_if(.., |request| request.due <= now)
         {
             let shared = &mut *self.shared.borrow_mut();
-            match sync.map(|(file, sync)| {
-                shared.files.finish_sync(self.host, Some(file), *sync, true, shared.network.now)
-            }) {
-                Some(Err(error)) => scheduler.obstacle = Some(format!("cannot simulate its disk: {error}")),
-                Some(Ok(false)) => event[2] = -libc::EIO as u64,
-                Some(Ok(true)) | None => {}
+            if let Some((file, sync)) = sync {
+                match shared.files.finish_sync(self.host, Some(file), *sync, true, shared.network.now) {
+                    Ok(true) => {}
+                    Ok(false) => event[2] = -libc::EIO as u64,
+                    Err(error) => scheduler.obstacle = Some(format!("cannot simulate its disk: {error}")),
+                }
             }
 
-            for events in complete.get_mut(&context) {
+            if let Some(events) = complete.get_mut(&context) {
                 events.push_back(event);
             }
-            let _overflow = notified.map(|counter| (&counter.file).write(&1u64.to_ne_bytes()));
+            if let Some(counter) = notified {
+                let _overflow = (&counter.file).write(&1u64.to_ne_bytes());
+            }
             scheduler.release(&[Resource::Completion]);
         }
         running.len() < before
@@ -132,7 +134,7 @@ fn submit(call: &mut Call<'_>, context: u64, address: u64) -> Result<(), i32> {
     let options = (options >> 32) as i32;
     let number = (operation >> 32) as i32;
     let operation = operation as u16;
-    let notified = (flags & NOTIFIES != 0).then(|| call.descriptor((flags >> 32) as i32)).transpose()?;
+    let notified = if flags & NOTIFIES != 0 { Some(call.descriptor((flags >> 32) as i32)?) } else { None };
     let file = &*call.descriptor(number)?;
     if operation == POLL || file.kind != Kind::File && ![SYNC, SYNC_DATA].contains(&operation) {
         call.machine
@@ -145,18 +147,22 @@ fn submit(call: &mut Call<'_>, context: u64, address: u64) -> Result<(), i32> {
     call.write_words(SCRATCH, [buffer, length])?;
     let [buffers, count] = if matches!(operation, READ | WRITE) { [SCRATCH, 1] } else { [buffer, length] };
     let arguments = [number as u64, buffers, count, offset, 0, (options & libc::RWF_APPEND) as u64];
-    let execute = |call: &Call<'_>, which| result_of(call.system_call.precede_with(which, &arguments));
 
     let (result, sync) = match operation {
         SYNC | SYNC_DATA => (Ok(0), Some(operation == SYNC_DATA)),
         READ | READ_VECTOR => {
-            (reads::count_read(call, file).and_then(|()| execute(call, libc::SYS_preadv2)), None)
+            let result = reads::count_read(call, file)
+                .and_then(|()| result_of(call.system_call.precede_with(libc::SYS_preadv2, &arguments)));
+            (result, None)
         }
         WRITE | WRITE_VECTOR => {
             let length = Transfer::of_vector(call, number, buffers, count)?.length() as u64;
             let write = FileWrite { file, offset: Some(offset), length, options };
-            let result = write.perform(call, file.flags(), |call| execute(call, libc::SYS_pwritev2));
-            (result, write.sync(file.flags()).filter(|_| result.is_ok()))
+            let result = write.perform(call, file.flags(), |call| {
+                result_of(call.system_call.precede_with(libc::SYS_pwritev2, &arguments))
+            });
+            let sync = write.sync(file.flags());
+            (result, if result.is_ok() { sync } else { None })
         }
         _ => return Err(libc::EINVAL),
     };

@@ -2,6 +2,7 @@
 
 use super::sockets::options;
 use super::{Call, Outcome, Step, require, signals};
+use crate::virtual_time::schedule::Scheduler;
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::{Resource, Waiting};
 use crate::virtual_time::trace::vdso::SCRATCH;
@@ -137,28 +138,37 @@ fn lock(call: &mut Call<'_>, arguments: [u64; 2], record: Option<u64>) -> Outcom
     }
     call.system_call.enter_again();
 
-    let holder = record.map(|record| holder_of(call, arguments[0], record)).transpose()?;
+    let holder = match record {
+        Some(record) => Some(holder_of(call, arguments[0], record)?),
+        None => None,
+    };
     call.limit(None);
     let outcome = call.wait(Waiting::Lock(holder), 0);
     call.limit(Some(FOREIGN_LOCKS));
     outcome
 }
 
-/// Returns the process that has a lock. It fails if that waits for the caller, also through others.
+/// Returns the process that holds a lock. Fails with `EDEADLK` if the holder waits for the caller, directly
+/// or through other processes.
 fn holder_of(call: &mut Call<'_>, number: u64, record: u64) -> Result<i32, i32> {
     call.write_words::<4>(SCRATCH, call.words(record)?)?;
     call.system_call.precede_with(libc::SYS_fcntl, &[number, libc::F_GETLK as u64, SCRATCH]);
     let [.., holder] = call.words::<4>(SCRATCH)?.map(|word| word as i32);
 
-    let own = call.scheduler.process(call.thread.leader).id;
+    let caller = call.scheduler.process(call.thread.leader).id;
     let scheduler = &*call.scheduler;
-    let awaited_by = |id: &i32| {
-        let leader = scheduler.processes.iter().find(|process| process.id == *id)?.leader;
-        let mut threads =
-            scheduler.threads.iter().filter(|thread| thread.leader == leader && !thread.is_ready);
-        threads
-            .find_map(|thread| if let Some(Waiting::Lock(holder)) = thread.waiting { holder } else { None })
-    };
-    let mut chain = std::iter::successors(Some(holder), awaited_by).take(scheduler.processes.len());
-    require(chain.all(|id| id != own), libc::EDEADLK).map(|()| holder)
+    let mut chain = std::iter::successors(Some(holder), |id| holder_awaited_by(scheduler, *id))
+        .take(scheduler.processes.len());
+    require(chain.all(|id| id != caller), libc::EDEADLK)?;
+    Ok(holder)
+}
+
+/// Returns the process that holds the lock for which the process `id` waits.
+fn holder_awaited_by(scheduler: &Scheduler, id: i32) -> Option<i32> {
+    let leader = scheduler.processes.iter().find(|process| process.id == id)?.leader;
+    let mut waiting = scheduler.threads.iter().filter(|thread| thread.leader == leader && !thread.is_ready);
+    waiting.find_map(|thread| match thread.waiting {
+        Some(Waiting::Lock(holder)) => holder,
+        _ => None,
+    })
 }

@@ -67,7 +67,8 @@ pub fn futex(
     // Linux prefers a thread that has slept. Otherwise a busy one could take a lock back each time, as it
     // does that of Python.
     if woken > 0 && call.thread.throttled_turns >= LONGEST_RUN {
-        (call.thread.deadline, call.thread.is_throttled) = (call.scheduler.after(1), true);
+        call.thread.deadline = call.scheduler.after(1);
+        call.thread.is_throttled = true;
         return Ok(Step::Wait(Waiting::Woken(woken)));
     }
     Ok(Step::Return(woken as i64))
@@ -105,19 +106,23 @@ impl Futex {
     fn waiters<'c>(self, call: &'c mut Call<'_>, bits: u32) -> impl Iterator<Item = &'c mut Thread> {
         let tracee = call.tracee;
         let leader = call.thread.leader;
-        let own = OnceCell::new();
+        let this_word = OnceCell::new();
         call.scheduler.threads.iter_mut().filter_map(move |thread| {
             let other = thread.tracee;
             let is_sibling = thread.leader == leader;
             let wait = thread.futex().filter(|wait| wait.bits & bits != 0)?;
 
+            if is_sibling && wait.address == self.address {
+                return Some(&mut **thread);
+            }
+
             // Reading the mappings is slow, so all else is compared first.
-            let is_same_word = || {
-                let own = own.get_or_init(|| place_of(tracee, self.address));
-                own.is_some() && own == wait.place.get_or_init(|| place_of(other, wait.address))
-            };
             let may_share = self.is_shared && wait.is_shared && wait.address % PAGE == self.address % PAGE;
-            if is_sibling && wait.address == self.address || may_share && is_same_word() {
+            if !may_share {
+                return None;
+            }
+            let word = this_word.get_or_init(|| place_of(tracee, self.address));
+            if word.is_some() && word == wait.place.get_or_init(|| place_of(other, wait.address)) {
                 Some(&mut **thread)
             } else {
                 None
@@ -139,11 +144,13 @@ impl Futex {
             Some(waiting) => waiting,
             None => {
                 let timeout = call.timeout(timeout)?;
-                let scheduler = &call.scheduler;
                 require(self.read(call)? == expected, libc::EAGAIN)?;
-                let end =
-                    |time| clock.map_or_else(|| scheduler.after(time), |clock| scheduler.until(time, clock));
-                (call.thread.deadline, call.thread.idle_calls) = (timeout.map_or(NEVER, end), 0);
+                call.thread.deadline = match (timeout, clock) {
+                    (None, _) => NEVER,
+                    (Some(time), None) => call.scheduler.after(time),
+                    (Some(time), Some(clock)) => call.scheduler.until(time, clock),
+                };
+                call.thread.idle_calls = 0;
                 self.waiting(expected, bits)
             }
         };
@@ -152,14 +159,24 @@ impl Futex {
 
     /// Linux compares the count only after it has woken a thread.
     fn wake(self, call: &mut Call<'_>, count: u32, bits: u32) -> usize {
-        self.waiters(call, bits).take((count as i32).max(1) as usize).map(Thread::wake_from_futex).count()
+        let mut woken = 0;
+        for thread in self.waiters(call, bits).take((count as i32).max(1) as usize) {
+            thread.wake_from_futex();
+            woken += 1;
+        }
+        woken
     }
 
     fn requeue(self, call: &mut Call<'_>, to_wake: u32, other: Futex, to_move: u32) -> usize {
         let woken = if to_wake == 0 { 0 } else { self.wake(call, to_wake, ALL_BITS) };
         let place = if other.is_shared { place_of(call.tracee, other.address) } else { None };
-        let moved = self.waiters(call, ALL_BITS).take(to_move as usize).filter_map(Thread::futex);
-        woken + moved.map(|wait| (wait.address, wait.place) = (other.address, place.into())).count()
+        let mut moved = 0;
+        for wait in self.waiters(call, ALL_BITS).take(to_move as usize).filter_map(Thread::futex) {
+            wait.address = other.address;
+            wait.place = place.into();
+            moved += 1;
+        }
+        woken + moved
     }
 
     /// Changes the word as `FUTEX_WAKE_OP` does. Returns whether its former value meets the condition.
@@ -180,14 +197,14 @@ impl Futex {
     /// `limit`, which may be null.
     fn lock(self, call: &mut Call<'_>, limit: Option<(u64, Clock)>) -> Outcome {
         let word = self.read(call)?;
-        let own = call.thread.id as u32;
+        let caller = call.thread.id as u32;
         let owner = word & FUTEX_TID_MASK;
-        if owner == own {
+        if owner == caller {
             return if call.waited.is_some() { Ok(Step::Return(0)) } else { Err(libc::EDEADLK) };
         }
         if owner == 0 {
             let waiters = self.waiters(call, ALL_BITS).next().map_or(0, |_| FUTEX_WAITERS);
-            return self.write(call, own | waiters | word & FUTEX_OWNER_DIED).map(|()| Step::Return(0));
+            return self.write(call, caller | waiters | word & FUTEX_OWNER_DIED).map(|()| Step::Return(0));
         }
 
         self.write(call, word | FUTEX_WAITERS)?;
@@ -206,10 +223,11 @@ impl Futex {
 
     fn unlock(self, call: &mut Call<'_>) -> Outcome {
         require(self.read(call)? & FUTEX_TID_MASK == call.thread.id as u32, libc::EPERM)?;
-        let word = self.waiters(call, ALL_BITS).next().map_or(0, |heir| {
+        let mut word = 0;
+        if let Some(heir) = self.waiters(call, ALL_BITS).next() {
             heir.wake_from_futex();
-            heir.id as u32 | FUTEX_WAITERS
-        });
+            word = heir.id as u32 | FUTEX_WAITERS;
+        }
         self.write(call, word).map(|()| Step::Return(0))
     }
 }

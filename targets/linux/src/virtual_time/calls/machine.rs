@@ -48,10 +48,11 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Holds the running thread for a time or, with none, the whole machine until the fault is there.
+    /// Holds the running thread for `time`. With 0, holds the whole machine until the fault is there.
     pub fn hold(&mut self, scheduler: &Scheduler, thread: &mut Thread, time: u64) {
         self.is_held |= time == 0;
-        (thread.is_ready, thread.held_until) = (true, (time > 0).then(|| scheduler.after(time)));
+        thread.is_ready = true;
+        thread.held_until = if time > 0 { Some(scheduler.after(time)) } else { None };
     }
 
     /// Records that the program has ended, so that the layers of its container are no longer mounted.

@@ -113,7 +113,8 @@ impl<'c> Call<'c> {
         let waited = thread.waiting.take();
         let streak = thread.streak;
         if waited.is_none() {
-            (thread.deadline, thread.streak) = (NEVER, Streak::default());
+            thread.deadline = NEVER;
+            thread.streak = Streak::default();
         }
         Call { scheduler, machine, shared, tracee: thread.tracee, thread, system_call, waited, streak }
     }

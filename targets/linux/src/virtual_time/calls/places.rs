@@ -10,9 +10,9 @@ use crate::virtual_time::storage::Files;
 use history::internal::Access;
 
 impl Call<'_> {
-    /// Counts it for crash points and places. `subject` returns its file or receiver, or `None` if it does
-    /// not count. Returns whether a fault strikes there. Then its thread or its machine is held, and the call
-    /// must wait.
+    /// Counts the call for crash points and places. `subject` returns its file or receiver, or `None` if the
+    /// call does not count. Returns whether a fault strikes here. Then the thread or its machine is held, and
+    /// the call must wait.
     pub(super) fn reaches(&mut self, access: Access, subject: impl Fn(&Files) -> Option<String>) -> bool {
         let super::Shared { crash_points, files, places, first_start, network, .. } = self.shared;
         if first_start.calls_left > 0
@@ -25,7 +25,8 @@ impl Call<'_> {
             if first_start.calls_left == 0 {
                 let file = if file.is_empty() { "its directory" } else { &file };
                 first_start.hit = Some((self.machine.host, format!("a {} of {file}", access.name())));
-                return self.hold(Some(0));
+                self.hold(0);
+                return true;
             }
         }
 
@@ -33,13 +34,23 @@ impl Call<'_> {
             !self.machine.is_bystander && crash_points.reach(self.machine.host, access, || subject(files));
 
         let program = self.scheduler.process(self.thread.leader).program.as_ref();
-        let held = program.filter(|program| places.wants(program, access.name())).and_then(|program| {
-            places.reach_call(program, (self.tracee, self.system_call), access, &subject(files)?)
-        });
-        self.hold(is_crash_point.then_some(0)) | self.hold(held)
+        let held = match program {
+            Some(program) if places.wants(program, access.name()) => subject(files).and_then(|subject| {
+                places.reach_call(program, self.tracee, self.system_call, access, &subject)
+            }),
+            _ => None,
+        };
+
+        if is_crash_point {
+            self.hold(0);
+        }
+        if let Some(time) = held {
+            self.hold(time);
+        }
+        is_crash_point || held.is_some()
     }
 
-    /// The same for a write that may be a line of a log, or an assertion.
+    /// Like [`Call::reaches`], for a write that may be a line of a log, or an assertion.
     pub(super) fn reaches_text(&mut self, transfer: &Transfer) -> bool {
         let Some(program) = &self.scheduler.process(self.thread.leader).program else { return false };
         let file = &transfer.descriptor;
@@ -48,26 +59,30 @@ impl Call<'_> {
             || file.kind == Kind::Pipe && is_log;
         if self.waited.is_some()
             || !is_text
-            || !["log", "assertion"].iter().any(|it| self.shared.places.wants(program, it))
+            || !["log", "assertion"].iter().any(|kind| self.shared.places.wants(program, kind))
         {
             return false;
         }
 
         let program = program.clone();
         let bytes = transfer.gather(self, 0).unwrap_or_default();
-        let place = templates::of_write(&bytes[..bytes.len().min(LONGEST_TEXT)], is_log);
-        let held = place
-            .and_then(|place| self.shared.places.reach(&program, (place, Origin::Own), |_| String::new()));
-        self.hold(held)
+        let Some(place) = templates::of_write(&bytes[..bytes.len().min(LONGEST_TEXT)], is_log) else {
+            return false;
+        };
+        let Some(time) = self.shared.places.reach(&program, place, Origin::Own, |_| String::new()) else {
+            return false;
+        };
+        self.hold(time);
+        true
     }
 
-    fn hold(&mut self, time: Option<u64>) -> bool {
-        time.inspect(|time| self.machine.hold(self.scheduler, self.thread, *time)).is_some()
+    fn hold(&mut self, time: u64) {
+        self.machine.hold(self.scheduler, self.thread, time);
     }
 }
 
-/// Takes a report of an interpreter's hook, and returns how many nanoseconds that must sleep. It leaves no
-/// other trace.
+/// Takes a report of an interpreter's hook, and returns how many nanoseconds the hook must sleep. The call
+/// leaves no other trace.
 pub fn report(call: &mut Call<'_>, text: u64, length: u32, flags: u64, number: u32) -> Outcome {
     call.thread.streak = call.streak;
     let program = call.scheduler.process(call.thread.leader).program.as_mut().ok_or(libc::ENOSYS)?;
@@ -81,19 +96,21 @@ pub fn report(call: &mut Call<'_>, text: u64, length: u32, flags: u64, number: u
         program,
         call.tracee,
         &String::from_utf8_lossy(&text),
-        (flags, number.into()),
+        flags,
+        number.into(),
     );
-    Ok(match call.hold(held.filter(|time| *time == 0)) {
-        true => Step::Wait(Waiting::CrashPoint),
-        false => Step::Return(held.unwrap_or(0) as i64),
-    })
+    if held == Some(0) {
+        call.hold(0);
+        return Ok(Step::Wait(Waiting::CrashPoint));
+    }
+    Ok(Step::Return(held.unwrap_or(0) as i64))
 }
 
 /// Notes the action for `SIGTRAP`, which a breakpoint can reset.
 pub fn rt_sigaction(call: &mut Call<'_>, signal: i32, action: u64) -> Outcome {
     call.thread.streak = call.streak;
-    if let Some(program) =
-        call.scheduler.process(call.thread.leader).program.as_mut().filter(|_| signal == libc::SIGTRAP)
+    if let Some(program) = &mut call.scheduler.process(call.thread.leader).program
+        && signal == libc::SIGTRAP
     {
         program.trap_action = call.tracee.words(action).or(program.trap_action);
     }

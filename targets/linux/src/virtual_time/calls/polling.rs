@@ -11,8 +11,21 @@ use libc::{POLLERR, POLLHUP, POLLIN, POLLNVAL, POLLOUT, POLLPRI};
 
 /// The largest number of descriptors of one call.
 const MAX_DESCRIPTORS: u32 = 1 << 16;
-/// What each of the three sets of `select` waits for, and what else makes its descriptors ready.
-const SELECTED: [(i16, i16); 3] = [(POLLIN, POLLHUP | POLLERR), (POLLOUT, POLLERR), (POLLPRI, 0)];
+
+/// One of the three sets of `select`.
+struct SelectSet {
+    /// The event for which the set waits.
+    awaited: i16,
+    /// The further events that make its descriptors ready.
+    also: i16,
+}
+
+/// The sets for reading, writing and exceptions.
+const SELECT_SETS: [SelectSet; 3] = [
+    SelectSet { awaited: POLLIN, also: POLLHUP | POLLERR },
+    SelectSet { awaited: POLLOUT, also: POLLERR },
+    SelectSet { awaited: POLLPRI, also: 0 },
+];
 
 fn milliseconds(timeout: i32) -> Option<u64> {
     u64::try_from(timeout).ok().map(|timeout| timeout * 1_000_000)
@@ -22,18 +35,44 @@ fn milliseconds(timeout: i32) -> Option<u64> {
 fn events(all: &[Watched]) -> Vec<i16> {
     let mut results: Vec<_> = all.iter().map(Watched::polled).collect();
     streams::poll(&mut results);
-    let is_invalid = |watched: &Watched| watched.descriptor.is_none() && watched.number >= 0;
     results
         .iter()
         .zip(all)
-        .map(|(it, watched)| if is_invalid(watched) { POLLNVAL } else { it.revents })
+        .map(|(result, watched)| {
+            let is_invalid = watched.descriptor.is_none() && watched.number >= 0;
+            if is_invalid { POLLNVAL } else { result.revents }
+        })
         .collect()
+}
+
+/// Returns the bytes of a `pollfd` with these results.
+fn encode_pollfd(watched: &Watched, results: i16) -> [u8; 8] {
+    let number = u64::from(watched.number as u32);
+    (number | u64::from(watched.events as u16) << 32 | u64::from(results as u16) << 48).to_le_bytes()
+}
+
+/// Returns the three sets of `select`, empty, with room for `count` descriptors.
+fn empty_sets(count: usize) -> [Vec<u8>; 3] {
+    std::array::from_fn(|_| vec![0; count.div_ceil(64) * 8])
+}
+
+/// Returns the events for which the sets of `select` await a descriptor.
+fn awaited_events(sets: &[Vec<u8>; 3], number: usize) -> i16 {
+    let mut events = 0;
+    for (set, kind) in sets.iter().zip(SELECT_SETS) {
+        if set[number / 8] >> (number % 8) & 1 == 1 {
+            events |= kind.awaited;
+        }
+    }
+    events
 }
 
 impl Call<'_> {
     fn watch(&mut self, number: i32, events: i16) -> Watched {
         let descriptor = self.descriptor(number).ok();
-        descriptor.iter().for_each(|descriptor| _ = signal_files::refresh(self, descriptor));
+        if let Some(descriptor) = &descriptor {
+            signal_files::refresh(self, descriptor);
+        }
         Watched { number, descriptor, events }
     }
 
@@ -48,7 +87,10 @@ impl Call<'_> {
             self.system_call.finish();
             return Some(Ok(Step::Execute));
         }
-        (!self.has_expired()).then_some(Ok(Step::Wait(Waiting::Descriptors(watched))))
+        if self.has_expired() {
+            return None;
+        }
+        Some(Ok(Step::Wait(Waiting::Descriptors(watched))))
     }
 
     /// Writes what is left of the time limit, unless the call goes on waiting. Linux ignores memory that is
@@ -100,11 +142,13 @@ fn await_set(call: &mut Call<'_>, number: i32, room: i32, timeout: Option<u64>, 
     }
 
     let watched = Watched { number, descriptor: Some(set.clone()), events: POLLIN };
-    Ok(match set.is_ready(POLLIN) || call.thread.is_interrupted(mask) {
-        true => Step::Execute,
-        false if call.has_expired() => Step::Return(0),
-        false => Step::Wait(Waiting::Transfer { watched, done: 0 }),
-    })
+    if set.is_ready(POLLIN) || call.thread.is_interrupted(mask) {
+        Ok(Step::Execute)
+    } else if call.has_expired() {
+        Ok(Step::Return(0))
+    } else {
+        Ok(Step::Wait(Waiting::Transfer { watched, done: 0 }))
+    }
 }
 
 pub fn poll(call: &mut Call<'_>, list: u64, count: u32, timeout: i32) -> Outcome {
@@ -128,23 +172,24 @@ fn await_list(call: &mut Call<'_>, address: u64, count: u32, timeout: Option<u64
     };
 
     let events = events(&watched);
-    let entry = |(it, events): (&Watched, &i16)| {
-        (u64::from(it.number as u32) | u64::from(it.events as u16) << 32 | u64::from(*events as u16) << 48)
-            .to_le_bytes()
-    };
-    let list: Vec<_> = watched.iter().zip(&events).map(entry).collect();
+    let list: Vec<_> =
+        watched.iter().zip(&events).map(|(watched, events)| encode_pollfd(watched, *events)).collect();
     let ready = events.iter().filter(|events| **events != 0).count();
-    call.unless_ready(ready, mask, watched)
-        .unwrap_or_else(|| call.write(address, list.as_flattened()).map(|()| Step::Return(ready as i64)))
+    if let Some(outcome) = call.unless_ready(ready, mask, watched) {
+        return outcome;
+    }
+    call.write(address, list.as_flattened())?;
+    Ok(Step::Return(ready as i64))
 }
 
 pub fn select(call: &mut Call<'_>, count: i32, read: u64, write: u64, except: u64, timeout: u64) -> Outcome {
     // Unlike other calls, it takes any number of microseconds.
-    let time = (timeout != 0).then(|| call.words(timeout)).transpose()?;
-    require(time.iter().flatten().all(|part| *part as i64 >= 0), libc::EINVAL)?;
-    let time = time.map(|[seconds, micros]| {
-        seconds.saturating_mul(SECOND).saturating_add(micros.saturating_mul(MICROS))
-    });
+    let mut time = None;
+    if timeout != 0 {
+        let [seconds, micros] = call.words(timeout)?;
+        require(seconds as i64 >= 0 && micros as i64 >= 0, libc::EINVAL)?;
+        time = Some(seconds.saturating_mul(SECOND).saturating_add(micros.saturating_mul(MICROS)));
+    }
 
     let outcome = await_sets(call, count, [read, write, except], time, 0);
     call.report_remainder(outcome, timeout, MICROS)
@@ -172,46 +217,47 @@ fn await_sets(
     mask: u64,
 ) -> Outcome {
     let count = u32::try_from(count).map_err(|_| libc::EINVAL)?.min(MAX_DESCRIPTORS) as usize;
-    let empty = || [(); 3].map(|()| vec![0u8; count.div_ceil(64) * 8]);
     let mut watched = if let Some(Waiting::Descriptors(watched)) = call.waited.take() {
         watched
     } else {
-        let mut sets = empty();
-        let read = |(set, address): (&mut Vec<u8>, u64)| address == 0 || call.tracee.read(address, set);
-        require(sets.iter_mut().zip(addresses).all(read), libc::EFAULT)?;
+        let mut sets = empty_sets(count);
+        for (set, address) in sets.iter_mut().zip(addresses) {
+            require(address == 0 || call.tracee.read(address, set), libc::EFAULT)?;
+        }
         call.limit(timeout);
 
-        let wanted = |number: usize| -> i16 {
-            let chosen =
-                sets.iter().zip(SELECTED).filter(|(set, _)| set[number / 8] >> (number % 8) & 1 == 1);
-            chosen.map(|(_, (event, _))| event).sum()
-        };
-        (0..count)
-            .filter(|number| wanted(*number) != 0)
-            .map(|number| call.watch(number as i32, wanted(number)))
-            .collect()
+        let mut watched = Vec::new();
+        for number in 0..count {
+            let events = awaited_events(&sets, number);
+            if events != 0 {
+                watched.push(call.watch(number as i32, events));
+            }
+        }
+        watched
     };
 
-    let mut sets = empty();
+    let mut sets = empty_sets(count);
     let mut ready = 0;
     let events = events(&watched);
     require(!events.contains(&POLLNVAL), libc::EBADF)?;
     for (watched, events) in watched.iter().zip(&events) {
         let number = watched.number as usize;
-        let is_ready = |(own, also): (i16, i16)| watched.events & own != 0 && events & (own | also) != 0;
-        for (set, _) in sets.iter_mut().zip(SELECTED).filter(|(_, kind)| is_ready(*kind)) {
-            set[number / 8] |= 1 << (number % 8);
-            ready += 1;
+        for (set, SelectSet { awaited, also }) in sets.iter_mut().zip(SELECT_SETS) {
+            if watched.events & awaited != 0 && events & (awaited | also) != 0 {
+                set[number / 8] |= 1 << (number % 8);
+                ready += 1;
+            }
         }
     }
 
-    // An end that no set asks for would wake the thread again and again.
+    // A hang-up for which no set waits would wake the thread again and again.
     let mut events = events.into_iter();
     watched.retain(|_| events.next() == Some(0));
-    call.unless_ready(ready, mask, watched).unwrap_or_else(|| {
-        for (set, address) in sets.iter().zip(addresses).filter(|(_, address)| *address != 0) {
-            call.write(address, set)?;
-        }
-        Ok(Step::Return(ready as i64))
-    })
+    if let Some(outcome) = call.unless_ready(ready, mask, watched) {
+        return outcome;
+    }
+    for (set, address) in sets.iter().zip(addresses).filter(|(_, address)| *address != 0) {
+        call.write(address, set)?;
+    }
+    Ok(Step::Return(ready as i64))
 }

@@ -10,7 +10,7 @@ const CHILD: u64 = 16;
 /// Handles `execve` and `execveat`.
 pub fn execute(call: &mut Call<'_>) -> Outcome {
     let leader = call.thread.leader;
-    let others = Vec::from_iter(call.scheduler.threads_of(leader).map(|thread| thread.tracee));
+    let others: Vec<_> = call.scheduler.threads_of(leader).map(|thread| thread.tracee).collect();
     let has_threads = !others.is_empty() || call.tracee != leader;
     if has_threads && call.system_call.replace_program(leader, &others) {
         call.scheduler.begin_program(call.thread);

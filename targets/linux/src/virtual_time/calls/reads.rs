@@ -1,7 +1,7 @@
 //! The calls that read from a descriptor of any kind.
 
 use super::transfer::{PIECE, Transfer};
-use super::{Call, Outcome, Step, number_of, require, signal_files, sockets, timers};
+use super::{Call, Outcome, Step, number_of, signal_files, sockets, timers};
 use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
 use crate::virtual_time::schedule::thread::Resource;
 use crate::virtual_time::schedule::timers::TimerId;
@@ -105,8 +105,11 @@ pub(super) fn count_read(call: &mut Call<'_>, file: &Descriptor) -> Result<(), i
     }
     let Some(disk) = call.shared.files.own_disk(call.machine.host, file.id) else { return Ok(()) };
     disk.counters.reads += 1;
-    disk.counters.errors += u64::from(disk.faults.fail_reads);
-    require(!disk.faults.fail_reads, libc::EIO)
+    if disk.faults.fail_reads {
+        disk.counters.errors += 1;
+        return Err(libc::EIO);
+    }
+    Ok(())
 }
 
 /// Lets the kernel execute a read once that does not block.
@@ -122,8 +125,7 @@ pub(super) fn read_stream(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
         call.thread.idle_calls = 0;
     }
 
-    let is_stream = || streams::socket_option(&descriptor.file, libc::SO_TYPE)[0] == libc::SOCK_STREAM as u64;
-    if transfer.has(libc::MSG_WAITALL) && !transfer.has(libc::MSG_PEEK) && is_stream() {
+    if transfer.has(libc::MSG_WAITALL) && !transfer.has(libc::MSG_PEEK) && is_stream_socket(descriptor) {
         return read_all(call, transfer);
     }
     // Short reads are wrong or complete for some kinds of descriptors, which only the kernel knows.
@@ -132,6 +134,10 @@ pub(super) fn read_stream(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
         return Ok(Step::Execute);
     }
     transfer.wait(call, POLLIN, 0)
+}
+
+fn is_stream_socket(descriptor: &Descriptor) -> bool {
+    streams::socket_option(&descriptor.file, libc::SO_TYPE)[0] == libc::SOCK_STREAM as u64
 }
 
 /// The kernel reads the first part, with the sender and the control messages, and the supervisor the rest.

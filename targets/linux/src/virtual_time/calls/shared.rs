@@ -84,7 +84,8 @@ impl Shared {
                 Answer::Packets(network.now, network.traced.drain(..count).collect())
             }
             Request::ResetConnections { host, others, accepted_only, port } => {
-                Answer::Count(network.reset_connections(host, &others, accepted_only.then_some(port)))
+                let accepted_at = if accepted_only { Some(port) } else { None };
+                Answer::Count(network.reset_connections(host, &others, accepted_at))
             }
             Request::Tamper(number, rule) => {
                 let failures = std::mem::take(&mut network.failures);
@@ -96,7 +97,7 @@ impl Shared {
             Request::TakeHits(number, ends) => {
                 let hits = network.tamperers.get_mut(&number).map(Tamperer::take_hits);
                 if ends {
-                    let delays = network.tamperers.remove(&number).is_some_and(|it| it.delays());
+                    let delays = network.tamperers.remove(&number).is_some_and(|tamperer| tamperer.delays());
                     // Otherwise the packets that are held belong to a fault that stays.
                     if delays || network.tamperers.is_empty() {
                         network.release(None);

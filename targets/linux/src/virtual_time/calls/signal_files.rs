@@ -39,7 +39,7 @@ pub fn signalfd4(call: &mut Call<'_>, mut number: i32, set: u64, size: u64, flag
     Ok(Step::Return(number.into()))
 }
 
-/// Lets a descriptor show the signals of the caller, if it is such a one. Returns its place.
+/// If a descriptor is a signalfd, lets it show the signals of the caller, and returns its index.
 pub(super) fn refresh(call: &mut Call<'_>, descriptor: &Descriptor) -> Option<usize> {
     let files = &mut call.scheduler.signal_files;
     let place = files
@@ -48,7 +48,9 @@ pub(super) fn refresh(call: &mut Call<'_>, descriptor: &Descriptor) -> Option<us
     let file = &mut files[place];
     let pending = pending(call.tracee);
 
-    file.users.extend(Some(call.thread.leader).filter(|leader| !file.users.contains(leader)));
+    if !file.users.contains(&call.thread.leader) {
+        file.users.push(call.thread.leader);
+    }
     if pending & file.signals == 0 && std::mem::take(&mut file.has_token) {
         take_token(&descriptor.file);
     }
@@ -101,8 +103,8 @@ fn converted(taken: &[u8]) -> [u8; INFO] {
     };
 
     let mut info = [0; INFO];
-    for (from, to, length) in fields.iter() {
-        info[*to..][..*length].copy_from_slice(&taken[*from..][..*length]);
+    for &(from, to, length) in fields {
+        info[to..][..length].copy_from_slice(&taken[from..][..length]);
     }
     info
 }

@@ -7,13 +7,14 @@ use crate::virtual_time::schedule::thread::Waiting;
 
 /// Handles the calls that have the id of the recipient's process as their first argument, or else a group.
 pub fn send(call: &mut Call<'_>, process: i32) -> Outcome {
-    let recipient = call.scheduler.processes.iter().find(|it| it.id == process).map(|it| it.leader);
+    let recipient =
+        call.scheduler.processes.iter().find(|other| other.id == process).map(|other| other.leader);
     call.scheduler.record_signal(recipient);
     call.thread.may_have_signal = true;
     Ok(Step::Execute)
 }
 
-/// Handles those that name it in another way.
+/// Handles the calls that name their recipient in another way.
 pub fn send_to_any(call: &mut Call<'_>) -> Outcome {
     send(call, -1)
 }
@@ -45,11 +46,11 @@ pub fn rt_sigtimedwait(call: &mut Call<'_>, set: u64, info: u64, timeout: u64, s
         return Ok(Step::Execute);
     }
 
-    match call.thread.is_interrupted(0) {
-        true => Err(libc::EINTR),
-        false if call.has_expired() => Err(libc::EAGAIN),
-        false => Ok(Step::Wait(Waiting::Signal)),
+    if call.thread.is_interrupted(0) {
+        return Err(libc::EINTR);
     }
+    require(!call.has_expired(), libc::EAGAIN)?;
+    Ok(Step::Wait(Waiting::Signal))
 }
 
 /// Corrects the `siginfo_t` at an address, which the kernel has just filled.

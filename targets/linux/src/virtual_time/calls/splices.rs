@@ -96,7 +96,7 @@ fn move_once(call: &mut Call<'_>, source: &Transfer, sink: &Transfer, offset: u6
 
     if to.kind == Kind::File && from.is_ready(POLLIN) {
         call.waited.take_if(|waited| matches!(waited, Waiting::Transfer { .. }));
-        let offset = (offset != 0).then(|| call.words(offset)).transpose()?.map(|[offset]| offset);
+        let offset = if offset != 0 { Some(call.words::<1>(offset)?[0]) } else { None };
         return changes::copy(call, &FileWrite { file: to, offset, length, options: 0 });
     }
     match call.execute_without_blocking(&[from, to]) {

@@ -82,7 +82,9 @@ pub fn sched_setaffinity(call: &mut Call<'_>, thread: i32, length: u32, set: u64
 
 pub fn getcpu(call: &mut Call<'_>, processor: u64, node: u64) -> Outcome {
     for (address, value) in [(processor, call.thread.affinity.trailing_zeros()), (node, 0)] {
-        (address != 0).then(|| call.write(address, &value.to_ne_bytes())).transpose()?;
+        if address != 0 {
+            call.write(address, &value.to_ne_bytes())?;
+        }
     }
     Ok(Step::Return(0))
 }
@@ -95,8 +97,8 @@ pub fn rseq(_: &mut Call<'_>) -> Outcome {
 
 /// Passes a request of Tribunal on to its world. On a node, that is only the first process.
 pub fn request(call: &mut Call<'_>, text: u64, length: u64) -> Outcome {
-    let is_own = call.machine.host == CONTROLLER || call.thread.leader == call.scheduler.first;
-    require(call.machine.profile.has_network && is_own, libc::ENOSYS)?;
+    let is_tribunal = call.machine.host == CONTROLLER || call.thread.leader == call.scheduler.first;
+    require(call.machine.profile.has_network && is_tribunal, libc::ENOSYS)?;
     match call.waited {
         Some(Waiting::Answer(Some(result))) => return Ok(Step::Return(result)),
         Some(_) => {}

@@ -9,14 +9,16 @@ use std::io::IsTerminal;
 pub fn write(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
     let outcome = writes::write_rest(call, transfer, call.done());
 
-    // A poll of a terminal without input waits for that thread. Nothing says which descriptor is the other
-    // end.
+    // A poll of a terminal without input waits for the kernel's thread. The descriptor of the other end is
+    // unknown, so all terminals are polled.
     for process in &call.scheduler.processes {
         let entries =
             std::fs::read_dir(format!("/proc/{}/fd", process.leader.0)).into_iter().flatten().flatten();
         let copies = entries
             .filter_map(|entry| borrow(&process.handle, entry.file_name().to_str()?.parse().ok()?).ok());
-        copies.filter(IsTerminal::is_terminal).for_each(|terminal| _ = streams::has_data(&terminal));
+        for terminal in copies.filter(IsTerminal::is_terminal) {
+            streams::has_data(&terminal);
+        }
     }
     // The other end may have echoed the bytes.
     streams::has_data(&transfer.descriptor.file);

@@ -17,6 +17,11 @@ const CLOCK_WAITS_PER_DOUBLING: u32 = 32;
 /// the monitor of Go does every 20 µs.
 const TIMER_SLACK: u64 = 5 * RESOLUTION;
 
+/// Returns whether a set of clocks, as bits, has the clock with this id.
+fn has_clock(clocks: u32, id: i32) -> bool {
+    clocks.checked_shr(id as u32).is_some_and(|bits| bits & 1 == 1)
+}
+
 impl Call<'_> {
     /// Reads a `timespec` or a `timeval`, in nanoseconds.
     pub(super) fn duration(&self, address: u64, unit: u64) -> Result<u64, i32> {
@@ -27,7 +32,10 @@ impl Call<'_> {
 
     /// Reads a `timespec`, unless the address is null.
     pub(super) fn timeout(&self, address: u64) -> Result<Option<u64>, i32> {
-        (address != 0).then(|| self.duration(address, NANOS)).transpose()
+        if address == 0 {
+            return Ok(None);
+        }
+        self.duration(address, NANOS).map(Some)
     }
 
     /// Writes what [`Call::duration`] reads, unless the address is null.
@@ -37,11 +45,10 @@ impl Call<'_> {
 
     /// Returns the clock with this id.
     pub(super) fn clock(&mut self, id: i32) -> Result<Clock, i32> {
-        let is_among = |clocks: u32| clocks.checked_shr(id as u32).is_some_and(|bits| bits & 1 == 1);
-        // A negative id has that of a process or a thread, or 0 for the caller, and a bit for threads.
+        // A negative id contains the id of a process or a thread (0 for the caller), and a bit for threads.
         let (owner, is_thread) = match id {
-            _ if is_among(WALL_CLOCKS) => return Ok(Clock::TimeOfDay),
-            _ if is_among(MONOTONIC_CLOCKS) => return Ok(Clock::Monotonic),
+            _ if has_clock(WALL_CLOCKS, id) => return Ok(Clock::TimeOfDay),
+            _ if has_clock(MONOTONIC_CLOCKS, id) => return Ok(Clock::Monotonic),
             libc::CLOCK_PROCESS_CPUTIME_ID => (0, false),
             libc::CLOCK_THREAD_CPUTIME_ID => (0, true),
             ..0 if id & 3 != 3 => (!(id >> 3), id & 4 != 0),
@@ -83,11 +90,12 @@ impl Call<'_> {
         Ok(Step::Return(report(self, time)? as i64))
     }
 
-    /// Returns the processor time of the thread or its process. It grows with each call, so that a loop which
-    /// waits for that ends.
+    /// Returns the CPU time of the thread or its process. It grows with each call, so that a loop which waits
+    /// for CPU time ends.
     fn used(&mut self, is_thread: bool) -> u64 {
         let process = self.scheduler.process(self.thread.leader);
-        (process.used, self.thread.used) = (process.used + STEP, self.thread.used + STEP);
+        process.used += STEP;
+        self.thread.used += STEP;
         if is_thread { self.thread.used } else { process.used }
     }
 }
@@ -138,7 +146,9 @@ pub fn clock_adjtime(call: &mut Call<'_>, clock: i32, state: u64) -> Outcome {
 
 /// A program has no right to set the clock. Under root it would otherwise set the real one.
 pub fn settimeofday(call: &mut Call<'_>, time: u64) -> Outcome {
-    (time != 0).then(|| call.duration(time, MICROS)).transpose()?;
+    if time != 0 {
+        call.duration(time, MICROS)?;
+    }
     Err(libc::EPERM)
 }
 
@@ -198,7 +208,7 @@ fn begin_sleep(call: &mut Call<'_>, clock: Clock, mut time: u64, is_absolute: bo
     if has_slack {
         time = time.max((TIMER_SLACK << (call.streak.sleeps / 2).min(8)).min(LONGEST_IDLE_PAUSE));
     }
-    call.thread.streak.sleeps = call.streak.sleeps + u64::from(has_slack);
+    call.thread.streak.sleeps = if has_slack { call.streak.sleeps + 1 } else { call.streak.sleeps };
 
     call.thread.deadline = match clock {
         Clock::Thread(_) => return Err(libc::EOPNOTSUPP),
@@ -207,9 +217,10 @@ fn begin_sleep(call: &mut Call<'_>, clock: Clock, mut time: u64, is_absolute: bo
         _ if is_absolute => call.scheduler.until(time, clock),
         _ => call.scheduler.after(time),
     };
-    match call.has_expired() {
-        true => call.thread.deadline = call.scheduler.after(call.thread.idle_pause()),
-        false => call.thread.idle_calls = 0,
+    if call.has_expired() {
+        call.thread.deadline = call.scheduler.after(call.thread.idle_pause());
+    } else {
+        call.thread.idle_calls = 0;
     }
     Ok(())
 }

@@ -88,14 +88,14 @@ pub fn timer_create(call: &mut Call<'_>, clock: i32, event: u64, result: u64) ->
     // `sigevent` has the value, the signal with the way to notify, and the thread.
     let [value, how, target] =
         if event == 0 { [number.into(), libc::SIGALRM as u64, 0] } else { call.words(event)? };
-    let threads = call.scheduler.threads.iter().map(|it| &**it).chain([&*call.thread]);
-    let target = threads.into_iter().find(|thread| thread.id == target as i32).map(|thread| thread.tracee);
+    let mut threads = call.scheduler.threads.iter().map(Box::as_ref).chain([&*call.thread]);
+    let target = threads.find(|thread| thread.id == target as i32).map(|thread| thread.tracee);
     let effect = match (how >> 32) as i32 {
         libc::SIGEV_NONE => Effect::None,
         way => Effect::Signal {
             signal: how as i32,
             value,
-            thread: target.filter(|_| way == libc::SIGEV_THREAD_ID),
+            thread: if way == libc::SIGEV_THREAD_ID { target } else { None },
         },
     };
 

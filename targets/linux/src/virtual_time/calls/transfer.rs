@@ -41,7 +41,7 @@ impl Transfer {
         Ok(Transfer { number, descriptor, buffers, flags: 0, name: [0, 0], message: None, control: [0, 0] })
     }
 
-    /// Returns that of a call with so many `iovec`s at an address.
+    /// Returns the transfer of a call with `count` `iovec`s at an address.
     pub fn of_vector(call: &mut Call<'_>, number: i32, address: u64, count: u64) -> Result<Transfer, i32> {
         require(count <= MAX_BUFFERS, libc::EINVAL)?;
         let mut bytes = vec![[[0; 8]; 2]; count as usize];
@@ -49,7 +49,7 @@ impl Transfer {
         Transfer::new(call, number, bytes.into_iter().map(|pair| pair.map(u64::from_ne_bytes)).collect())
     }
 
-    /// Returns that of a call with a `msghdr`.
+    /// Returns the transfer of a call with a `msghdr`.
     pub fn of_message(call: &mut Call<'_>, number: i32, message: u64, flags: i32) -> Result<Transfer, i32> {
         let [name, length, buffers, count, control @ ..]: [u64; 6] = call.words(message)?;
         require(count <= MAX_BUFFERS, libc::EMSGSIZE)?;
@@ -82,8 +82,9 @@ impl Transfer {
         self.buffers.iter().filter_map(move |[address, length]| {
             let begin = skipped.min(*length as usize);
             let length = (*length as usize - begin).min(limit);
-            (skipped, limit) = (skipped - begin, limit - length);
-            (length > 0).then_some((address.wrapping_add(begin as u64), length))
+            skipped -= begin;
+            limit -= length;
+            if length > 0 { Some((address.wrapping_add(begin as u64), length)) } else { None }
         })
     }
 
@@ -122,9 +123,10 @@ impl Transfer {
     /// Lets a call wait that the kernel would have blocked. If its descriptor is ready, the queue of another
     /// socket is full.
     pub fn wait_for_room(&self, call: &mut Call<'_>) -> Outcome {
-        match self.descriptor.is_ready(libc::POLLOUT) {
-            true => self.wait_as(call, libc::POLLOUT, 0, Waiting::Resource(Resource::Queue)),
-            false => self.wait(call, libc::POLLOUT, 0),
+        if self.descriptor.is_ready(libc::POLLOUT) {
+            self.wait_as(call, libc::POLLOUT, 0, Waiting::Resource(Resource::Queue))
+        } else {
+            self.wait(call, libc::POLLOUT, 0)
         }
     }
 
@@ -136,9 +138,8 @@ impl Transfer {
             }
             let name = if events == libc::POLLIN { libc::SO_RCVTIMEO } else { libc::SO_SNDTIMEO };
             let [seconds, micros] = streams::socket_option(&self.descriptor.file, name);
-            call.limit(
-                Some(seconds.saturating_mul(SECOND).saturating_add(micros * 1_000)).filter(|time| *time > 0),
-            );
+            let timeout = seconds.saturating_mul(SECOND).saturating_add(micros * 1_000);
+            call.limit(if timeout > 0 { Some(timeout) } else { None });
         }
 
         if done > 0 && (call.has_expired() || call.thread.is_interrupted(0)) {
@@ -150,20 +151,20 @@ impl Transfer {
 }
 
 impl Call<'_> {
-    /// Returns how much it has moved before it waited.
+    /// Returns how much the call has moved before it waited.
     pub(super) fn done(&self) -> usize {
         if let Some(Waiting::Transfer { done, .. }) = self.waited { done } else { 0 }
     }
 
-    /// Executes it while these descriptors do not block. Returns its result, or `None` if it would have
-    /// waited. Then it stands at its beginning again.
+    /// Executes the call while these descriptors do not block. Returns its result, or `None` if it would have
+    /// waited. The thread then stands at the beginning of the call again.
     pub(super) fn execute_without_blocking(&self, descriptors: &[&Descriptor]) -> Option<i64> {
         let result = without_blocking(descriptors, || self.system_call.finish());
-        let would_wait = result == -i64::from(libc::EAGAIN);
-        if would_wait {
+        if result == -i64::from(libc::EAGAIN) {
             self.system_call.enter_again();
+            return None;
         }
-        if !would_wait { Some(result) } else { None }
+        Some(result)
     }
 }
 

@@ -19,7 +19,7 @@ impl Call<'_> {
         if !self.machine.profile.has_users {
             return None;
         }
-        Some(self.thread.credentials.ids.map(|it| it[EFFECTIVE].into()))
+        Some(self.thread.credentials.ids.map(|ids| ids[EFFECTIVE].into()))
     }
 
     fn may_become_anyone(&self) -> bool {
@@ -32,8 +32,10 @@ pub fn get<const OF: usize, const WHICH: usize>(call: &mut Call<'_>) -> Outcome 
 }
 
 pub fn get_all<const OF: usize>(call: &mut Call<'_>, real: u64, effective: u64, saved: u64) -> Outcome {
-    let mut pairs = [real, effective, saved].into_iter().zip(call.thread.credentials.ids[OF]);
-    pairs.try_for_each(|(address, id)| call.write(address, &id.to_ne_bytes())).map(|()| Step::Return(0))
+    for (address, id) in [real, effective, saved].into_iter().zip(call.thread.credentials.ids[OF]) {
+        call.write(address, &id.to_ne_bytes())?;
+    }
+    Ok(Step::Return(0))
 }
 
 pub fn set<const OF: usize>(call: &mut Call<'_>, id: u32) -> Outcome {
@@ -88,10 +90,14 @@ pub fn prctl(call: &mut Call<'_>, option: i32, value: u64) -> Outcome {
 /// Completes `SO_PEERCRED` of a Unix socket, by which databases admit local users.
 pub(super) fn of_peer(call: &mut Call<'_>, address: u64, length: u64) -> Outcome {
     call.execute()?;
-    let process = call.tracee.integer(address).filter(|_| call.tracee.integer(length) == Some(12));
-    let mut threads = call.scheduler.threads.iter().map(|it| &**it).chain([&*call.thread]);
-    if let Some(peer) = threads.find(|thread| Some(thread.id as u32) == process) {
-        call.write(address + 4, peer.credentials.ids.map(|it| it[EFFECTIVE].to_ne_bytes()).as_flattened())?;
+    let Some(process) = call.tracee.integer(address) else { return Ok(Step::Execute) };
+    if call.tracee.integer(length) != Some(size_of::<libc::ucred>() as u32) {
+        return Ok(Step::Execute);
+    }
+
+    let mut threads = call.scheduler.threads.iter().map(Box::as_ref).chain([&*call.thread]);
+    if let Some(peer) = threads.find(|thread| thread.id as u32 == process) {
+        call.write(address + 4, peer.credentials.ids.map(|ids| ids[EFFECTIVE].to_ne_bytes()).as_flattened())?;
     }
     Ok(Step::Execute)
 }

@@ -39,7 +39,8 @@ pub fn pwritev2(
     options: i32,
 ) -> Outcome {
     let transfer = Transfer::of_vector(call, number, buffers, count)?.with_options(options);
-    write_any(call, &transfer, (offset != -1).then_some(offset as u64), options)
+    let offset = if offset == -1 { None } else { Some(offset as u64) };
+    write_any(call, &transfer, offset, options)
 }
 
 pub fn sendto(

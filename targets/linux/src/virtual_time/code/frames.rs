@@ -81,8 +81,9 @@ impl Frames {
 
     /// `None` for the outermost function, and for rules that need other registers.
     fn rule(&self, file: &[u8], address: u64) -> Option<Rule> {
-        let before = &self.entries[..self.entries.partition_point(|(it, _)| it.start <= address)];
-        let Some((_, offset)) = before.last().filter(|(it, _)| it.contains(&address)) else {
+        let before =
+            &self.entries[..self.entries.partition_point(|(addresses, _)| addresses.start <= address)];
+        let Some((_, offset)) = before.last().filter(|(addresses, _)| addresses.contains(&address)) else {
             return Some(FRAME_POINTERS);
         };
 
@@ -90,18 +91,18 @@ impl Frames {
         let mut context = UnwindContext::new();
         let entry = table.fde_from_offset(&self.bases, (*offset).into(), EhFrame::cie_from_offset).ok()?;
         let row = entry.unwind_info_for_address(&table, &self.bases, &mut context, address).ok()?;
-        let saved = |register| {
-            if let RegisterRule::Offset(offset) = row.register(register) { Some(offset) } else { None }
-        };
         match *row.cfa() {
             CfaRule::RegisterAndOffset { register: register @ (X86_64::RSP | X86_64::RBP), offset } => {
-                saved(X86_64::RA).map(|_| Rule {
-                    is_from_base: register == X86_64::RBP,
-                    offset,
-                    saved_base: saved(X86_64::RBP),
-                })
+                saved_at(row.register(X86_64::RA))?;
+                let saved_base = saved_at(row.register(X86_64::RBP));
+                Some(Rule { is_from_base: register == X86_64::RBP, offset, saved_base })
             }
             _ => None,
         }
     }
+}
+
+/// Returns the offset from the caller's stack at which a register is saved, if it is.
+fn saved_at(rule: RegisterRule<usize>) -> Option<i64> {
+    if let RegisterRule::Offset(offset) = rule { Some(offset) } else { None }
 }

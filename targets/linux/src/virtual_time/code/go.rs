@@ -38,6 +38,18 @@ fn text(file: &[u8], at: usize) -> Option<&str> {
     CStr::from_bytes_until_nul(file.get(at..)?).ok()?.to_str().ok()
 }
 
+/// Reads a number that is an offset or a count, and so must be below the length of the file.
+fn bounded(file: &[u8], at: usize, width: usize) -> Option<usize> {
+    number(file, at, width).filter(|number| *number < file.len())
+}
+
+/// Returns whether the padding between functions ends just before this offset of the code.
+fn follows_padding(code: &[u8], offset: usize) -> bool {
+    const PADDING: u8 = 0xcc;
+    let Some(before) = offset.checked_sub(1) else { return false };
+    matches!(code.get(before..), Some([PADDING, first, ..]) if *first != PADDING)
+}
+
 impl Table {
     /// Finds the table of a file. `code` is the address of its section with code.
     pub fn find(elf: &Elf<'_>, code: u64) -> Option<Table> {
@@ -53,11 +65,13 @@ impl Table {
 
     fn at(elf: &Elf<'_>, begin: usize, code: u64) -> Option<Table> {
         let file = elf.data();
-        file.get(begin + 4..)?.starts_with(&[0, 0, 1, 8]).then_some(())?;
-        let word = |place: usize| number(file, begin + 8 + 8 * place, 8);
-        let small = |place| word(place).filter(|it| *it < file.len());
-        let count = small(0)?;
-        let part = |place| Some(begin + small(place)?);
+        // The first word is followed by two zeros, the smallest size of an instruction, and the size of a
+        // pointer.
+        if !file.get(begin + 4..)?.starts_with(&[0, 0, 1, 8]) {
+            return None;
+        }
+        let header = begin + 8;
+        let count = bounded(file, header, 8)?;
 
         let (first, width, base) = match number(file, begin, 4)? {
             SINCE_2 => {
@@ -78,14 +92,16 @@ impl Table {
                 });
             }
             SINCE_16 => (2, 8, 0),
-            SINCE_18 | SINCE_20 => (3, 4, word(2)? as u64),
+            SINCE_18 | SINCE_20 => (3, 4, number(file, header + 16, 8)? as u64),
             _ => return None,
         };
-        let names = part(first)?;
-        let units = part(first + 1)?;
-        let files = part(first + 2)?;
-        let values = part(first + 3)?;
-        let list = part(first + 4)?;
+
+        // From its word `first` on, the header has the offsets of the parts.
+        let mut parts = [0; 5];
+        for (index, part) in parts.iter_mut().enumerate() {
+            *part = begin + bounded(file, header + 8 * (first + index), 8)?;
+        }
+        let [names, units, files, values, list] = parts;
         let table =
             Table { count, width, base, list, functions: list, names, units, has_units: true, files, values };
         if width == 4 && base == 0 { table.with_base(elf, code) } else { Some(table) }
@@ -96,40 +112,55 @@ impl Table {
     fn with_base(self, elf: &Elf<'_>, code: u64) -> Option<Table> {
         const SAMPLES: usize = 200;
         let bytes = &elf.data()[section(elf, ".text")?.1];
-        let entries: Vec<_> = (1..=SAMPLES).filter_map(|it| self.entry(elf.data(), it)).collect();
-        let fits = |shift: &usize| {
-            let at = |address: u64| bytes.get((shift + address as usize).checked_sub(1)?..);
-            entries
+        let entries: Vec<_> = (1..=SAMPLES).filter_map(|index| self.entry(elf.data(), index)).collect();
+        for shift in (0..bytes.len()).step_by(16) {
+            let padded = entries
                 .iter()
-                .filter(|(it, _)| matches!(at(it.start), Some([0xcc, first, ..]) if *first != 0xcc))
-                .count()
-                > SAMPLES * 4 / 5
-        };
-        Some(Table { base: code + (0..bytes.len()).step_by(16).find(fits)? as u64, ..self })
+                .filter(|(addresses, _)| follows_padding(bytes, shift + addresses.start as usize));
+            if padded.count() > SAMPLES * 4 / 5 {
+                return Some(Table { base: code + shift as u64, ..self });
+            }
+        }
+        None
     }
 
     /// Returns the addresses of a function, and the offset of its fields.
     fn entry(&self, file: &[u8], index: usize) -> Option<(Range<u64>, usize)> {
-        let word = |place: usize| number(file, self.list + (2 * index + place) * self.width, self.width);
-        let address = |place| self.base.checked_add(word(place)? as u64);
-        Some((address(0)?..address(2)?, self.functions + word(1).filter(|it| *it < file.len())? + self.width))
+        // Each entry has an address and an offset. A function ends at the address of the next entry.
+        let at = self.list + 2 * index * self.width;
+        let start = self.base.checked_add(number(file, at, self.width)? as u64)?;
+        let end = self.base.checked_add(number(file, at + 2 * self.width, self.width)? as u64)?;
+        let offset = bounded(file, at + self.width, self.width)?;
+        Some((start..end, self.functions + offset + self.width))
     }
 
     pub fn functions<'f>(&self, file: &'f [u8]) -> Vec<(Range<u64>, &'f str)> {
-        let named =
-            |(addresses, fields)| Some((addresses, text(file, self.names + number(file, fields, 4)?)?));
-        (0..self.count).map_while(|index| self.entry(file, index)).filter_map(named).collect()
+        let entries = (0..self.count).map_while(|index| self.entry(file, index));
+        entries
+            .filter_map(|(addresses, fields)| {
+                let name = text(file, self.names + number(file, fields, 4)?)?;
+                Some((addresses, name))
+            })
+            .collect()
     }
 
     /// Returns the file and the line of an address.
     pub fn line(&self, file: &[u8], address: u64) -> Option<(String, u32)> {
         let mut all = (0..self.count).map_while(|index| self.entry(file, index));
         let (addresses, fields) = all.find(|(addresses, _)| addresses.contains(&address))?;
-        let field = |offset: usize| number(file, fields + offset, 4);
-        let value = |offset| value_at(file.get(self.values + field(offset)?..)?, address - addresses.start);
+        let distance = address - addresses.start;
 
-        let index = value(FILES)? as usize + if self.has_units { field(UNIT)? } else { 0 };
-        Some((text(file, self.files + number(file, self.units + 4 * index, 4)?)?.to_owned(), value(LINES)?))
+        let file_in_unit = self.value(file, fields + FILES, distance)? as usize;
+        let unit = if self.has_units { number(file, fields + UNIT, 4)? } else { 0 };
+        let name = text(file, self.files + number(file, self.units + 4 * (unit + file_in_unit), 4)?)?;
+        Some((name.to_owned(), self.value(file, fields + LINES, distance)?))
+    }
+
+    /// Returns the value that the list named by a `field` has at this distance from the start of its
+    /// function.
+    fn value(&self, file: &[u8], field: usize, distance: u64) -> Option<u32> {
+        let changes = file.get(self.values + number(file, field, 4)?..)?;
+        value_at(changes, distance)
     }
 }
 

@@ -63,6 +63,27 @@ fn section(elf: &Elf<'_>, name: &str) -> Option<(u64, Range<usize>)> {
     if length > 0 { Some((section.address(), offset..offset + length)) } else { None }
 }
 
+/// Returns a number in an instruction, or 0 if it may be an address.
+fn constant(number: u64) -> u64 {
+    if (number as i64).unsigned_abs() <= LARGEST_CONSTANT { number } else { 0 }
+}
+
+/// Returns what an operand contributes to the digest of a function.
+fn operand(instruction: &Instruction, index: u32) -> u64 {
+    match instruction.op_kind(index) {
+        OpKind::Register => instruction.op_register(index) as u64,
+        OpKind::Memory if !instruction.is_ip_rel_memory_operand() => {
+            constant(instruction.memory_displacement64())
+        }
+        _ => instruction.try_immediate(index).map_or(0, constant),
+    }
+}
+
+/// Adds a word to a digest.
+fn mix(digest: u64, word: u64) -> u64 {
+    (digest.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95)
+}
+
 /// Returns the name and the location of each function of a program, for the fuzzer.
 pub fn list_functions(file: &File) -> Vec<(String, String)> {
     let Some(image) = Image::read(file, "", "") else { return Vec::new() };
@@ -70,7 +91,9 @@ pub fn list_functions(file: &File) -> Vec<(String, String)> {
         .functions
         .iter()
         .enumerate()
-        .map(|(number, it)| (image.name_of(number).to_owned(), image.location(it.addresses.start)))
+        .map(|(number, function)| {
+            (image.name_of(number).to_owned(), image.location(function.addresses.start))
+        })
         .collect()
 }
 
@@ -89,31 +112,39 @@ impl Image {
 
         // Of several entries for one address, the first has the best name.
         let mut all = go.as_ref().map_or(Vec::new(), |table| table.functions(&data));
-        let symbols = elf.symbols().chain(elf.dynamic_symbols()).filter(|it| it.kind() == SymbolKind::Text);
-        all.extend(
-            symbols
-                .filter_map(|it| Some((it.address()..it.address().checked_add(it.size())?, it.name().ok()?))),
-        );
+        for symbol in elf.symbols().chain(elf.dynamic_symbols()) {
+            if symbol.kind() == SymbolKind::Text
+                && let Some(end) = symbol.address().checked_add(symbol.size())
+                && let Ok(name) = symbol.name()
+            {
+                all.push((symbol.address()..end, name));
+            }
+        }
         all.extend(frames.functions().map(|addresses| (addresses, "")));
-        all.retain(|(it, _)| code.start <= it.start && it.start < it.end && it.end <= code.end);
+        all.retain(|(range, _)| {
+            code.start <= range.start && range.start < range.end && range.end <= code.end
+        });
         all.sort_by_key(|(addresses, _)| addresses.start);
-        all.dedup_by(|later, earlier| later.0.start < earlier.0.end);
+        all.dedup_by(|(later, _), (earlier, _)| later.start < earlier.end);
 
-        let owners = Owners::of(&elf, (path, program), go.is_some(), &all);
-        let function = |(addresses, symbol): (Range<u64>, &str)| Function {
-            addresses,
-            origin: owners.origin(symbol),
-            symbol: symbol.into(),
-            name: OnceCell::new(),
-        };
-        let functions = all.into_iter().map(function).collect();
+        let owners = Owners::of(&elf, path, program, go.is_some(), &all);
+        let functions = all
+            .into_iter()
+            .map(|(addresses, symbol)| Function {
+                addresses,
+                origin: owners.origin(symbol),
+                symbol: symbol.into(),
+                name: OnceCell::new(),
+            })
+            .collect();
         let shift = begin.wrapping_sub(text.start as u64);
         Some(Image { name: names::of_file(path), functions, data, shift, go, frames })
     }
 
     /// Returns the number of the function that contains an address.
     pub fn function_at(&self, address: u64) -> Option<usize> {
-        let number = self.functions.partition_point(|it| it.addresses.start <= address).checked_sub(1)?;
+        let number =
+            self.functions.partition_point(|function| function.addresses.start <= address).checked_sub(1)?;
         if !self.functions[number].addresses.contains(&address) {
             return None;
         }
@@ -163,18 +194,13 @@ impl Image {
 
     /// Returns a number that changes with the instructions of a function, but not with the addresses in them.
     pub fn digest(&self, function: usize) -> u32 {
-        let constant =
-            |number: u64| if (number as i64).unsigned_abs() <= LARGEST_CONSTANT { number } else { 0 };
-        let operand = |it: &Instruction, place: u32| match it.op_kind(place) {
-            OpKind::Register => it.op_register(place) as u64,
-            OpKind::Memory if !it.is_ip_rel_memory_operand() => constant(it.memory_displacement64()),
-            _ => it.try_immediate(place).map_or(0, constant),
-        };
-
-        let mix = |digest: u64, word: u64| (digest.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
-        let digest = Decoder::new(64, self.code(function), 0).into_iter().fold(0, |digest, it| {
-            (0..it.op_count()).map(|place| operand(&it, place)).fold(mix(digest, it.mnemonic() as u64), mix)
-        });
+        let mut digest = 0;
+        for instruction in Decoder::new(64, self.code(function), 0) {
+            digest = mix(digest, instruction.mnemonic() as u64);
+            for index in 0..instruction.op_count() {
+                digest = mix(digest, operand(&instruction, index));
+            }
+        }
         (digest >> 32) as u32
     }
 
@@ -191,11 +217,11 @@ impl Image {
 
     fn line_in_dwarf(&self, address: u64) -> Option<(String, u32)> {
         let elf = Elf::parse(&self.data).ok()?;
-        let load = |id: gimli::SectionId| {
+        let dwarf = gimli::Dwarf::load(|id| {
             let bytes = section(&elf, id.name()).map_or(&[][..], |(_, place)| &self.data[place]);
             Ok::<_, ()>(EndianSlice::new(bytes, LittleEndian))
-        };
-        let context = addr2line::Context::from_dwarf(gimli::Dwarf::load(load).ok()?).ok()?;
+        });
+        let context = addr2line::Context::from_dwarf(dwarf.ok()?).ok()?;
 
         // The others are inlined into the last one.
         let mut frames = context.find_frames(address).skip_all_loads().ok()?;

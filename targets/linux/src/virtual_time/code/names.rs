@@ -10,7 +10,7 @@ fn plain(name: &str) -> String {
 /// Returns whether the last part of a name stands in its symbol, too.
 pub fn is_literal(part: &str) -> bool {
     !part.starts_with(['~', '_'])
-        && !["operator", "closure", "lambda", "shim", "vtable"].iter().any(|it| part.starts_with(it))
+        && !["operator", "closure", "lambda", "shim", "vtable"].iter().any(|prefix| part.starts_with(prefix))
 }
 
 pub fn of_file(path: &str) -> String {
@@ -28,20 +28,28 @@ pub fn package(symbol: &str) -> &str {
 /// `example.org/raft/v3.(*Log).Append` is `raft.Log.Append`.
 pub fn of_go(symbol: &str) -> String {
     let path = package(symbol);
-    let is_version = |part: &str| part.strip_prefix('v').is_some_and(|it| it.parse::<u8>().is_ok());
     let short = path.rsplit('/').find(|part| !is_version(part)).unwrap_or(path);
     plain(&[short, &without_brackets(&symbol[path.len()..], "[", "]")].concat())
 }
 
+/// Returns whether a part of a package's path is a major version, such as `v3`.
+fn is_version(part: &str) -> bool {
+    part.strip_prefix('v').is_some_and(|digits| digits.parse::<u8>().is_ok())
+}
+
+fn demangle_cpp(symbol: &str) -> Option<String> {
+    let mangled = symbol.split('.').next()?;
+    if !mangled.starts_with("_Z") {
+        return None;
+    }
+    Symbol::new(mangled).ok()?.demangle(&DemangleOptions::new().no_params().no_return_type()).ok()
+}
+
 /// Names a function of C, C++ or Rust.
 pub fn of_symbol(symbol: &str) -> String {
-    let of_cpp = || {
-        let parsed = Symbol::new(symbol.split('.').next().filter(|it| it.starts_with("_Z"))?).ok()?;
-        parsed.demangle(&DemangleOptions::new().no_params().no_return_type()).ok()
-    };
     let of_rust = rustc_demangle::try_demangle(symbol).ok().map(|name| format!("{name:#}"));
     // Compilers add endings such as `.part.0` and `.cold`.
-    let Some(name) = of_rust.or_else(of_cpp) else {
+    let Some(name) = of_rust.or_else(|| demangle_cpp(symbol)) else {
         return plain(symbol.split(['.', '@']).next().unwrap_or_default());
     };
 
@@ -54,11 +62,17 @@ pub fn of_symbol(symbol: &str) -> String {
 
 fn without_brackets(name: &str, opening: &str, closing: &str) -> String {
     let mut depth = 0u32;
-    let is_outside = |letter: &char| {
-        depth += u32::from(opening.contains(*letter));
-        let is_outside = depth == 0;
-        depth = depth.saturating_sub(closing.contains(*letter).into());
-        is_outside
-    };
-    name.chars().filter(is_outside).collect()
+    let mut outside = String::new();
+    for letter in name.chars() {
+        if opening.contains(letter) {
+            depth += 1;
+        }
+        if depth == 0 {
+            outside.push(letter);
+        }
+        if closing.contains(letter) {
+            depth = depth.saturating_sub(1);
+        }
+    }
+    outside
 }

@@ -53,22 +53,25 @@ fn after<'e>(elf: &Elf<'e>, name: &str, marker: &'static str) -> impl Iterator<I
     rests.filter_map(|rest| Some(rest[..rest.len().min(200)].utf8_chunks().next()?.valid()))
 }
 
+/// Returns whether a list has the name of a file, apart from a version at its end.
+fn is_among(names: &[&str], name: &str) -> bool {
+    names.contains(&name.trim_end_matches(|letter: char| !letter.is_alphabetic()))
+}
+
+fn own_if(is_own: bool) -> Origin {
+    if is_own { Origin::Own } else { Origin::Library }
+}
+
 impl Owners {
-    pub fn of(
-        elf: &Elf<'_>,
-        (path, program): (&str, &str),
-        is_go: bool,
-        all: &[(Range<u64>, &str)],
-    ) -> Owners {
+    pub fn of(elf: &Elf<'_>, path: &str, program: &str, is_go: bool, all: &[(Range<u64>, &str)]) -> Owners {
         let [name, of_program] = [path, program].map(names::of_file);
-        let is_among = |names: &[&str], name: &str| {
-            names.contains(&name.trim_end_matches(|it: char| !it.is_alphabetic()))
-        };
         if is_go {
             let module = after(elf, ".go.buildinfo", "\nmod\t").find_map(|rest| rest.split('\t').next());
             let mut packages = all.iter().map(|(_, symbol)| names::package(symbol));
-            let named_alike = || packages.find(|package| package.split('/').skip(1).any(|part| part == name));
-            return Owners::Go(module.or_else(named_alike).map(|package| owner(package).to_owned()));
+            // Without a module, the program's package is one that is named like its file.
+            let package = module
+                .or_else(|| packages.find(|package| package.split('/').skip(1).any(|part| part == name)));
+            return Owners::Go(package.map(|package| owner(package).to_owned()));
         }
 
         let is_in_project = path.starts_with(PROJECT) && !path.contains("/site-packages/");
@@ -85,13 +88,12 @@ impl Owners {
         Owners::Native(
             directories
                 .chain(of_std)
-                .filter_map(|it| Some(it.rsplit_once('-')?.0.replace('-', "_")))
+                .filter_map(|directory| Some(directory.rsplit_once('-')?.0.replace('-', "_")))
                 .collect(),
         )
     }
 
     pub fn origin(&self, symbol: &str) -> Origin {
-        let own_if = |is_own| if is_own { Origin::Own } else { Origin::Library };
         match self {
             Owners::Whole(origin) => *origin,
             Owners::Go(own) => {

@@ -36,7 +36,8 @@ impl BusyPolls {
         if streak.request == request && now <= streak.left + PAUSE {
             streak.repetitions += 1;
         } else {
-            (streak.request, streak.repetitions) = (request.to_vec(), 0);
+            streak.request = request.to_vec();
+            streak.repetitions = 0;
         }
         streak.left = now + DELAY.min(u64::from(streak.repetitions.saturating_sub(REPETITIONS)) * 1_000_000);
         streak.left

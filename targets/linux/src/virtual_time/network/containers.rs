@@ -30,10 +30,13 @@ impl Network {
 
     /// Returns an address as programs see it.
     pub fn as_fixed(&self, address: SocketAddr) -> SocketAddr {
-        let fixed = self.fixed.iter().find(|(_, host)| address_of(*host) == address.ip());
-        fixed
-            .filter(|_| address.port() != self.control_port)
-            .map_or(address, |(fixed, _)| (*fixed, address.port()).into())
+        if address.port() == self.control_port {
+            return address;
+        }
+        match self.fixed.iter().find(|(_, host)| address_of(*host) == address.ip()) {
+            Some((fixed, _)) => (*fixed, address.port()).into(),
+            None => address,
+        }
     }
 
     /// Returns whether a node has reported to be ready.

@@ -4,7 +4,6 @@ use super::socket::{Datagram, Stream};
 use super::tcp::{Connection, Segment};
 use super::{Body, Event, Network, Packet, Role, Socket, SocketId};
 use crate::virtual_time::NEVER;
-use crate::virtual_time::trace::channel;
 use std::net::SocketAddr;
 
 /// How many datagrams, and how many bytes in them, a socket keeps. Further ones are lost.
@@ -22,7 +21,7 @@ impl Network {
         while let Some(first) = self.events.first_entry().filter(|first| first.key().0 <= self.now) {
             match first.remove_entry() {
                 (_, Event::Arrival(packet)) if self.online.contains(&packet.hosts.1) => {
-                    for packet in self.tamper(packet, true) {
+                    if let Some(packet) = self.tamper(packet, true) {
                         self.arrive(packet);
                     }
                 }
@@ -71,7 +70,9 @@ impl Network {
 
         // After a failure of a blocking `connect`, the program may try again with the same channel.
         if stream.is_awaited && !stream.connection.is_open() {
-            socket.channel.iter_mut().for_each(channel::Channel::allow_writes);
+            if let Some(channel) = &mut socket.channel {
+                channel.allow_writes();
+            }
             return self.disconnect(id);
         }
         stream.connection.shrink();
@@ -81,6 +82,7 @@ impl Network {
 
     fn expire(&mut self, id: SocketId, planned: u64) {
         let Some(socket) = self.sockets.get_mut(&id).filter(|socket| socket.timer == planned) else { return };
+        debug_assert!(planned <= self.now, "the timer of a connection fires early");
         socket.timer = NEVER;
         match socket.stream().map(|stream| stream.connection.expire(self.now)) {
             Some(Err(error)) => self.end_connection(id, error),
@@ -94,6 +96,7 @@ impl Network {
         }
 
         let Packet { hosts: (_, host), from, to, .. } = packet;
+        debug_assert!(self.online.contains(&host), "a packet reaches a machine without power");
         match packet.body {
             Body::Datagram(ref datagram) => match self.receiver(&packet, Socket::is_datagram) {
                 Some(id) => self.queue_datagram(id, datagram),
@@ -101,27 +104,25 @@ impl Network {
             },
             Body::Unreachable => {
                 let sender = self.receiver(&packet, |socket| socket.is_datagram() && socket.peer.is_some());
-                if let Some(socket) =
-                    sender.and_then(|id| self.sockets.get_mut(&id)).filter(|it| it.error == 0)
+                if let Some(id) = sender
+                    && let Some(socket) = self.sockets.get_mut(&id)
+                    && socket.error == 0
                 {
                     socket.error = libc::ECONNREFUSED;
-                    socket.channel.iter().for_each(channel::Channel::add_token);
+                    if let Some(channel) = &socket.channel {
+                        channel.add_token();
+                    }
                     self.woken.insert(host);
                 }
             }
             Body::Segment { caller, is_for_caller, ref segment } => {
                 let id = if is_for_caller { Some(caller) } else { self.by_caller.get(&caller).copied() };
-                let is_connected = |id: &SocketId| {
-                    self.get(*id).is_some_and(|it| {
-                        matches!(it.role, Role::Stream(_)) && (it.local, it.peer) == (to, Some(from))
-                    })
-                };
-                let is_listening = |socket: &Socket| matches!(socket.role, Role::Listening { .. });
-
-                if let (Some(id), Body::Segment { segment, .. }) = (id.filter(is_connected), &packet.body) {
+                if let Some(id) = id
+                    && self.get(id).is_some_and(|socket| socket.connects(to, from))
+                {
                     self.receive(id, segment.clone());
-                } else if let Some(listener) =
-                    (*segment == Segment::Syn).then(|| self.receiver(&packet, is_listening)).flatten()
+                } else if *segment == Segment::Syn
+                    && let Some(listener) = self.receiver(&packet, Socket::is_listening)
                 {
                     self.answer(listener, caller, &packet);
                 } else if *segment != Segment::Reset {
@@ -136,19 +137,22 @@ impl Network {
     /// Returns the socket of this kind that gets a packet: the newest of those that fit best, or with
     /// `SO_REUSEPORT` any of them.
     fn receiver(&self, packet: &Packet, is_of_kind: impl Fn(&Socket) -> bool) -> Option<SocketId> {
-        let fits = |(_, it): &(SocketId, &Socket)| {
-            is_of_kind(it)
-                && it.covers(it.local.ip(), packet.to.ip())
-                && it.peer.is_none_or(|peer| peer == packet.from)
-        };
-        let fit =
-            |socket: &Socket| (socket.peer.is_some(), !socket.local.ip().is_unspecified(), !socket.is_ipv6);
-        let mut fitting = Vec::from_iter(self.at_port(packet.hosts.1, packet.to.port()).filter(fits));
+        let mut fitting: Vec<_> = self
+            .at_port(packet.hosts.1, packet.to.port())
+            .filter(|(_, socket)| {
+                is_of_kind(socket)
+                    && socket.covers(socket.local.ip(), packet.to.ip())
+                    && socket.peer.is_none_or(|peer| peer == packet.from)
+            })
+            .collect();
 
-        let (newest, best) = *fitting.iter().max_by_key(|(_, socket)| (fit(socket), socket.place_at_port))?;
-        fitting
-            .retain(|(id, socket)| *id == newest || best.has(libc::SO_REUSEPORT) && fit(socket) == fit(best));
-        Some(fitting[usize::from(packet.from.port()) % fitting.len()].0)
+        let (newest, best) =
+            *fitting.iter().max_by_key(|(_, socket)| (specificity(socket), socket.place_at_port))?;
+        fitting.retain(|(id, socket)| {
+            *id == newest || best.has(libc::SO_REUSEPORT) && specificity(socket) == specificity(best)
+        });
+        let (chosen, _) = fitting[usize::from(packet.from.port()) % fitting.len()];
+        Some(chosen)
     }
 
     fn queue_datagram(&mut self, id: SocketId, datagram: &Datagram) {
@@ -182,7 +186,9 @@ impl Network {
         let ip = parent.requested.ip();
         let id = self.add(host, parent.is_ipv6, Role::Stream(stream));
         if let Some(socket) = self.sockets.get_mut(&id) {
-            (socket.local, socket.peer, socket.options) = (packet.to, Some(packet.from), options);
+            socket.local = packet.to;
+            socket.peer = Some(packet.from);
+            socket.options = options;
             socket.requested = SocketAddr::new(ip, 0);
         }
         self.by_port.insert((host, packet.to.port(), id));
@@ -200,7 +206,9 @@ impl Network {
 
         if !was_open && stream.connection.is_open() {
             self.woken.insert(socket.host);
-            socket.channel.iter_mut().for_each(channel::Channel::allow_writes);
+            if let Some(channel) = &mut socket.channel {
+                channel.allow_writes();
+            }
             if let Some(listener) = stream.listener {
                 return self.queue_connection(listener, id);
             }
@@ -217,9 +225,14 @@ impl Network {
         channel.add_token();
         queue.push_back(id);
 
-        for stream in self.sockets.get_mut(&id).and_then(Socket::stream) {
+        if let Some(stream) = self.sockets.get_mut(&id).and_then(Socket::stream) {
             stream.listener = None;
         }
         self.serve(id);
     }
+}
+
+/// Ranks the sockets at a port. A peer counts most, then an address of its own, then IPv4.
+fn specificity(socket: &Socket) -> [bool; 3] {
+    [socket.peer.is_some(), !socket.local.ip().is_unspecified(), !socket.is_ipv6]
 }

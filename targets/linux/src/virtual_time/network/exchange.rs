@@ -10,19 +10,22 @@ use std::fs::File;
 use std::io::ErrorKind;
 
 impl Network {
-    /// Returns how many bytes a connection takes past its channel. They must not overtake those in it.
+    /// Returns how many bytes a connection takes directly, past its channel. They must not overtake the bytes
+    /// in the channel.
     pub fn room(&mut self, id: SocketId) -> usize {
         if self.socket(id).and_then(Socket::stream).is_some_and(|stream| stream.has_input) {
             self.serve(id);
         }
-        let stream = self.socket(id).and_then(Socket::stream);
-        stream.filter(|it| !it.has_input).map_or(0, |stream| stream.connection.room())
+        match self.socket(id).and_then(Socket::stream) {
+            Some(stream) if !stream.has_input => stream.connection.room(),
+            _ => 0,
+        }
     }
 
     /// Adds bytes for which a connection has room. Those for another machine leave with the next
     /// [`Network::flush`].
     pub fn write(&mut self, id: SocketId, bytes: &[u8]) {
-        for stream in self.socket(id).and_then(Socket::stream) {
+        if let Some(stream) = self.socket(id).and_then(Socket::stream) {
             stream.connection.write(bytes);
         }
         self.written.insert(id);
@@ -30,7 +33,7 @@ impl Network {
 
     /// Records that a program is about to write into the channel of a connection.
     pub fn expect_input(&mut self, id: SocketId) {
-        for stream in self.socket(id).and_then(Socket::stream) {
+        if let Some(stream) = self.socket(id).and_then(Socket::stream) {
             stream.has_input = true;
         }
     }
@@ -139,8 +142,9 @@ impl Network {
             if give_output(stream, channel) || had_data {
                 self.woken.insert(host);
             }
-            if !stream.connection.unread.is_empty() && !std::mem::replace(&mut channel.awaits_room, true) {
-                for end in channel.end.iter() {
+            if !stream.connection.unread.is_empty() && !channel.awaits_room {
+                channel.awaits_room = true;
+                if let Some(end) = &channel.end {
                     self.epoll.await_room(end, id);
                 }
             }
@@ -168,12 +172,19 @@ fn take_input(
     buffer: &mut [u8],
     room: fn(&Connection) -> usize,
 ) -> bool {
+    let Some(end) = &channel.end else { return false };
+    if channel.has_ended_writes {
+        return false;
+    }
+
     let mut had_data = false;
-    let end = if !channel.has_ended_writes { channel.end.as_ref() } else { None };
-    while let Some(end) = end.filter(|_| stream.has_input && room(&stream.connection) > 0) {
+    while stream.has_input && room(&stream.connection) > 0 {
         let room = room(&stream.connection).min(buffer.len());
         match channel::receive(end, &mut buffer[..room]) {
-            Ok(0) => (stream.is_closed, stream.has_input) = (true, false),
+            Ok(0) => {
+                stream.is_closed = true;
+                stream.has_input = false;
+            }
             Ok(length) => {
                 stream.connection.write(&buffer[..length]);
                 had_data = true;
@@ -210,5 +221,6 @@ fn give_output(stream: &mut Stream, channel: &mut Channel) -> bool {
     }
 
     let is_at_end = connection.has_peer_ended && connection.unread.is_empty();
-    is_at_end && channel.end_stream() || has_given
+    let has_just_ended = is_at_end && channel.end_stream();
+    has_just_ended || has_given
 }

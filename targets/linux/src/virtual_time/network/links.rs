@@ -81,12 +81,16 @@ impl<P: Clone> Links<P> {
     pub fn set_faults(&mut self, ends: (Host, Host), faults: LinkFaults, now: u64) -> Change<P> {
         let link = self.link(ends);
         let was_impaired = link.impairment != Impairment::default();
-        (link.is_cut, link.impairment) = (faults.is_cut, faults.impairment);
+        link.is_cut = faults.is_cut;
+        link.impairment = faults.impairment;
 
         let is_emptied = was_impaired && (link.is_cut || link.impairment == Impairment::default());
-        let deadline = is_emptied.then_some((now + LONGEST_LATENCY).next_multiple_of(RESOLUTION));
-        if let Some(deadline) = deadline {
-            (link.last_arrival, link.busy_until) = (link.last_arrival.min(deadline), now);
+        let mut deadline = None;
+        if is_emptied {
+            let latest = (now + LONGEST_LATENCY).next_multiple_of(RESOLUTION);
+            link.last_arrival = link.last_arrival.min(latest);
+            link.busy_until = now;
+            deadline = Some(latest);
         }
 
         let held =
@@ -113,7 +117,9 @@ impl<P: Clone> Link<P> {
             return Vec::new();
         }
         let is_impaired = self.impairment != Impairment::default();
-        self.counts.met += u64::from(is_impaired);
+        if is_impaired {
+            self.counts.met += 1;
+        }
         if self.impairment.hold {
             self.counts.held += 1;
             if self.held.len() < MAX_HELD {
@@ -122,9 +128,11 @@ impl<P: Clone> Link<P> {
             return Vec::new();
         }
 
-        let Some(departure) = (if is_impaired { self.impair(size, now) } else { Some(now) }) else {
-            return Vec::new();
-        };
+        let mut departure = now;
+        if is_impaired {
+            let Some(delayed) = self.impair(size, now) else { return Vec::new() };
+            departure = delayed;
+        }
         let latency = self.rng.between(SHORTEST_LATENCY, LONGEST_LATENCY);
         let mut arrival = (departure + latency).next_multiple_of(RESOLUTION).max(self.last_arrival);
         if is_impaired && self.rng.coin(self.impairment.reorder) {
@@ -134,7 +142,7 @@ impl<P: Clone> Link<P> {
             self.last_arrival = arrival;
         }
 
-        let copies = 1 + u64::from(is_impaired && self.rng.coin(self.impairment.duplicate));
+        let copies = if is_impaired && self.rng.coin(self.impairment.duplicate) { 2 } else { 1 };
         self.counts +=
             FrameCounts { passed: copies, bytes: size, duplicated: copies - 1, ..FrameCounts::default() };
         vec![(arrival, packet); copies as usize]
@@ -157,7 +165,9 @@ impl<P: Clone> Link<P> {
         let sending = (size * 1_000_000_000).checked_div(bytes_per_second);
         self.busy_until = sending.map_or(now, |sending| self.busy_until.max(now) + sending);
         let departure = self.busy_until + self.rng.span(delay, delay + jitter).as_nanos() as u64;
-        self.counts.delayed += u64::from(departure > now);
+        if departure > now {
+            self.counts.delayed += 1;
+        }
         Some(departure)
     }
 }

@@ -184,17 +184,23 @@ impl Network {
 
     /// Lets the packets on a link arrive by the deadline, in their order, or loses those that are later.
     fn hurry(&mut self, ends: (Host, Host), deadline: u64, loses: bool) {
-        let is_on_link =
-            |event: &Event| matches!(event, Event::Arrival(packet) if self.ends(packet.hosts) == ends);
-        let late = self.events.range((deadline + 1, 0)..).filter(|(_, event)| is_on_link(event));
-        for key in Vec::from_iter(late.map(|(key, _)| *key)) {
-            if let Some(event) = self.events.remove(&key).filter(|_| !loses) {
+        let mut late = Vec::new();
+        for (key, event) in self.events.range((deadline + 1, 0)..) {
+            if matches!(event, Event::Arrival(packet) if self.ends(packet.hosts) == ends) {
+                late.push(*key);
+            }
+        }
+        for key in late {
+            let event = self.events.remove(&key);
+            if !loses && let Some(event) = event {
                 self.plan(deadline, event);
             }
         }
 
-        for packet in self.traced.iter_mut().filter(|it| it.hosts == ends && it.arrives > Some(deadline)) {
-            packet.arrives = (!loses).then_some(deadline);
+        for packet in &mut self.traced {
+            if packet.hosts == ends && packet.arrives > Some(deadline) {
+                packet.arrives = if loses { None } else { Some(deadline) };
+            }
         }
     }
 
@@ -202,28 +208,31 @@ impl Network {
         self.links.counts(ends)
     }
 
-    /// Resets the connections of a machine with these others: all, or those that it has accepted, at any port
-    /// or at one. Returns their number.
+    /// Resets the connections of a machine with the machines `others`, and returns their number. With
+    /// `accepted_at`, resets only the connections that the machine has accepted: at any port, or at the given
+    /// one.
     pub fn reset_connections(
         &mut self,
         host: Host,
         others: &[Host],
         accepted_at: Option<Option<u16>>,
     ) -> usize {
-        let is_chosen = |socket: &Socket| {
+        let chosen = self.sockets_where(|socket| {
             let Role::Stream(stream) = &socket.role else { return false };
-            let is_accepted = self.get(stream.caller).is_none_or(|caller| !std::ptr::eq(caller, socket));
-            let has_port = |port: Option<u16>| port.is_none_or(|port| socket.local.port() == port);
+            if socket.host != host || !stream.connection.is_open() {
+                return false;
+            }
+            if !self.other_machine(socket).is_some_and(|other| others.contains(&self.end(other))) {
+                return false;
+            }
 
-            let other =
-                self.other_machine(socket).filter(|_| stream.connection.is_open() && socket.host == host);
-            other.is_some_and(|other| others.contains(&self.end(other)))
-                && accepted_at.is_none_or(|port| is_accepted && has_port(port))
-        };
-        let chosen = self.sockets_where(is_chosen);
+            let Some(port) = accepted_at else { return true };
+            let is_accepted = self.get(stream.caller).is_none_or(|caller| !std::ptr::eq(caller, socket));
+            is_accepted && port.is_none_or(|port| socket.local.port() == port)
+        });
 
         // The error is that of a socket which the kernel destroys (sock_diag(7)).
-        for id in chosen.iter() {
+        for id in &chosen {
             self.abort(*id, libc::ECONNABORTED);
         }
         chosen.len()
@@ -256,6 +265,7 @@ impl Network {
 
     /// Adds a socket that has no address and no descriptor yet.
     pub fn add(&mut self, host: Host, is_ipv6: bool, role: Role) -> SocketId {
+        debug_assert!(self.online.contains(&host), "a machine without power opens a socket");
         self.last_id += 1;
         self.sockets.insert(self.last_id, Socket::new(host, is_ipv6, role));
         self.last_id
@@ -264,7 +274,7 @@ impl Network {
     /// Gives a socket its descriptor, or a new one in place of one that is spent.
     pub fn attach(&mut self, id: SocketId, channel: Channel) -> io::Result<()> {
         let Some(socket) = self.sockets.get_mut(&id) else { return Ok(()) };
-        for end in channel.end.iter() {
+        if let Some(end) = &channel.end {
             self.epoll.add(end, id)?;
         }
         self.by_inode.insert(channel.inode, id);
@@ -302,7 +312,9 @@ impl Network {
         self.withdraw(id);
         let Some(socket) = self.sockets.remove(&id) else { return };
         self.by_port.remove(&(socket.host, socket.local.port(), id));
-        socket.channel.iter().for_each(|channel| _ = self.by_inode.remove(&channel.inode));
+        if let Some(channel) = &socket.channel {
+            self.by_inode.remove(&channel.inode);
+        }
     }
 
     /// Removes the old sockets with spent channels that their programs seem to have closed.
@@ -311,23 +323,29 @@ impl Network {
             return;
         }
         let old = ..self.ended.len() - ENDED_SOCKETS;
-        let is_closed = |id: &mut SocketId| self.sockets.get(id).is_none_or(Socket::is_closed);
-        let closed: Vec<SocketId> = self.ended.extract_if(old, is_closed).collect();
+        let closed: Vec<SocketId> =
+            self.ended.extract_if(old, |id| self.sockets.get(id).is_none_or(Socket::is_closed)).collect();
         for id in closed {
             self.remove(id);
         }
     }
 
     fn plan(&mut self, time: u64, event: Event) {
+        // A timer can be overdue, because a program can shorten its timeouts.
+        debug_assert!(
+            time >= self.now || matches!(event, Event::Timer(_)),
+            "a packet is planned for the past"
+        );
         self.planned += 1;
         self.events.insert((time, self.planned), event);
     }
 
     /// Sends a packet from a socket of this machine.
     fn send(&mut self, host: Host, from: SocketAddr, to: SocketAddr, body: Body) {
+        debug_assert!(self.online.contains(&host), "a machine without power sends a packet");
         let Ok(receiver) = ports::route(host, to.ip()) else { return };
-        let packet = self.tamper(Packet { hosts: (host, receiver), from, to, body }, false);
-        for packet in packet {
+        let packet = Packet { hosts: (host, receiver), from, to, body };
+        if let Some(packet) = self.tamper(packet, false) {
             self.carry(packet);
         }
     }
@@ -357,8 +375,10 @@ impl Network {
             _ => self.now,
         };
         let copies = self.links.carry(self.ends(packet.hosts), packet, size as u64, departure);
-        self.traced
-            .extend(traced.map(|it| TracedPacket { arrives: copies.first().map(|(time, _)| *time), ..it }));
+        if let Some(mut traced) = traced {
+            traced.arrives = copies.first().map(|(time, _)| *time);
+            self.traced.push_back(traced);
+        }
         for (time, packet) in copies {
             self.plan(time, Event::Arrival(packet));
         }

@@ -3,7 +3,7 @@
 use super::ports::route;
 use super::socket::{Datagram, Stream};
 use super::tcp::Connection;
-use super::{Body, Channel, Network, Role, Socket, SocketId};
+use super::{Body, Network, Role, Socket, SocketId};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 
@@ -44,7 +44,9 @@ impl Network {
 
         let socket = self.existing(id)?;
         socket.role = Role::Listening { backlog: wanted, queue: VecDeque::new() };
-        socket.channel.iter_mut().for_each(Channel::block_writes);
+        if let Some(channel) = &mut socket.channel {
+            channel.block_writes();
+        }
         Ok(())
     }
 
@@ -63,7 +65,9 @@ impl Network {
         let socket = self.existing(id)?;
         match &mut socket.role {
             Role::Fresh => {}
-            Role::Datagrams(_) => _ = self.bound(id)?,
+            Role::Datagrams(_) => {
+                self.bound(id)?;
+            }
             Role::Stream(stream) if !stream.connection.is_open() => return Err(libc::EALREADY),
             Role::Stream(stream) if !stream.is_reported => {
                 stream.is_reported = true;
@@ -79,22 +83,27 @@ impl Network {
 
         let (from, to) = self.addresses(id, to)?;
         let now = self.now;
-        let is_twin = |(_, it): (SocketId, &Socket)| {
-            matches!(it.role, Role::Stream(_)) && (it.local, it.peer) == (from, Some(to)) && !it.is_closed()
-        };
         let socket = &self.sockets[&id];
-        if !socket.is_datagram() && self.at_port(socket.host, from.port()).any(is_twin) {
+        if !socket.is_datagram()
+            && self
+                .at_port(socket.host, from.port())
+                .any(|(_, other)| other.connects(from, to) && !other.is_closed())
+        {
             return Err(libc::EADDRNOTAVAIL);
         }
 
         let socket = self.existing(id)?;
-        (socket.local, socket.peer) = (from, Some(to));
+        socket.local = from;
+        socket.peer = Some(to);
         if socket.is_datagram() {
             return Ok(());
         }
         let stream = Stream::new(Connection::new(false, socket.settings(), now), id, None);
-        (socket.role, socket.error) = (Role::Stream(stream), 0);
-        socket.channel.iter_mut().for_each(Channel::block_writes);
+        socket.role = Role::Stream(stream);
+        socket.error = 0;
+        if let Some(channel) = &mut socket.channel {
+            channel.block_writes();
+        }
         self.serve(id);
         Err(libc::EINPROGRESS)
     }
@@ -135,19 +144,25 @@ impl Network {
     }
 
     fn end_directions(&mut self, id: SocketId, reading: bool, writing: bool) -> Result<(), i32> {
-        if writing {
-            self.take_all_input(id).into_iter().for_each(Connection::end);
+        if writing && let Some(connection) = self.take_all_input(id) {
+            connection.end();
         }
         let socket = self.existing(id)?;
-        for stream in socket.stream() {
+        if let Some(stream) = socket.stream() {
             stream.is_reported = true;
         }
-        socket.channel.iter_mut().filter(|_| writing).for_each(Channel::end_writes);
-        socket.channel.iter_mut().filter(|_| reading).for_each(|channel| _ = channel.end_stream());
+        if let Some(channel) = &mut socket.channel {
+            if writing {
+                channel.end_writes();
+            }
+            if reading {
+                channel.end_stream();
+            }
+        }
 
         // A UDP socket without a peer is shut down despite the error, and programs end a waiting `recv` in
         // this way.
-        let result = socket.peer.map(drop).ok_or(libc::ENOTCONN);
+        let result = if socket.peer.is_some() { Ok(()) } else { Err(libc::ENOTCONN) };
         self.serve(id);
         result
     }
@@ -157,7 +172,7 @@ impl Network {
         socket.options.insert(option, value);
 
         let settings = socket.settings();
-        for stream in socket.stream() {
+        if let Some(stream) = socket.stream() {
             stream.connection.settings = settings;
         }
         self.serve(id);
@@ -175,12 +190,12 @@ impl Network {
         if bytes.len() > LONGEST_DATAGRAMS[usize::from(to.is_ipv6())] {
             return Err(libc::EMSGSIZE);
         }
-        from.set_ip(
-            envelope
-                .from
-                .filter(|ip| !ip.is_unspecified() && ip.is_ipv4() == to.is_ipv4())
-                .unwrap_or(from.ip()),
-        );
+        if let Some(ip) = envelope.from
+            && !ip.is_unspecified()
+            && ip.is_ipv4() == to.is_ipv4()
+        {
+            from.set_ip(ip);
+        }
 
         let (level, hops, class) = match to {
             SocketAddr::V4(_) => (libc::IPPROTO_IP, libc::IP_TTL, libc::IP_TOS),

@@ -1,7 +1,7 @@
 //! The addresses of sockets: which ones a socket may take, which it gets by itself, and when it gives them
 //! up.
 
-use super::{Network, Role, Socket, SocketId};
+use super::{Network, Socket, SocketId};
 use crate::virtual_time::requests::{CONTROLLER, Host, address_of, host_of};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -31,9 +31,9 @@ impl Socket {
     /// Returns whether it keeps `other` from binding to its port at this address (socket(7)).
     fn conflicts_with(&self, other: &Socket, address: IpAddr) -> bool {
         let overlaps = self.covers(self.local.ip(), address) || other.covers(address, self.local.ip());
-        let both = |name| self.has(name) && other.has(name);
-        let may_share = both(libc::SO_REUSEPORT)
-            || both(libc::SO_REUSEADDR) && !matches!(self.role, Role::Listening { .. });
+        let reuses_port = self.has(libc::SO_REUSEPORT) && other.has(libc::SO_REUSEPORT);
+        let reuses_address = self.has(libc::SO_REUSEADDR) && other.has(libc::SO_REUSEADDR);
+        let may_share = reuses_port || reuses_address && !self.is_listening();
         overlaps && self.is_datagram() == other.is_datagram() && !may_share && !self.is_closed()
     }
 }
@@ -65,7 +65,8 @@ impl Network {
         self.take_port(id, address)?;
 
         let socket = self.existing(id)?;
-        (socket.requested, socket.peer) = (address, None);
+        socket.requested = address;
+        socket.peer = None;
         if address.is_ipv6() && !address.ip().is_unspecified() {
             socket.options.insert((libc::IPPROTO_IPV6, libc::IPV6_V6ONLY), 1i32.to_ne_bytes().into());
         }
@@ -80,16 +81,16 @@ impl Network {
         if address.port() == 0 {
             address.set_port(self.free_port(host)?);
         }
-        let is_rival = |(other, it): (SocketId, &Socket)| {
-            other != id && it.conflicts_with(&self.sockets[&id], address.ip())
-        };
-        if self.at_port(host, address.port()).any(is_rival) {
-            return Err(libc::EADDRINUSE);
+        for (other_id, other) in self.at_port(host, address.port()) {
+            if other_id != id && other.conflicts_with(&self.sockets[&id], address.ip()) {
+                return Err(libc::EADDRINUSE);
+            }
         }
 
         let newest = self.at_port(host, address.port()).map(|(_, other)| other.place_at_port + 1).max();
         let socket = self.existing(id)?;
-        (socket.local, socket.place_at_port) = (address, newest.unwrap_or(0));
+        socket.local = address;
+        socket.place_at_port = newest.unwrap_or(0);
         self.by_port.insert((host, address.port(), id));
         Ok(())
     }
@@ -102,7 +103,7 @@ impl Network {
         Ok(port)
     }
 
-    /// Frees the port of a socket, unless its program has chosen that.
+    /// Frees the port of a socket, unless its program has chosen the port.
     pub(super) fn release_port(&mut self, id: SocketId) {
         if let Some(socket) = self.sockets.get(&id).filter(|socket| socket.requested.port() == 0) {
             self.by_port.remove(&(socket.host, socket.local.port(), id));
@@ -136,7 +137,7 @@ impl Network {
         let socket = &self.sockets[&id];
         let may_be_published =
             host == CONTROLLER && to.is_ipv4() && to.ip().is_loopback() && !socket.is_datagram();
-        if let Some((server, port)) = self.published.get(&to.port()).filter(|_| may_be_published) {
+        if may_be_published && let Some((server, port)) = self.published.get(&to.port()) {
             to = (address_of(*server), *port).into();
         }
 

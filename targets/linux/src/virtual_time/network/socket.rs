@@ -20,10 +20,10 @@ pub struct Socket {
     /// Its addresses. One of IPv4 is never in its mapped form.
     pub local: SocketAddr,
     pub peer: Option<SocketAddr>,
-    /// The argument of its `bind`. What that has left open, the socket gets for a connection and loses with
-    /// it.
+    /// The argument of `bind`. If that leaves the address or the port open, the socket gets one for each
+    /// connection, and loses it when the connection ends.
     pub requested: SocketAddr,
-    /// A number above those of all sockets that had its port before it.
+    /// Orders the sockets at one port: a socket that was bound later has a higher number.
     pub place_at_port: u64,
     /// The error number that its next call returns, or 0.
     pub error: i32,
@@ -65,9 +65,10 @@ pub struct Datagram {
 #[derive(Debug)]
 pub struct Stream {
     pub connection: Connection,
-    /// The socket that has begun the connection, which names it in packets.
+    /// The socket that has begun the connection. Packets name the connection by this id.
     pub caller: SocketId,
-    /// The socket at which it has arrived, until it is in the queue of that.
+    /// The listening socket that has received the connection; `None` once the connection is in its accept
+    /// queue.
     pub listener: Option<SocketId>,
     /// Whether a thread waits in `connect`, and so gets a failure as the result of its call.
     pub is_awaited: bool,
@@ -75,11 +76,11 @@ pub struct Stream {
     pub is_reported: bool,
     /// How many bytes a waiting read needs, if not the first that arrives.
     pub awaited: Option<usize>,
-    /// Whether the program may have written what was not taken yet, and whether it has closed the socket
-    /// behind that.
+    /// Whether the channel may have bytes of the program that the connection has not taken yet.
     pub has_input: bool,
+    /// Whether the program has closed the socket. Its last bytes may still be in the channel.
     pub is_closed: bool,
-    /// Whether it has closed the socket with data in it.
+    /// Whether the program has closed the socket without reading all data.
     pub has_left_unread: bool,
 }
 
@@ -125,7 +126,10 @@ impl Socket {
     /// Returns whether its program has closed it, or seems to have closed its spent channel.
     pub fn is_closed(&self) -> bool {
         matches!(&self.role, Role::Stream(stream) if stream.is_closed)
-            || self.channel.as_ref().is_some_and(|it| it.end.is_none() && it.of_program().is_none())
+            || self
+                .channel
+                .as_ref()
+                .is_some_and(|channel| channel.end.is_none() && channel.of_program().is_none())
     }
 
     pub fn has_ended_reading(&self) -> bool {
@@ -142,6 +146,15 @@ impl Socket {
 
     pub fn is_datagram(&self) -> bool {
         matches!(self.role, Role::Datagrams(_))
+    }
+
+    pub fn is_listening(&self) -> bool {
+        matches!(self.role, Role::Listening { .. })
+    }
+
+    /// Returns whether the socket has a TCP connection between these addresses.
+    pub fn connects(&self, local: SocketAddr, peer: SocketAddr) -> bool {
+        matches!(self.role, Role::Stream(_)) && self.local == local && self.peer == Some(peer)
     }
 
     pub fn stream(&mut self) -> Option<&mut Stream> {
@@ -168,29 +181,38 @@ impl Socket {
         self.option(SOL_SOCKET, name) != 0
     }
 
+    fn tcp_option(&self, name: i32) -> u64 {
+        self.option(IPPROTO_TCP, name).max(0) as u64
+    }
+
+    /// Returns the size of the buffer that `SO_SNDBUF` or `SO_RCVBUF` sets.
+    fn buffer_size(&self, name: i32) -> usize {
+        if !self.options.contains_key(&(SOL_SOCKET, name)) {
+            return BUFFER;
+        }
+        // Smaller buffers would only cost more packets, because the channel has room of its own.
+        (self.option(SOL_SOCKET, name) as usize).max(SEGMENT as usize)
+    }
+
     pub fn settings(&self) -> Settings {
-        let tcp = |name| self.option(IPPROTO_TCP, name).max(0) as u64;
         let keepalive = if self.has(libc::SO_KEEPALIVE) {
             Some(Keepalive {
-                idle: tcp(libc::TCP_KEEPIDLE).max(1) * SECOND,
-                interval: tcp(libc::TCP_KEEPINTVL).max(1) * SECOND,
-                count: tcp(libc::TCP_KEEPCNT) as u32,
+                idle: self.tcp_option(libc::TCP_KEEPIDLE).max(1) * SECOND,
+                interval: self.tcp_option(libc::TCP_KEEPINTVL).max(1) * SECOND,
+                count: self.tcp_option(libc::TCP_KEEPCNT) as u32,
             })
         } else {
             None
         };
 
-        // Smaller buffers would only cost more packets, because the channel has room of its own.
-        let buffer = |name| match self.options.contains_key(&(SOL_SOCKET, name)) {
-            true => (self.option(SOL_SOCKET, name) as usize).max(SEGMENT as usize),
-            false => BUFFER,
-        };
+        let receive_buffer = self.buffer_size(libc::SO_RCVBUF);
+        let user_timeout = self.tcp_option(libc::TCP_USER_TIMEOUT) * 1_000_000;
         Settings {
-            send_buffer: buffer(libc::SO_SNDBUF),
-            receive_buffer: buffer(libc::SO_RCVBUF),
-            low_water: (self.option(SOL_SOCKET, libc::SO_RCVLOWAT) as usize).min(buffer(libc::SO_RCVBUF) / 2),
+            send_buffer: self.buffer_size(libc::SO_SNDBUF),
+            receive_buffer,
+            low_water: (self.option(SOL_SOCKET, libc::SO_RCVLOWAT) as usize).min(receive_buffer / 2),
             keepalive,
-            user_timeout: Some(tcp(libc::TCP_USER_TIMEOUT) * 1_000_000).filter(|time| *time > 0),
+            user_timeout: if user_timeout > 0 { Some(user_timeout) } else { None },
         }
     }
 

@@ -35,11 +35,11 @@ impl Network {
         };
         let caller = self.caller_in_faults(caller);
         let seen = requests::Segment { caller, server, is_for_server, kind, position, data };
-        for witness in self.witness.iter_mut() {
+        if let Some(witness) = &mut self.witness {
             witness.observe(seen);
         }
         let mut verdicts =
-            self.tamperers.values_mut().map(|it| it.decide(seen, Duration::from_nanos(self.now)));
+            self.tamperers.values_mut().map(|tamperer| tamperer.decide(seen, Duration::from_nanos(self.now)));
 
         match verdicts.find(|verdict| *verdict != Verdict::Pass) {
             Some(verdict) => self.apply(verdict, packet),
@@ -55,7 +55,8 @@ impl Network {
 
         let response = match (verdict, &mut *segment) {
             (Verdict::Replace(new), Segment::Data { bytes, is_last, .. }) => {
-                (*bytes, *is_last) = (new, true);
+                *bytes = new;
+                *is_last = true;
                 Segment::Reset
             }
             (Verdict::Drop, _) => return None,
@@ -83,16 +84,17 @@ impl Network {
             }
             (Verdict::Reset, _) => Segment::Reset,
             (Verdict::Answer(position, bytes), _) => {
-                let offset = self.socket(id).and_then(|socket| Some(socket.stream()?.connection.received()));
-                Segment::Data {
-                    offset: offset.map_or(0, |got| {
-                        got + position.map_or(0, |it| u64::from(it.wrapping_sub(got as u32)))
-                    }),
-                    bytes,
-                    is_last: true,
-                    sent_at: self.now,
-                    urgent: None,
-                }
+                let received =
+                    self.socket(id).and_then(|socket| Some(socket.stream()?.connection.received()));
+                let offset = match (received, position) {
+                    // A position has only the lower 32 bits of an offset.
+                    (Some(received), Some(position)) => {
+                        received + u64::from(position.wrapping_sub(received as u32))
+                    }
+                    (Some(received), None) => received,
+                    (None, _) => 0,
+                };
+                Segment::Data { offset, bytes, is_last: true, sent_at: self.now, urgent: None }
             }
             _ => return Some(packet),
         };
@@ -113,8 +115,13 @@ impl Network {
 
     /// Sends on the packets that were held: those of the connection with this caller, or all.
     pub fn release(&mut self, of: Option<super::SocketId>) {
-        let is_due = |packet: &mut Packet| matches!(packet.body, Body::Segment { caller, .. } if of.is_none_or(|id| id == caller));
-        let due: Vec<Packet> = self.held.extract_if(.., is_due).collect();
+        let due: Vec<Packet> = self
+            .held
+            .extract_if(.., |packet| match packet.body {
+                Body::Segment { caller, .. } => of.is_none_or(|id| id == caller),
+                _ => false,
+            })
+            .collect();
         for packet in due {
             self.carry(packet);
         }

@@ -181,7 +181,8 @@ impl Connection {
 
     /// Frees the memory that it no longer needs after its end.
     pub fn shrink(&mut self) {
-        (self.unacked, self.early) = Default::default();
+        self.unacked = VecDeque::new();
+        self.early = BTreeMap::new();
         self.unread.shrink_to_fit();
     }
 
@@ -206,11 +207,14 @@ impl Connection {
             if self.sent >= allowed && !is_end {
                 break;
             }
-            self.sent = self.send_from(self.sent, allowed, now);
+            let after = self.send_from(self.sent, allowed, now);
+            debug_assert!(after >= self.sent, "the offset of sent data goes back");
+            self.sent = after;
         }
 
         if self.acked < self.total() && self.retry_at == NEVER {
-            (self.retry_at, self.waiting_since) = (now + self.retry_delay(), now);
+            self.retry_at = now + self.retry_delay();
+            self.waiting_since = now;
         }
     }
 
@@ -227,8 +231,9 @@ impl Connection {
         let to = (until - self.acked) as usize;
 
         let (front, back) = self.unacked.as_slices();
-        let split = |place: usize| (place.min(front.len()), place.saturating_sub(front.len()));
-        let bytes = [&front[split(from).0..split(to).0], &back[split(from).1..split(to).1]].concat();
+        let in_front = &front[from.min(front.len())..to.min(front.len())];
+        let in_back = &back[from.saturating_sub(front.len())..to.saturating_sub(front.len())];
+        let bytes = [in_front, in_back].concat();
 
         let is_last = self.end == Some(until);
         self.outbox.push(Segment::Data { offset, bytes, is_last, sent_at: now, urgent: self.urgent_sent });
@@ -237,7 +242,8 @@ impl Connection {
 
     fn resend(&mut self, now: u64) {
         let until = self.send_from(self.acked, self.sent, now);
-        (self.sent, self.resent_at) = (self.sent.max(until), now);
+        self.sent = self.sent.max(until);
+        self.resent_at = now;
     }
 
     fn retry_delay(&self) -> u64 {
@@ -256,7 +262,10 @@ impl Connection {
     }
 
     pub fn receive(&mut self, segment: Segment, now: u64) -> Result<(), i32> {
-        (self.heard_at, self.probes) = (now, 0);
+        let acked_before = self.acked;
+        let next_before = self.next;
+        self.heard_at = now;
+        self.probes = 0;
 
         match (self.phase, &segment) {
             (Phase::Calling, Segment::Reset) => return Err(libc::ECONNREFUSED),
@@ -264,12 +273,17 @@ impl Connection {
             (_, Segment::Reset) => return Err(libc::ECONNRESET),
             (Phase::Answering, Segment::Syn) => self.outbox.push(Segment::SynAck),
             (Phase::Open, _) | (_, Segment::Syn) => {}
-            _ => (self.phase, self.retry_at, self.retries) = (Phase::Open, NEVER, 0),
+            _ => {
+                self.phase = Phase::Open;
+                self.retry_at = NEVER;
+                self.retries = 0;
+            }
         }
 
         match segment {
             Segment::SynAck | Segment::Probe => self.acknowledge(None),
             Segment::Data { offset, bytes, is_last, sent_at, urgent } => {
+                debug_assert!(sent_at <= now, "a segment arrives before it was sent");
                 // Nothing can read this, and the sender must learn that.
                 if self.is_orphan && offset + bytes.len() as u64 > self.next {
                     self.outbox.push(Segment::Reset);
@@ -285,6 +299,8 @@ impl Connection {
             }
             Segment::Syn | Segment::Reset => {}
         }
+        debug_assert!(self.acked >= acked_before, "the offset of acknowledged data goes back");
+        debug_assert!(self.next >= next_before, "the offset of received data goes back");
         Ok(())
     }
 
@@ -308,7 +324,9 @@ impl Connection {
     }
 
     fn take_acknowledgement(&mut self, next: u64, has_gap: bool, echo: Option<u64>, now: u64) {
-        self.round_trip = echo.map_or(self.round_trip, |sent_at| now - sent_at);
+        if let Some(sent_at) = echo {
+            self.round_trip = now - sent_at;
+        }
         self.waiting_since = now;
 
         let has_advanced = next > self.acked;
@@ -318,7 +336,8 @@ impl Connection {
         }
         let has_room_again = self.acked == self.sent && self.peer_limit > self.sent;
         if has_advanced || has_room_again {
-            (self.retries, self.retry_at) = (0, NEVER);
+            self.retries = 0;
+            self.retry_at = NEVER;
         }
 
         // An answer to an older segment does not show whether the last repetition has arrived.

@@ -3,7 +3,7 @@
 
 use super::tcp::Segment;
 use super::{Body, Network, Packet};
-use crate::virtual_time::requests::{CONTROLLER, TracedPacket};
+use crate::virtual_time::requests::{CONTROLLER, Host, TracedPacket};
 use history::NodeId;
 use history::internal::ServiceTraffic;
 use std::time::Duration;
@@ -15,6 +15,11 @@ const MAX_SERVICES: usize = 2_000;
 
 /// The number of shares into which the requests of a period are parted.
 const SHARES: usize = 16;
+
+/// Returns the node on a machine; `None` for the controller.
+fn node_of(host: Host) -> Option<NodeId> {
+    if host == CONTROLLER { None } else { Some(NodeId(host)) }
+}
 
 impl Network {
     /// Answers [`Request::Requests`](crate::virtual_time::requests::Request::Requests).
@@ -40,25 +45,32 @@ impl Network {
             return;
         }
 
-        let node = |host| (host != CONTROLLER).then_some(NodeId(host));
-        let new = || ServiceTraffic {
-            caller: node(caller),
-            server: node(server),
+        let traffic = self.services.entry((caller, server, port)).or_insert_with(|| ServiceTraffic {
+            caller: node_of(caller),
+            server: node_of(server),
             port,
             ..ServiceTraffic::default()
-        };
-        let traffic = self.services.entry((caller, server, port)).or_insert_with(new);
-        traffic.connects += u64::from(kind == "connect");
-        traffic.resets += u64::from(kind == "reset");
-        *if is_reply { &mut traffic.bytes_back } else { &mut traffic.bytes } += bytes;
+        });
+        match kind {
+            "connect" => traffic.connects += 1,
+            "reset" => traffic.resets += 1,
+            _ => {}
+        }
+        if is_reply {
+            traffic.bytes_back += bytes;
+        } else {
+            traffic.bytes += bytes;
+        }
     }
 }
 
 impl Packet {
     /// Returns what it does and the port of its service, unless it is only an acknowledgement.
     fn kind(&self) -> Option<(&'static str, u16)> {
-        let Body::Segment { is_for_caller, segment, .. } = &self.body else {
-            return matches!(self.body, Body::Datagram(_)).then_some(("datagram", self.to.port()));
+        let (is_for_caller, segment) = match &self.body {
+            Body::Segment { is_for_caller, segment, .. } => (is_for_caller, segment),
+            Body::Datagram(_) => return Some(("datagram", self.to.port())),
+            Body::Unreachable => return None,
         };
         let kind = match segment {
             Segment::Syn => "connect",
@@ -83,7 +95,10 @@ impl Packet {
     pub(super) fn traced(&self, network: &Network) -> Option<TracedPacket> {
         let is_wanted =
             self.hosts.0 != CONTROLLER && self.hosts.1 != CONTROLLER && network.traced.len() < MAX_PACKETS;
-        let (kind, port) = self.kind().filter(|_| is_wanted)?;
+        if !is_wanted {
+            return None;
+        }
+        let (kind, port) = self.kind()?;
         Some(TracedPacket {
             sent: network.now,
             arrives: None,

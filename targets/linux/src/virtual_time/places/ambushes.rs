@@ -8,15 +8,16 @@ use history::Rng;
 use history::internal::ANY_PLACE;
 use std::collections::BTreeMap;
 
-/// An ambush for any place begins with one of 2 to the power of so many, and doubles its share at this
-/// interval. With all at once, the first function of a request would always win.
+/// An ambush for any place begins with one place in 2^`DOUBLINGS`, and doubles its share after each
+/// `DOUBLING_TIME`. With all places at once, the first function of a request would always win.
 const DOUBLINGS: u64 = 10;
 const DOUBLING_TIME: u64 = 40_000_000;
 
 #[derive(Debug, Default)]
 pub struct Ambushes {
-    /// Those that are not due yet, the latest first, and the time from which theirs count.
+    /// The ambushes that are not due yet, the latest first.
     planned: Vec<Ambush>,
+    /// The time from which their `from` counts.
     begin: u64,
     /// What the controller has requested last. Some may have hit since.
     requested: Vec<Ambush>,
@@ -47,13 +48,15 @@ impl Ambushes {
         planned.sort_by_key(|ambush| ambush.from);
         planned.reverse();
         self.armed.retain(|armed| self.requested.contains(&armed.ambush));
-        (self.planned, self.begin, self.generation) = (planned, now, self.generation + 1);
+        self.planned = planned;
+        self.begin = now;
+        self.generation += 1;
     }
 
     pub fn replace_requested(&mut self, requested: Vec<Ambush>, now: u64) {
         let before = std::mem::replace(&mut self.requested, requested.clone());
         self.armed.retain(|armed| !before.contains(&armed.ambush) || requested.contains(&armed.ambush));
-        for ambush in requested.into_iter().filter(|it| !before.contains(it)) {
+        for ambush in requested.into_iter().filter(|ambush| !before.contains(ambush)) {
             self.arm(ambush, now);
         }
     }
@@ -74,14 +77,17 @@ impl Ambushes {
 
     pub fn advance(&mut self, now: u64) {
         self.now = now;
-        while let Some(due) = self.planned.pop_if(|it| it.from.as_nanos() <= (now - self.begin).into()) {
+        while let Some(due) =
+            self.planned.pop_if(|ambush| ambush.from.as_nanos() <= (now - self.begin).into())
+        {
             self.arm(due, now);
         }
         for armed in self.armed.iter_mut().filter(|armed| armed.doublings.is_some()) {
             let left = DOUBLINGS.saturating_sub((now - armed.since) / DOUBLING_TIME);
             if armed.doublings.replace(left) != Some(left) {
                 self.generation += 1;
-                (armed.generation, armed.functions) = (self.generation, BTreeMap::new());
+                armed.generation = self.generation;
+                armed.functions = BTreeMap::new();
             }
         }
     }
@@ -90,20 +96,24 @@ impl Ambushes {
         self.armed.iter().any(|armed| armed.doublings.is_some() || armed.ambush.place.starts_with(kind))
     }
 
-    /// Counts a visit for each ambush that `is_for_it` accepts. Removes and returns the first that has had
-    /// enough.
-    pub fn count(&mut self, host: Host, mut is_for_it: impl FnMut(&mut Armed) -> bool) -> Option<Ambush> {
+    /// Counts a visit for each ambush that `awaits_place` accepts. Removes and returns the first ambush that
+    /// has had enough visits.
+    pub fn count(&mut self, host: Host, mut awaits_place: impl FnMut(&mut Armed) -> bool) -> Option<Ambush> {
         let is_targeted = self.targeted.get(&host).is_some_and(|until| self.now < *until);
         let hit = self.armed.iter_mut().position(|armed| {
             let counts = armed.watches(host)
-                && is_for_it(armed)
+                && awaits_place(armed)
                 && !(is_targeted && armed.ambush.fault_after.is_some());
-            armed.passed += u16::from(counts);
+            if counts {
+                armed.passed += 1;
+            }
             counts && armed.passed >= armed.ambush.nth
         });
 
         let ambush = self.armed.remove(hit?).ambush;
-        self.targeted.extend(ambush.fault_after.map(|after| (host, self.now + after.as_nanos() as u64)));
+        if let Some(after) = ambush.fault_after {
+            self.targeted.insert(host, self.now + after.as_nanos() as u64);
+        }
         Some(ambush)
     }
 }
@@ -116,12 +126,11 @@ impl Armed {
     /// Returns whether it waits for a place. `is_eligible` is whether that counts as any place.
     pub fn matches(&self, place: &str, is_eligible: bool) -> bool {
         if self.doublings.is_some() {
-            return is_eligible
-                && self
-                    .has_in_share(place.bytes().fold(0, |sum: u64, it| sum.rotate_left(7) ^ u64::from(it)));
+            return is_eligible && self.has_in_share(hash_of(place));
         }
-        let parts = self.ambush.place.split_once(':').zip(place.split_once(':'));
-        parts.is_some_and(|((wanted, pattern), (kind, name))| wanted == kind && is_named(name, pattern))
+        let Some((wanted, pattern)) = self.ambush.place.split_once(':') else { return false };
+        let Some((kind, name)) = place.split_once(':') else { return false };
+        wanted == kind && is_named(name, pattern)
     }
 
     fn has_in_share(&self, number: u64) -> bool {
@@ -135,19 +144,26 @@ impl Armed {
             return &[];
         }
         if !self.functions.contains_key(&number) {
-            let is_drawn =
-                |it: &usize| image.functions[*it].origin == Origin::Own && self.has_in_share(*it as u64);
             let found = match self.ambush.place.strip_prefix("function:") {
-                Some(pattern) => {
-                    image.candidates(pattern).filter(|it| is_named(image.name_of(*it), pattern)).collect()
-                }
-                None if self.doublings.is_some() => (0..image.functions.len()).filter(is_drawn).collect(),
+                Some(pattern) => image
+                    .candidates(pattern)
+                    .filter(|function| is_named(image.name_of(*function), pattern))
+                    .collect(),
+                None if self.doublings.is_some() => (0..image.functions.len())
+                    .filter(|&function| {
+                        image.functions[function].origin == Origin::Own && self.has_in_share(function as u64)
+                    })
+                    .collect(),
                 None => Vec::new(),
             };
             self.functions.insert(number, found);
         }
         &self.functions[&number]
     }
+}
+
+fn hash_of(place: &str) -> u64 {
+    place.bytes().fold(0, |hash: u64, byte| hash.rotate_left(7) ^ u64::from(byte))
 }
 
 /// Returns whether a pattern matches a name, or is its last parts.

@@ -90,22 +90,25 @@ impl Places {
             let code = tracee
                 .mappings()
                 .into_iter()
-                .filter(|it| it.is_code && !it.is_shared && it.inode != 0 && !is_copy);
+                .filter(|mapping| mapping.is_code && !mapping.is_shared && mapping.inode != 0 && !is_copy);
             program.loaded = code.filter_map(|mapping| self.load(tracee, mapping, &program.path)).collect();
         }
         for loaded in &program.loaded {
             let functions = self.watched(program, loaded.image, !before.contains(loaded));
             let image = &self.images[loaded.image].image;
-            let entry =
-                |it: usize| (image.functions[it].addresses.start.wrapping_add(loaded.bias), image.code(it));
-            traps::insert(
-                tracee,
-                functions.into_iter().map(entry).filter(|it| loaded.range.contains(&it.0)).collect(),
-            );
+            let mut entries = Vec::new();
+            for function in functions {
+                let address = image.functions[function].addresses.start.wrapping_add(loaded.bias);
+                if loaded.range.contains(&address) {
+                    entries.push((address, image.code(function)));
+                }
+            }
+            traps::insert(tracee, entries);
         }
 
         super::interpreted::ask_again(program, tracee);
-        (program.generation, program.main_phase) = (self.ambushes.generation, self.main_phase);
+        program.generation = self.ambushes.generation;
+        program.main_phase = self.main_phase;
     }
 
     fn load(
@@ -140,17 +143,20 @@ impl Places {
         let mut functions = Vec::new();
 
         // What has run during the start may run again under load, and only then can a fault strike it.
-        if let Some(depth) = self.depth().filter(|_| is_new || program.main_phase < self.main_phase) {
+        if let Some(depth) = self.depth()
+            && (is_new || program.main_phase < self.main_phase)
+        {
             let last = if depth == Depth::All { Origin::Library } else { Origin::Own };
             let now = self.seen_now(program.host);
-            functions
-                .extend((0..seen.len()).filter(|it| seen[*it] > now && image.functions[*it].origin <= last));
+            functions.extend(
+                (0..seen.len())
+                    .filter(|function| seen[*function] > now && image.functions[*function].origin <= last),
+            );
         }
 
         let is_server = self.servers.contains(&program.path);
-        for armed in self.ambushes.armed.iter_mut().filter(|it| is_new || it.generation > program.generation)
-        {
-            if armed.watches(program.host) {
+        for armed in &mut self.ambushes.armed {
+            if (is_new || armed.generation > program.generation) && armed.watches(program.host) {
                 functions.extend(armed.functions(number, image, is_server));
             }
         }
@@ -170,18 +176,19 @@ impl Places {
         let now = self.seen_now(program.host);
         let is_server = self.servers.contains(&program.path);
         let Known { image, seen, .. } = &mut self.images[number];
-        let function =
-            image.function_at(in_file).filter(|it| image.functions[*it].addresses.start == in_file)?;
+        let function = image
+            .function_at(in_file)
+            .filter(|function| image.functions[*function].addresses.start == in_file)?;
         let code = Some(image.code(function)).filter(|code| traps::can_have_one(code))?;
 
         traps::undo(tracee, address, code[0], program.trap_action);
         seen[function] = now.min(seen[function]);
 
-        let mut waiting = 0;
+        let mut is_awaited = false;
         let hit = self.ambushes.count(program.host, |armed| {
-            let is_for_it = armed.functions(number, image, is_server).binary_search(&function).is_ok();
-            waiting += u32::from(is_for_it);
-            is_for_it
+            let awaits_function = armed.functions(number, image, is_server).binary_search(&function).is_ok();
+            is_awaited |= awaits_function;
+            awaits_function
         });
         if let Some(ambush) = hit {
             // Another ambush may wait for the same function, and needs its breakpoint back.
@@ -195,12 +202,14 @@ impl Places {
             let location = image.location(in_file);
             return Some(Passage::Held(self.report(ambush, program, &place, location)));
         }
-        if waiting > 0 {
+        if is_awaited {
             return Some(traps::step_over(tracee, address).map_or(Passage::GoesOn, Passage::Stopped));
         }
 
         // A server that forks for each connection would pay for the same breakpoint in each child.
-        if let Some((parent, _)) = parent.filter(|(_, it)| it.locate(address) == Some((number, in_file))) {
+        if let Some((parent, its_program)) = parent
+            && its_program.locate(address) == Some((number, in_file))
+        {
             traps::remove(parent, address, code[0]);
         }
         Some(Passage::GoesOn)

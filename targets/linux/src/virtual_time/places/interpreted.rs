@@ -28,8 +28,11 @@ pub fn install_hooks(layout: &mut Layout) -> io::Result<()> {
     fs::write(directory.join("__pycache__"), "")
 }
 
+/// Sets all flags of the hook, so that it reports each place again.
 pub(super) fn ask_again(program: &Program, tracee: Tracee) {
-    program.flags.into_iter().for_each(|address| _ = tracee.write(address, &[1; FLAGS]));
+    if let Some(address) = program.flags {
+        tracee.write(address, &[1; FLAGS]);
+    }
 }
 
 impl Places {
@@ -40,7 +43,8 @@ impl Places {
         program: &mut Program,
         tracee: Tracee,
         report: &str,
-        (flags, number): (u64, u64),
+        flags: u64,
+        number: u64,
     ) -> Option<u64> {
         let (origin, place, location) = match report.split('\n').collect::<Vec<_>>()[..] {
             ["own", place, location] => (Origin::Own, place, location),
@@ -54,7 +58,7 @@ impl Places {
         };
 
         program.flags = Some(flags);
-        let held = self.reach(program, (place.to_owned(), origin), |_| location.to_owned());
+        let held = self.reach(program, place.to_owned(), origin, |_| location.to_owned());
         if !self.ambushes.armed.iter().any(|armed| armed.matches(place, origin == Origin::Own)) {
             tracee.write(flags.wrapping_add(number), &[0]);
         }

@@ -66,7 +66,8 @@ enum Seen {
 
 impl Places {
     pub fn new(watch: Option<Watch>) -> Places {
-        let unmet = watch.iter().flat_map(|it| &it.ambushes).map(|it| it.place.clone()).collect();
+        let ambushes = watch.iter().flat_map(|watch| &watch.ambushes);
+        let unmet = ambushes.map(|ambush| ambush.place.clone()).collect();
         Places { watch, unmet, ..Places::default() }
     }
 
@@ -79,20 +80,24 @@ impl Places {
     }
 
     pub fn set_time(&mut self, now: u64) {
+        debug_assert!(now >= self.now, "the time of the world goes back");
         self.now = now;
         self.ambushes.advance(now);
     }
 
     /// Begins or ends the time in which faults strike.
     pub fn set_main_phase(&mut self, lasts: bool) {
-        self.main_phase = lasts.then_some(self.now);
-        let planned = self.watch.iter().flat_map(|watch| &watch.ambushes).filter(|_| lasts);
-        self.ambushes.replace_planned(planned.cloned().collect(), self.now);
+        self.main_phase = if lasts { Some(self.now) } else { None };
+        let planned = match &self.watch {
+            Some(watch) if lasts => watch.ambushes.clone(),
+            _ => Vec::new(),
+        };
+        self.ambushes.replace_planned(planned, self.now);
     }
 
     /// Replaces the ambushes that the controller has requested before.
     pub fn request(&mut self, ambushes: Vec<Ambush>) {
-        self.unmet.extend(ambushes.iter().map(|it| it.place.clone()));
+        self.unmet.extend(ambushes.iter().map(|ambush| ambush.place.clone()));
         self.ambushes.replace_requested(ambushes, self.now);
     }
 
@@ -113,7 +118,8 @@ impl Places {
     pub fn reach(
         &mut self,
         program: &Program,
-        (place, origin): (String, Origin),
+        place: String,
+        origin: Origin,
         location: impl FnOnce(&Places) -> String,
     ) -> Option<u64> {
         let is_eligible = origin == Origin::Own && self.servers.contains(&program.path);
@@ -137,38 +143,43 @@ impl Places {
 
     /// Returns the places of faults whose patterns match no function of any program that has run.
     pub fn unknown_functions(&self) -> Vec<&str> {
-        let is_known = |pattern: &str| {
-            self.declared.keys().any(|(_, name)| ambushes::is_named(name, pattern))
-                || self.images.iter().any(|Known { image, .. }| {
-                    image.candidates(pattern).any(|it| ambushes::is_named(image.name_of(it), pattern))
-                })
-        };
         // A search takes its names from the programs.
-        let missed = self.unmet.iter().map(String::as_str).filter(|_| self.depth().is_none());
-        missed.filter(|place| place.strip_prefix("function:").is_some_and(|it| !is_known(it))).collect()
+        if self.depth().is_some() {
+            return Vec::new();
+        }
+        let unmet = self.unmet.iter().map(String::as_str);
+        unmet
+            .filter(|place| {
+                place.strip_prefix("function:").is_some_and(|pattern| !self.has_function(pattern))
+            })
+            .collect()
+    }
+
+    /// Returns whether a pattern matches a function of a program that has run.
+    fn has_function(&self, pattern: &str) -> bool {
+        self.declared.keys().any(|(_, name)| ambushes::is_named(name, pattern))
+            || self.images.iter().any(|Known { image, .. }| {
+                image.candidates(pattern).any(|function| ambushes::is_named(image.name_of(function), pattern))
+            })
     }
 
     /// Returns what the servers have reached.
     pub fn survey(&self) -> Survey {
         let mut all: BTreeMap<String, (Origin, Seen)> = BTreeMap::new();
-        let mut add = |place: String, (origin, seen): (Origin, Seen)| {
-            all.entry(place)
-                .and_modify(|it| *it = (origin.min(it.0), seen.min(it.1)))
-                .or_insert((origin, seen));
-        };
-        let of_server = |(program, _): &(Rc<str>, String)| self.servers.contains(program);
-        for ((_, place), it) in self.others.iter().filter(|(key, _)| of_server(key)) {
-            add(place.clone(), *it);
+        for ((program, place), (origin, seen)) in &self.others {
+            if self.servers.contains(program) {
+                merge_visit(&mut all, place.clone(), *origin, *seen);
+            }
         }
 
         let mut survey = Survey::default();
         let is_whole = self.depth() == Some(Depth::All);
         for Known { image, seen, .. } in
-            self.images.iter().filter(|it| !it.programs.is_disjoint(&self.servers))
+            self.images.iter().filter(|known| !known.programs.is_disjoint(&self.servers))
         {
             for (number, function) in image.functions.iter().enumerate() {
                 if seen[number] != Seen::Never {
-                    add(breakpoints::place(image, number), (function.origin, seen[number]));
+                    merge_visit(&mut all, breakpoints::place(image, number), function.origin, seen[number]);
                 }
                 if is_whole && function.origin == Origin::Own {
                     let entry = Catalogued {
@@ -179,14 +190,23 @@ impl Places {
                 }
             }
         }
-        for ((_, name), entry) in self.declared.iter().filter(|(key, _)| is_whole && of_server(key)) {
-            survey.add_function(&entry.module, name, entry.clone());
+        for ((program, name), entry) in &self.declared {
+            if is_whole && self.servers.contains(program) {
+                survey.add_function(&entry.module, name, entry.clone());
+            }
         }
 
-        let visit = |(origin, seen)| Visit {
-            is_own: origin == Origin::Own,
-            first: if let Seen::At(time, host) = seen { Some((time / 1_000_000, host)) } else { None },
-        };
-        Survey { places: all.into_iter().map(|(place, it)| (place, visit(it))).collect(), ..survey }
+        for (place, (origin, seen)) in all {
+            let first = if let Seen::At(time, host) = seen { Some((time / 1_000_000, host)) } else { None };
+            survey.places.insert(place, Visit { is_own: origin == Origin::Own, first });
+        }
+        survey
     }
+}
+
+/// Adds a visit of a place. Of several visits, the earliest time and the origin closest to the program count.
+fn merge_visit(all: &mut BTreeMap<String, (Origin, Seen)>, place: String, origin: Origin, seen: Seen) {
+    let (known_origin, first_seen) = all.entry(place).or_insert((origin, seen));
+    *known_origin = origin.min(*known_origin);
+    *first_seen = seen.min(*first_seen);
 }

@@ -12,24 +12,55 @@ const NAMED_FRAMES: usize = 3;
 const MAX_FRAMES: usize = 24;
 const PAGE: u64 = 4096;
 
+/// A function on a stack.
+struct Caller {
+    image: usize,
+    function: usize,
+    /// The address of its call, in the file of the image.
+    address: u64,
+}
+
+/// Reads the stack of a thread, a page at a time.
+struct StackReader {
+    tracee: Tracee,
+    /// The address of `bytes`, which were read last.
+    begin: u64,
+    bytes: Vec<u8>,
+}
+
+impl StackReader {
+    fn word(&mut self, address: u64) -> Option<u64> {
+        if address.wrapping_sub(self.begin) >= self.bytes.len() as u64 {
+            self.bytes = self.tracee.bytes(address, (PAGE - address % PAGE) as usize)?;
+            self.begin = address;
+        }
+        let offset = (address - self.begin) as usize;
+        Some(u64::from_ne_bytes(*self.bytes[offset..].first_chunk()?))
+    }
+}
+
 impl Places {
     /// Like [`Places::reach`], for a call on a file or to a receiver.
     pub fn reach_call(
         &mut self,
         program: &Program,
-        (tracee, call): (Tracee, &SystemCall),
+        tracee: Tracee,
+        call: &SystemCall,
         access: Access,
         subject: &str,
     ) -> Option<u64> {
         let callers = self.callers(program, tracee, call);
-        let names: Vec<_> =
-            callers.iter().rev().map(|(image, it, _)| self.images[*image].image.name_of(*it)).collect();
+        let names: Vec<_> = callers
+            .iter()
+            .rev()
+            .map(|caller| self.images[caller.image].image.name_of(caller.function))
+            .collect();
 
         // Interpreted programs have no such functions.
         let name = if names.is_empty() { templates::of_subject(access, subject) } else { names.join("/") };
-        self.reach(program, ([access.name(), ":", &name].concat(), Origin::Own), |places| {
+        self.reach(program, [access.name(), ":", &name].concat(), Origin::Own, |places| {
             match callers.first() {
-                Some((image, _, address)) => {
+                Some(Caller { image, address, .. }) => {
                     format!("{}, {subject}", places.images[*image].image.location(*address))
                 }
                 None => subject.to_owned(),
@@ -39,44 +70,40 @@ impl Places {
 
     /// Describes the innermost own functions on a stack; `None` if the program is Tribunal itself.
     pub fn stack(&self, program: &Program, tracee: Tracee, call: &SystemCall) -> Option<String> {
-        let frame = |(image, function, address): (usize, usize, u64)| {
-            let image = &self.images[image].image;
-            format!(" in {} ({})", image.name_of(function), image.location(address))
-        };
         if &*program.path == PROGRAM {
             return None;
         }
-        Some(self.callers(program, tracee, call).into_iter().map(frame).collect())
+        let mut text = String::new();
+        for Caller { image, function, address } in self.callers(program, tracee, call) {
+            let image = &self.images[image].image;
+            text += &format!(" in {} ({})", image.name_of(function), image.location(address));
+        }
+        Some(text)
     }
 
-    /// Returns the innermost own functions on a stack, each with its image before it and the address of its
-    /// call after it.
-    fn callers(&self, program: &Program, tracee: Tracee, call: &SystemCall) -> Vec<(usize, usize, u64)> {
-        let mut read = (0, Vec::new());
-        let mut word = |address: u64| {
-            if address.wrapping_sub(read.0) >= read.1.len() as u64 {
-                read = (address, tracee.bytes(address, (PAGE - address % PAGE) as usize)?);
-            }
-            Some(u64::from_ne_bytes(*read.1[(address - read.0) as usize..].first_chunk()?))
-        };
-
+    /// Returns the innermost own functions on a stack.
+    fn callers(&self, program: &Program, tracee: Tracee, call: &SystemCall) -> Vec<Caller> {
+        let mut reader = StackReader { tracee, begin: 0, bytes: Vec::new() };
         let (stack, base) = call.stack();
         let mut next = Some(Frame { instruction: call.address(), stack, base });
-        let frames = std::iter::from_fn(|| {
-            let frame = next?;
-            let (image, address) = program.locate(frame.instruction.wrapping_sub(1))?;
-            next = self.images[image].image.caller(address, frame, &mut word);
-            Some((image, address))
-        });
 
-        let own = frames.take(MAX_FRAMES).filter_map(|(number, address)| {
+        let mut callers = Vec::new();
+        for _ in 0..MAX_FRAMES {
+            let Some(frame) = next else { break };
+            // A frame has the address behind its call.
+            let Some((number, address)) = program.locate(frame.instruction.wrapping_sub(1)) else { break };
             let image = &self.images[number].image;
-            Some((
-                number,
-                image.function_at(address).filter(|it| image.functions[*it].origin == Origin::Own)?,
-                address,
-            ))
-        });
-        own.take(NAMED_FRAMES).collect()
+            next = image.caller(address, frame, |address| reader.word(address));
+
+            if let Some(function) = image.function_at(address)
+                && image.functions[function].origin == Origin::Own
+            {
+                callers.push(Caller { image: number, function, address });
+            }
+            if callers.len() == NAMED_FRAMES {
+                break;
+            }
+        }
+        callers
     }
 }

@@ -19,23 +19,30 @@ fn words(text: &str) -> Option<String> {
                 && word.chars().all(|letter| letter.is_alphabetic() || "_-.".contains(letter))
                 && !DATES.split(' ').any(|date| date == *word)
         });
-    Some(Vec::from_iter(words.take(WORDS)).join("-")).filter(|name| !name.is_empty())
+    let name = words.take(WORDS).collect::<Vec<_>>().join("-");
+    if name.is_empty() { None } else { Some(name) }
 }
 
 /// Returns the place of a write that reports an assertion or, if it goes to a log, that of its first line.
 pub fn of_write(bytes: &[u8], is_log: bool) -> Option<String> {
     let line = bytes.utf8_chunks().next()?.valid().lines().next()?;
     let object: Value =
-        line.starts_with('{').then(|| serde_json::from_str(line).ok()).flatten().unwrap_or_default();
+        if line.starts_with('{') { serde_json::from_str(line).unwrap_or_default() } else { Value::Null };
     if let Some(assertion) = object.get("antithesis_assert") {
-        let message = assertion["message"].as_str().filter(|_| assertion["hit"] == true)?;
+        if assertion["hit"] != true {
+            return None;
+        }
+        let message = assertion["message"].as_str()?;
         let words = message.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
-        return Some(format!("assertion:{}", Vec::from_iter(words).join("-")));
+        return Some(format!("assertion:{}", words.collect::<Vec<_>>().join("-")));
+    }
+    if !is_log {
+        return None;
     }
 
     let of_pairs = line.split_once("msg=\"").and_then(|(_, rest)| rest.split('"').next());
     let message = object["msg"].as_str().or(object["message"].as_str()).or(of_pairs).unwrap_or(line);
-    Some(format!("log:{}", is_log.then(|| words(message))??))
+    Some(format!("log:{}", words(message)?))
 }
 
 /// Names the file of a call without its numbers, or its receiver by the port of a service.
@@ -43,14 +50,17 @@ pub fn of_subject(access: Access, subject: &str) -> String {
     const FIRST_EPHEMERAL_PORT: u16 = 32768;
     if access == Access::Send {
         let port = subject.rsplit(':').next().and_then(|port| port.parse::<u16>().ok());
-        return port
-            .filter(|port| *port < FIRST_EPHEMERAL_PORT)
-            .map_or("reply".to_owned(), |port| format!("port-{port}"));
+        return match port {
+            Some(port) if port < FIRST_EPHEMERAL_PORT => format!("port-{port}"),
+            _ => "reply".to_owned(),
+        };
     }
 
     let parts = subject.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
     let parts = parts.map(|part| if part.starts_with("tmp") { "tmp" } else { part });
-    let name = Vec::from_iter(parts.filter(|it| !it.is_empty() && !it.contains(char::is_numeric))).join(".");
+    let parts: Vec<&str> =
+        parts.filter(|part| !part.is_empty() && !part.contains(char::is_numeric)).collect();
+    let name = parts.join(".");
     if name.is_empty() { "data".to_owned() } else { name }
 }
 

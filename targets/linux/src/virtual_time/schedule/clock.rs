@@ -23,7 +23,7 @@ const JITTER: u64 = 256;
 pub enum Clock {
     Monotonic,
     TimeOfDay,
-    /// The processor time of the process, or of the thread, with this id in the sandbox.
+    /// The CPU time of the process, or of the thread, with this id in the sandbox.
     Process(i32),
     Thread(i32),
 }
@@ -59,9 +59,12 @@ impl Scheduler {
         match clock {
             Clock::Monotonic => Some(self.shown),
             Clock::TimeOfDay => Some(self.time_of_day()),
-            Clock::Process(id) => self.processes.iter().find(|it| it.id == id).map(|it| it.used),
+            Clock::Process(id) => {
+                self.processes.iter().find(|process| process.id == id).map(|process| process.used)
+            }
             Clock::Thread(id) => {
-                self.threads.iter().map(|it| &**it).chain(running).find(|it| it.id == id).map(|it| it.used)
+                let mut threads = self.threads.iter().map(Box::as_ref).chain(running);
+                threads.find(|thread| thread.id == id).map(|thread| thread.used)
             }
         }
     }
@@ -96,6 +99,7 @@ impl Scheduler {
 
     /// Writes the clocks into the process of a thread.
     pub fn show_clocks(&mut self, thread: &Thread) {
+        debug_assert!(self.shown >= self.clocks.monotonic, "a program would read a time that has passed");
         let shown = self.shown;
         let clocks = self.clocks;
         let Some(page) = &self.process(thread.leader).clocks else { return };
@@ -120,5 +124,7 @@ impl Scheduler {
 
 /// Returns the multiple of the resolution that follows the nearest one. So a wait never ends early.
 fn rounded(time: u64) -> u64 {
-    time.checked_add(RESOLUTION * 3 / 2).map_or(NEVER, |time| time / RESOLUTION * RESOLUTION)
+    let end = time.checked_add(RESOLUTION * 3 / 2).map_or(NEVER, |time| time / RESOLUTION * RESOLUTION);
+    debug_assert!(end >= time, "a wait ends early");
+    end
 }

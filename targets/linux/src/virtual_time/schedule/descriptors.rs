@@ -112,12 +112,14 @@ impl Descriptors {
     /// Drops the copies with these numbers, of one process or of all.
     pub fn forget(&mut self, numbers: RangeInclusive<u32>, leader: Option<Tracee>) {
         let keys = self.known.range((*numbers.start(), Tracee(0))..).map(|(key, _)| *key);
-        let keys = keys.take_while(|key| key.0 <= *numbers.end());
+        let keys = keys.take_while(|(number, _)| number <= numbers.end());
+        let keys: Vec<_> = keys.filter(|(_, owner)| leader.is_none_or(|leader| leader == *owner)).collect();
 
         let mut has_peer = false;
-        for key in Vec::from_iter(keys.filter(|key| leader.is_none_or(|leader| leader == key.1))) {
-            has_peer |=
-                self.known.remove(&key).is_some_and(|it| matches!(it.kind, Kind::Pipe | Kind::Socket));
+        for key in keys {
+            if let Some(copy) = self.known.remove(&key) {
+                has_peer |= matches!(copy.kind, Kind::Pipe | Kind::Socket);
+            }
         }
         // The other end must notice the close at once, although another thread may just have copied all our
         // descriptors.

@@ -18,11 +18,12 @@ impl Scheduler {
         let status = tracee.file("status");
         let [leader, id] = ["Tgid:", "NSpid:"].map(|name| field(&status, name).parse().unwrap_or(tracee.0));
         let mut thread = Thread::new(tracee, Tracee(leader), id, self.order.new_priority());
-        // A chain of processes that start each other must let time pass, too.
-        for parent in parent.iter() {
-            (thread.affinity, thread.stops) = (parent.affinity, parent.stops);
+        if let Some(parent) = parent {
+            thread.affinity = parent.affinity;
+            // A chain of processes that start each other must let time pass, too.
+            thread.stops = parent.stops;
+            thread.credentials = parent.credentials.clone();
         }
-        thread.credentials = parent.map(|it| it.credentials.clone()).unwrap_or_default();
         self.threads.push(Box::new(thread));
         if leader != tracee.0 {
             return;
@@ -30,15 +31,18 @@ impl Scheduler {
 
         let handle = match tracee.open() {
             Ok(handle) => Rc::new(handle),
-            Err(error) => return self.obstacle = Some(format!("pidfd_open: {error}")),
+            Err(error) => {
+                self.obstacle = Some(format!("pidfd_open: {error}"));
+                return;
+            }
         };
         let clocks = parent.and_then(|parent| self.process(parent.leader).clocks.clone());
         let mut program = parent.and_then(|parent| self.process(parent.leader).program.clone());
-        for program in program.iter_mut() {
-            program.parent = parent.map(|it| it.leader);
+        if let Some(program) = &mut program {
+            program.parent = parent.map(|parent| parent.leader);
         }
         let rng = Rng::new(self.seeds.bits());
-        let suspends = parent.filter(|_| suspends).map(|it| it.tracee);
+        let suspends = if suspends { parent.map(|parent| parent.tracee) } else { None };
         self.processes.push(Process {
             leader: tracee,
             id,
@@ -65,13 +69,15 @@ impl Scheduler {
         self.threads.retain(|other| other.leader != leader);
         self.leave_program(leader);
 
-        for [_, effective, saved] in thread.credentials.ids.iter_mut() {
+        for [_, effective, saved] in &mut thread.credentials.ids {
             *saved = *effective;
         }
         thread.credentials.keeps_capabilities = false;
 
         let process = self.process(leader);
-        (thread.tracee, thread.id, process.program) = (leader, process.id, None);
+        thread.tracee = leader;
+        thread.id = process.id;
+        process.program = None;
         match vdso::install(leader, &process.handle, &mut process.rng) {
             Ok(page) => process.clocks = Some(Rc::new(page)),
             Err(why) => self.obstacle = Some(why),
@@ -83,7 +89,7 @@ impl Scheduler {
     fn leave_program(&mut self, leader: Tracee) {
         self.descriptors.forget(0..=u32::MAX, Some(leader));
         self.timers.retain(|timer| !matches!(timer.id, TimerId::Posix(owner, _) if owner == leader));
-        for file in self.signal_files.iter_mut() {
+        for file in &mut self.signal_files {
             file.users.retain(|user| *user != leader);
         }
         self.release(&[Resource::Lock, Resource::Ipc, Resource::Queue]);
@@ -91,7 +97,7 @@ impl Scheduler {
 
         let process = self.processes.iter_mut().find(|process| process.leader == leader);
         let parent = process.and_then(|process| process.suspends.take());
-        for thread in self.threads.iter_mut() {
+        for thread in &mut self.threads {
             thread.is_ready |= Some(thread.tracee) == parent;
         }
     }
@@ -132,7 +138,7 @@ impl Scheduler {
         let others: Vec<Tracee> = waiting.chain(running).filter(|tracee| *tracee != leader).collect();
 
         // A thread that exits with its process has set the status by then, and the signal does not change it.
-        for tracee in running.iter() {
+        if let Some(tracee) = running {
             tracee.resume(0);
         }
         if running.is_none() || !others.is_empty() {
@@ -147,6 +153,8 @@ impl Scheduler {
         self.timers.retain(|timer| !matches!(timer.id, TimerId::Interval(owner, _) if owner == leader));
         self.processes.retain(|process| process.leader != leader);
         self.record_signal(None);
-        self.exit = self.exit.or((leader == self.first).then(|| ExitStatus::from_raw(status)));
+        if self.exit.is_none() && leader == self.first {
+            self.exit = Some(ExitStatus::from_raw(status));
+        }
     }
 }

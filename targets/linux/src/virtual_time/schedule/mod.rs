@@ -77,8 +77,9 @@ impl Scheduler {
 
     /// Takes all random bytes from `rng` from now on.
     pub fn reseed_bytes(&mut self, rng: &Rng) {
-        (self.seeds, self.entropy) = (rng.split("bytes"), rng.split("entropy"));
-        for process in self.processes.iter_mut() {
+        self.seeds = rng.split("bytes");
+        self.entropy = rng.split("entropy");
+        for process in &mut self.processes {
             process.rng = Rng::new(self.seeds.bits());
         }
     }
@@ -97,7 +98,9 @@ impl Scheduler {
 
     /// Sets the clocks, and makes the threads ready that have waited for this time.
     pub fn set_clocks(&mut self, clocks: Clocks) {
-        (self.clocks, self.shown) = (clocks, clocks.monotonic.max(self.shown));
+        debug_assert!(clocks.monotonic >= self.clocks.monotonic, "the monotonic clock goes back");
+        self.clocks = clocks;
+        self.shown = self.shown.max(clocks.monotonic);
         for thread in &mut self.threads {
             thread.is_ready |= thread.deadline <= clocks.monotonic;
             thread.held_until.take_if(|end| *end <= clocks.monotonic);
@@ -110,7 +113,7 @@ impl Scheduler {
             .threads
             .iter()
             .filter(|thread| !thread.is_stopped)
-            .map(|it| it.held_until.unwrap_or(it.deadline));
+            .map(|thread| thread.held_until.unwrap_or(thread.deadline));
         deadlines.chain(self.timers.iter().map(Timer::due)).min().unwrap_or(NEVER)
     }
 

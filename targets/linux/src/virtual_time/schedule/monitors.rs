@@ -1,8 +1,8 @@
 //! Lets the monitor of Go's runtime sleep while it has nothing to do.
 //!
-//! It wakes every 20 µs after any work, to take the processor from a thread that blocks. That would be two of
-//! five stops of a server. So while all other threads are idle, it sleeps as long as it does by itself when
-//! it has found nothing for a while.
+//! The monitor wakes every 20 µs after any work, to take the processor from a thread that blocks. That would
+//! be two of five stops of a server. So while all other threads are idle, the monitor gets its longest sleep,
+//! which it otherwise reaches only after it has found nothing for a while.
 
 use super::Scheduler;
 use super::thread::{Thread, Waiting};
@@ -16,10 +16,12 @@ impl Thread {
     /// for work.
     fn needs_no_monitor(&self) -> bool {
         const WAIT: i32 = libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG;
-        let call = self.call.as_ref().filter(|_| self.waiting.is_some());
-        let call = call.map(|call| (call.number(), call.arguments().map(|argument| argument as i32)));
-        self.is_ready && self.held_until.is_none()
-            || matches!(call, Some((libc::SYS_epoll_pwait, _) | (libc::SYS_futex, [_, WAIT, 0, ..])))
+        if self.is_ready && self.held_until.is_none() {
+            return true;
+        }
+        let (Some(call), Some(_)) = (&self.call, &self.waiting) else { return false };
+        let arguments = call.arguments().map(|argument| argument as i32);
+        matches!((call.number(), arguments), (libc::SYS_epoll_pwait, _) | (libc::SYS_futex, [_, WAIT, 0, ..]))
     }
 }
 
@@ -32,11 +34,12 @@ impl Scheduler {
         if !is_monitor || !self.threads_of(thread.leader).all(|other| other.needs_no_monitor()) {
             return Waiting::Sleep;
         }
-        (thread.deadline, thread.streak.sleeps) = (self.after(LONGEST), 0);
+        thread.deadline = self.after(LONGEST);
+        thread.streak.sleeps = 0;
         Waiting::Doze
     }
 
-    /// Wakes the monitor of a thread that has begun to wait, if that needs it.
+    /// Wakes the monitor soon if a thread that has begun to wait needs it.
     pub fn rouse_monitor(&mut self, thread: &Thread) {
         if thread.needs_no_monitor() {
             return;

@@ -49,8 +49,12 @@ impl Thread {
         }
         let mut due = pending(self.tracee);
         if due != 0 {
-            let own = if mask != 0 { self.tracee.words(mask) } else { None };
-            due &= !own.map_or_else(|| self.tracee.blocked_signals(), |[blocked]| blocked);
+            let of_call = if mask != 0 { self.tracee.words(mask) } else { None };
+            let blocked = match of_call {
+                Some([blocked]) => blocked,
+                None => self.tracee.blocked_signals(),
+            };
+            due &= !blocked;
         }
         if due == 0 {
             return false;
@@ -109,7 +113,8 @@ impl Scheduler {
         while !self.signalled.is_empty() {
             let signalled = std::mem::take(&mut self.signalled);
             let leaders = self.processes.iter().map(|process| process.leader);
-            for leader in Vec::from_iter(leaders.filter(|leader| signalled.contains(leader))) {
+            let recipients: Vec<_> = leaders.filter(|leader| signalled.contains(leader)).collect();
+            for leader in recipients {
                 self.announce_to(leader);
             }
         }
@@ -158,7 +163,7 @@ impl Scheduler {
     fn continue_process(&mut self, leader: Tracee) {
         for thread in self.threads_of(leader) {
             // The kernel has planned a further stop for the tracer, which would interrupt the call.
-            for call in thread.call.iter() {
+            if let Some(call) = &thread.call {
                 call.enter_again();
             }
             thread.is_stopped = false;

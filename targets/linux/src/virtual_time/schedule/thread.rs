@@ -26,7 +26,7 @@ pub struct Process {
     pub clocks: Option<Rc<SharedPage>>,
     /// The thread that has called `vfork`, and waits until this process executes a program or ends.
     pub suspends: Option<Tracee>,
-    /// The virtual processor time of all its threads.
+    /// The virtual CPU time of all its threads.
     pub used: u64,
     /// Its true file `stat` in `/proc`, once it has read its own. Some servers do that many times a second.
     pub stat: Option<File>,
@@ -63,7 +63,7 @@ pub struct Thread {
     pub may_have_signal: bool,
     /// The pending signals that were announced to it during its present wait.
     pub known_signals: u64,
-    /// Its virtual processor time: what its readings of clocks have taken.
+    /// Its virtual CPU time: what its readings of clocks have taken.
     pub used: u64,
     /// The processors that it has chosen, as bits. That has no effect.
     pub affinity: u64,
@@ -71,13 +71,19 @@ pub struct Thread {
     pub streak: Streak,
     /// How often it has polled, yielded or spun in vain since it last waited.
     pub idle_calls: u32,
-    /// The last instant at which it has run, and its stops at that instant.
-    pub stops: (u64, u32),
+    pub stops: Stops,
     /// Whether it waits only so that time passes, and at how many instants in a row it has done so.
     pub is_throttled: bool,
     pub throttled_turns: u32,
     /// The length of the loop in which it was switched away.
     pub spins_in: Option<usize>,
+}
+
+/// How often a thread has stopped at the last instant at which it has run.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Stops {
+    pub instant: u64,
+    pub count: u32,
 }
 
 /// The ids that a thread of a container seems to have.
@@ -186,7 +192,7 @@ impl Thread {
             credentials: Credentials::default(),
             streak: Streak::default(),
             idle_calls: 0,
-            stops: (0, 0),
+            stops: Stops::default(),
             spins_in: None,
             is_throttled: false,
             throttled_turns: 0,
@@ -216,7 +222,7 @@ impl Thread {
     }
 
     pub fn wake_from_futex(&mut self) {
-        for wait in self.futex() {
+        if let Some(wait) = self.futex() {
             wait.is_woken = true;
         }
         self.is_ready = true;

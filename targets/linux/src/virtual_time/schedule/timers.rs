@@ -15,9 +15,9 @@ pub struct Timer {
     /// signal of their own.
     pub count: u64,
     clock: Clock,
-    /// When it expires, in processor time or on the monotonic clock, and when it fires, which is rounded.
-    /// The first may be before the boot.
+    /// When it expires, in CPU time or on the monotonic clock. That may be before the boot.
     expiry: Option<i128>,
+    /// When it fires: the expiry, rounded up.
     fires: u64,
     /// The time between two expirations; 0 for only one.
     interval: u64,
@@ -66,7 +66,7 @@ impl Timer {
         let interval = i128::from(self.interval);
         let rounding = (i128::from(self.fires) - expiry).min((RESOLUTION * 3 / 2).into());
         let count = (i128::from(now) - expiry - rounding).checked_div(interval).unwrap_or(0) + 1;
-        self.expiry = (interval > 0).then_some(expiry + count * interval);
+        self.expiry = if interval > 0 { Some(expiry + count * interval) } else { None };
         self.fires = self.expiry.map_or(NEVER, |expiry| clamped(expiry + rounding));
         count as u64
     }
@@ -127,8 +127,9 @@ impl Scheduler {
                 return true;
             }
 
+            debug_assert!(timer.expiry.is_none_or(|expiry| clamped(expiry) <= now), "a timer fires early");
             let count = timer.advance(now);
-            for leader in timer.fire(count) {
+            if let Some(leader) = timer.fire(count) {
                 self.record_signal(Some(leader));
             }
             has_fired = true;
@@ -149,9 +150,10 @@ impl Scheduler {
     /// Returns the interval and the remaining time of the timer at this place.
     pub fn read_timer(&self, place: usize, running: &Thread) -> [u64; 2] {
         let timer = &self.timers[place];
-        // Nothing left would mean that it is not set.
-        let left = |expiry| clamped(expiry - i128::from(self.now_of(timer, running))).max(1_000);
-        [timer.interval, timer.expiry.map_or(0, left)]
+        let Some(expiry) = timer.expiry else { return [timer.interval, 0] };
+        let left = clamped(expiry - i128::from(self.now_of(timer, running)));
+        // Nothing left would mean that the timer is not set.
+        [timer.interval, left.max(1_000)]
     }
 
     /// Sets the timer at this place, or stops it with a value of 0.
@@ -175,7 +177,10 @@ impl Scheduler {
         }
 
         let timer = &mut self.timers[place];
-        (timer.expiry, timer.fires, timer.interval, timer.count) = (expiry, fires, interval, 0);
+        timer.expiry = expiry;
+        timer.fires = fires;
+        timer.interval = interval;
+        timer.count = 0;
     }
 }
 

@@ -86,9 +86,9 @@ impl Archive {
 
         if found.is_dir() {
             let mut names =
-                fs::read_dir(outside)?.map(|it| Ok(it?.file_name())).collect::<io::Result<Vec<_>>>()?;
+                fs::read_dir(outside)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
             names.sort();
-            for name in names.iter() {
+            for name in &names {
                 self.add(root, &path.join(name))?;
             }
         }
@@ -125,7 +125,7 @@ impl Archive {
                 Kind::File { length, chunks } => {
                     let file =
                         if entry.is_still_in(root) { File::create(path) } else { File::create_new(path) }?;
-                    for (at, data) in chunks.iter() {
+                    for (at, data) in chunks {
                         file.write_all_at(&self.data[data.clone()], *at)?;
                     }
                     file.set_len(*length)?;
@@ -136,9 +136,9 @@ impl Archive {
         }
 
         // A directory may be read-only.
-        let mut directories = self.entries.iter().rev().filter(|it| matches!(it.kind, Kind::Directory));
-        for it in directories {
-            fs::set_permissions(below(root, &it.path), Permissions::from_mode(it.mode))?;
+        let directories = self.entries.iter().rev().filter(|entry| matches!(entry.kind, Kind::Directory));
+        for directory in directories {
+            fs::set_permissions(below(root, &directory.path), Permissions::from_mode(directory.mode))?;
         }
         Ok(())
     }

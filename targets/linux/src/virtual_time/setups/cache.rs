@@ -37,14 +37,16 @@ impl Cache {
         self.0.read_exact_at(&mut bytes, begin).ok().map(|()| bytes)
     }
 
+    /// Returns the place of the record that begins at this offset, if it is complete.
+    fn place_at(&self, begin: u64) -> Option<Place> {
+        let text = begin + HEAD as u64;
+        let head = self.read(begin, text)?;
+        let [key, data, end] = [0, 1, 2].map(|index| u64::from_ne_bytes(head.as_chunks().0[index]));
+        if text < data && data <= end { Some(Place { key, text, data, end }) } else { None }
+    }
+
     fn places(&self) -> impl Iterator<Item = Place> {
-        let at = |begin: u64| {
-            let text = begin + HEAD as u64;
-            let head = self.read(begin, text)?;
-            let [key, data, end] = [0, 1, 2].map(|place| u64::from_ne_bytes(head.as_chunks().0[place]));
-            if text < data && data <= end { Some(Place { key, text, data, end }) } else { None }
-        };
-        std::iter::successors(at(0), move |last| at(last.end))
+        std::iter::successors(self.place_at(0), |last| self.place_at(last.end))
     }
 
     /// Returns a record with this key that holds on the node with this root.
@@ -62,15 +64,16 @@ impl Cache {
     /// Returns whether another run is making the first record with this key. If not, others wait for this one
     /// until it is dropped.
     pub fn must_wait_for(&self, key: u64) -> bool {
+        if self.places().any(|place| place.key == key) {
+            return false;
+        }
+
         let l_type = libc::F_WRLCK as i16;
         let l_start = (key >> 2) as i64;
         let lock = libc::flock { l_type, l_whence: 0, l_start, l_len: 1, l_pid: 0 };
         // SAFETY: the struct is live.
-        let is_refused = || unsafe { libc::fcntl(self.0.as_raw_fd(), libc::F_OFD_SETLK, &lock) } < 0;
-
-        self.places().all(|place| place.key != key)
-            && is_refused()
-            && io::Error::last_os_error().kind() == io::ErrorKind::WouldBlock
+        let is_refused = unsafe { libc::fcntl(self.0.as_raw_fd(), libc::F_OFD_SETLK, &lock) } < 0;
+        is_refused && io::Error::last_os_error().kind() == io::ErrorKind::WouldBlock
     }
 
     pub fn add(self, key: u64, record: &Record) -> io::Result<()> {
@@ -87,7 +90,7 @@ impl Cache {
 
         let begin = self.places().last().map_or(0, |last| last.end);
         let middle = begin + (HEAD + text.len()) as u64;
-        let variants = self.places().filter(|it| it.key == key);
+        let variants = self.places().filter(|place| place.key == key);
         if begin > LARGEST || variants.count() >= MOST_VARIANTS {
             return Ok(());
         }

@@ -29,6 +29,18 @@ pub enum Use {
     Open(usize),
 }
 
+impl Use {
+    /// Turns [`Use::Open`] into a read or a change, by the flags among the arguments of its call.
+    fn resolve(self, arguments: &[u64; 6]) -> Use {
+        const CHANGING: i32 = libc::O_ACCMODE | libc::O_CREAT | libc::O_TRUNC;
+        match self {
+            Use::Open(flags) if arguments[flags] as i32 & CHANGING == 0 => Use::Read,
+            Use::Open(_) => Use::Change,
+            other => other,
+        }
+    }
+}
+
 /// What a call affects. The numbers are places of arguments.
 #[derive(Clone, Copy)]
 pub enum Subject {
@@ -64,31 +76,26 @@ pub struct Footprint {
 
 impl Footprint {
     pub fn new(own: PathBuf, layout: &Layout) -> Footprint {
-        let shared = layout.project.iter().chain(&layout.shared).filter(|it| Layout::can_share(it));
+        let shared =
+            layout.project.iter().chain(&layout.shared).filter(|directory| Layout::can_share(directory));
         Footprint { own, shared: shared.cloned().chain([OWN.into()]).collect(), ..Footprint::default() }
     }
 
     /// Notes a call before it is made. Returns whether it concerns only the node itself.
     pub fn admits(&mut self, tracee: Tracee, call: &SystemCall, subjects: &[Subject]) -> bool {
         let arguments = call.arguments();
-        let path = |place: usize| tracee.path(arguments[place]).unwrap_or_default();
-        let number = |place: usize| arguments[place] as i32;
-        let meaning = |usage| match usage {
-            Use::Open(flags) if number(flags) & (libc::O_ACCMODE | libc::O_CREAT | libc::O_TRUNC) == 0 => {
-                Use::Read
-            }
-            Use::Open(_) => Use::Change,
-            other => other,
-        };
+        let numbers = arguments.map(|argument| argument as i32);
 
         subjects.iter().all(|subject| match *subject {
             Subject::Named(place, usage) => {
-                self.admits_file(tracee, libc::AT_FDCWD, &path(place), meaning(usage))
+                let path = tracee.path(arguments[place]).unwrap_or_default();
+                self.admits_file(tracee, libc::AT_FDCWD, &path, usage.resolve(&arguments))
             }
             Subject::At(place, usage) => {
-                self.admits_file(tracee, number(place), &path(place + 1), meaning(usage))
+                let path = tracee.path(arguments[place + 1]).unwrap_or_default();
+                self.admits_file(tracee, numbers[place], &path, usage.resolve(&arguments))
             }
-            Subject::Descriptor(usage) => self.admits_file(tracee, number(0), Path::new(""), usage),
+            Subject::Descriptor(usage) => self.admits_file(tracee, numbers[0], Path::new(""), usage),
             Subject::Address(place, usage) => {
                 self.admits_address(tracee, [arguments[place], arguments[place + 1]], usage)
             }
@@ -96,12 +103,15 @@ impl Footprint {
                 tracee.words(arguments[1]).is_some_and(|name| self.admits_address(tracee, name, Use::Read))
             }
             Subject::NewObject(flags) => {
-                self.objects +=
-                    i64::from(number(flags) & libc::IPC_CREAT != 0 || number(0) == libc::IPC_PRIVATE);
+                if numbers[flags] & libc::IPC_CREAT != 0 || numbers[0] == libc::IPC_PRIVATE {
+                    self.objects += 1;
+                }
                 true
             }
             Subject::Object(command) => {
-                self.objects -= i64::from(number(command) == libc::IPC_RMID);
+                if numbers[command] == libc::IPC_RMID {
+                    self.objects -= 1;
+                }
                 true
             }
             Subject::Other => false,
@@ -144,7 +154,9 @@ impl Footprint {
         let mut reached = PathBuf::new();
         while let Some(part) = parts.next() {
             match part {
-                Component::ParentDir => _ = reached.pop(),
+                Component::ParentDir => {
+                    reached.pop();
+                }
                 part => reached.push(part),
             }
             let rest = parts.as_path();
@@ -157,11 +169,11 @@ impl Footprint {
             }
 
             let outside = below(root, &reached);
-            let found = outside.symlink_metadata().ok().map(|it| it.file_type());
+            let found = outside.symlink_metadata().ok().map(|file| file.file_type());
             if !self.note(&reached, if is_last { usage } else { Use::Read }, found) {
                 return false;
             }
-            if found.is_some_and(|it| it.is_symlink()) {
+            if found.is_some_and(|kind| kind.is_symlink()) {
                 let target = reached.with_file_name(outside.read_link().unwrap_or_default());
                 return links > 0 && self.walk(root, &target.join(rest), usage, links - 1);
             }
@@ -183,7 +195,9 @@ impl Footprint {
         *self.named.entry(path.to_owned()).or_default() |= usage == Use::List;
         match found {
             Some(kind) if kind.is_dir() && changes => self.directories.clear(),
-            Some(kind) if kind.is_dir() => _ = self.directories.insert(path.to_owned()),
+            Some(kind) if kind.is_dir() => {
+                self.directories.insert(path.to_owned());
+            }
             _ => {}
         }
         if changes {
@@ -197,10 +211,12 @@ impl Footprint {
             self.own.starts_with(path) && !changes && usage != Use::List
         } else if self.shared.iter().any(|shared| path.starts_with(shared)) {
             let misses = self.misses.entry(path.to_owned()).or_default();
-            *misses += u32::from(found.is_none());
+            if found.is_none() {
+                *misses += 1;
+            }
             !changes
                 && *misses < MOST_MISSES
-                && found.is_none_or(|it| it.is_file() || it.is_dir() || it.is_symlink())
+                && found.is_none_or(|kind| kind.is_file() || kind.is_dir() || kind.is_symlink())
         } else {
             !changes || ["/tmp", "/dev/shm"].iter().any(|temporary| path.starts_with(temporary))
         }

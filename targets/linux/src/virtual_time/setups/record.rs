@@ -54,7 +54,9 @@ fn state(root: &Path, path: &Path, was_listed: bool) -> Option<u64> {
     let outside = below(root, path);
     let found = outside.symlink_metadata().ok()?;
     let contents = if found.is_dir() && was_listed {
-        hash(BTreeSet::from_iter(fs::read_dir(outside).ok()?.flatten().map(|it| it.file_name())))
+        let names: BTreeSet<_> =
+            fs::read_dir(outside).ok()?.flatten().map(|entry| entry.file_name()).collect();
+        hash(names)
     } else if !found.is_file() {
         hash(outside.read_link().ok())
     } else if !path.starts_with("/usr") && found.len() <= LONGEST {

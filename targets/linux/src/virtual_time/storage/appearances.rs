@@ -79,10 +79,11 @@ impl Appearances {
 
     /// Returns a hash that depends on the seed, and is the same with each compiler.
     pub fn hash(&self, name: &[u8]) -> u64 {
-        let mix = |hash: u64, byte: &u8| {
-            (hash ^ u64::from(*byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29)
-        };
-        name.iter().chain(&[0, 0]).fold(self.secret, mix)
+        let mut hash = self.secret;
+        for byte in name.iter().chain(&[0, 0]) {
+            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
+        }
+        hash
     }
 
     /// Returns the numbers that a file shows.

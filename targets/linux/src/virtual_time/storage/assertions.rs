@@ -23,18 +23,28 @@ struct Copy {
 
 impl Copy {
     fn add(&mut self, line: &[u8], time: u64) {
-        let may_fail = || line.windows(5).any(|it| it == b"false");
-        if !line.is_empty() && (self.lines.len() < ROOM || self.lines.len() < 4 * ROOM && may_fail()) {
+        if !line.is_empty()
+            && (self.lines.len() < ROOM || self.lines.len() < 4 * ROOM && may_be_failure(line))
+        {
             self.times.insert(self.lines.len() as u64, time);
             self.lines.extend([line, b"\n"].concat());
         }
     }
 }
 
+fn may_be_failure(line: &[u8]) -> bool {
+    line.windows(5).any(|word| word == b"false")
+}
+
+fn is_in_assertions_folder(place: &Place) -> bool {
+    let Some(link) = place.path.parent() else { return false };
+    link.read_link().is_ok_and(|folder| folder.ends_with(ASSERTIONS_FOLDER))
+}
+
 #[derive(Debug, Default)]
 pub struct Assertions {
     copies: Vec<Copy>,
-    /// The place among them of each such file.
+    /// The index in `copies` of each file with assertions.
     places: BTreeMap<FileId, usize>,
     /// When the main phase began.
     pub origin: Option<u64>,
@@ -42,17 +52,15 @@ pub struct Assertions {
 
 impl Assertions {
     pub fn note_file(&mut self, file: FileId, place: &Place) {
-        let is_in_folder = || {
-            place
-                .path
-                .parent()
-                .and_then(|it| it.read_link().ok())
-                .is_some_and(|it| it.ends_with(ASSERTIONS_FOLDER))
-        };
-        if place.name.as_encoded_bytes().ends_with(b".jsonl") && is_in_folder() {
+        if place.name.as_encoded_bytes().ends_with(b".jsonl") && is_in_assertions_folder(place) {
             self.places.insert(file, self.copies.len());
-            let (lines, times, open) = Default::default();
-            self.copies.push(Copy { folder: place.directory, name: place.name.clone(), lines, times, open });
+            self.copies.push(Copy {
+                folder: place.directory,
+                name: place.name.clone(),
+                lines: Vec::new(),
+                times: BTreeMap::new(),
+                open: BTreeMap::new(),
+            });
         } else {
             // The new file has the number of one that was deleted.
             self.places.remove(&file);
@@ -80,20 +88,24 @@ impl Assertions {
     pub fn save(&mut self, run: &Path) -> std::io::Result<AssertionTimes> {
         let nodes = fs::read_dir(run.join("nodes")).into_iter().flatten().flatten();
         let folders = nodes.map(|node| Path::new("nodes").join(node.file_name()).join(ASSERTIONS_FOLDER));
-        let folders: BTreeMap<_, _> =
-            folders.filter_map(|it| Some((id_of(&run.join(&it).symlink_metadata().ok()?), it))).collect();
+        let folders: BTreeMap<_, _> = folders
+            .filter_map(|folder| Some((id_of(&run.join(&folder).symlink_metadata().ok()?), folder)))
+            .collect();
 
         let mut all = AssertionTimes::new();
         for (number, mut copy) in std::mem::take(&mut self.copies).into_iter().enumerate() {
             for (line, time) in std::mem::take(&mut copy.open).into_values() {
                 copy.add(&line, time);
             }
-            let Some(folder) = folders.get(&copy.folder).filter(|_| !copy.lines.is_empty()) else { continue };
+            if copy.lines.is_empty() {
+                continue;
+            }
+            let Some(folder) = folders.get(&copy.folder) else { continue };
             let mut file = folder.join(&copy.name);
             let original = run.join(&file);
             let has_length = original
                 .symlink_metadata()
-                .is_ok_and(|it| it.is_file() && it.len() == copy.lines.len() as u64);
+                .is_ok_and(|found| found.is_file() && found.len() == copy.lines.len() as u64);
             if !has_length || fs::read(&original)? != copy.lines {
                 file.set_extension(format!("as-written-{number}.jsonl"));
                 std::io::Write::write_all(&mut File::create_new(run.join(&file))?, &copy.lines)?;

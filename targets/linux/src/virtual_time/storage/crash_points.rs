@@ -31,38 +31,42 @@ impl CrashPoints {
         let kind = subject.chars().filter(|letter| !letter.is_ascii_hexdigit()).collect();
         let visits = self.visits.entry((access, kind)).or_default();
 
-        let is_reached = |(point, count): &mut (CrashPoint, u32)| {
+        let reached = self.awaited.extract_if(.., |(point, count)| {
             if point.access != access
                 || point.file.as_ref().is_some_and(|file| !matches_pattern(file, subject))
             {
                 return false;
             }
             *count += 1;
-            // Calls of a kind that was often chosen are more often passed, so that rare ones get their turn.
-            point.nth.map_or_else(
-                || self.rng.below(2 + (*visits).min(MAX_VISITS)) == 0,
-                |nth| *count >= nth.into(),
-            )
-        };
-        let reached: Vec<String> =
-            self.awaited.extract_if(.., is_reached).map(|(point, _)| point.name).collect();
+            match point.nth {
+                Some(nth) => *count >= nth.into(),
+                // Calls of a kind that was often chosen are more often passed, so that rare ones get their
+                // turn.
+                None => self.rng.below(2 + (*visits).min(MAX_VISITS)) == 0,
+            }
+        });
+        let reached: Vec<String> = reached.map(|(point, _)| point.name).collect();
         *visits += reached.len() as u64;
         reached
     }
 
     /// Waits for these points in place of others. One that was already awaited keeps its count.
     pub fn set(&mut self, points: Vec<CrashPoint>) {
-        let count = |point: &CrashPoint| {
-            self.awaited.iter().find(|(old, _)| old == point).map_or(0, |(_, count)| *count)
-        };
-        self.awaited = points.into_iter().map(|point| (point.clone(), count(&point))).collect();
+        let before = std::mem::take(&mut self.awaited);
+        for point in points {
+            let count = before.iter().find(|(old, _)| *old == point).map_or(0, |(_, count)| *count);
+            self.awaited.push((point, count));
+        }
     }
 
     /// Counts a call of a machine. `subject` returns its file or receiver, or `None` if it does not count.
     /// Returns whether the call is a crash point.
     pub fn reach(&mut self, host: Host, access: Access, subject: impl FnOnce() -> Option<String>) -> bool {
         let is_awaited = host != CONTROLLER && self.awaited.iter().any(|(point, _)| point.access == access);
-        let Some(subject) = is_awaited.then(subject).flatten() else { return false };
+        if !is_awaited {
+            return false;
+        }
+        let Some(subject) = subject() else { return false };
 
         let names = self.count(access, &subject);
         self.reached.extend(names.iter().map(|name| Reached {
@@ -77,10 +81,11 @@ impl CrashPoints {
 
 /// Returns whether a path, or its last part, matches a pattern of the shell. `*` also matches slashes.
 pub fn matches_pattern(pattern: &str, path: &str) -> bool {
-    let matches = |text: &str| {
-        let (Ok(pattern), Ok(text)) = (CString::new(pattern), CString::new(text)) else { return false };
-        // SAFETY: both texts end with a null.
-        unsafe { libc::fnmatch(pattern.as_ptr(), text.as_ptr(), 0) == 0 }
-    };
-    matches(path) || path.rsplit_once('/').is_some_and(|(_, name)| matches(name))
+    fnmatch(pattern, path) || path.rsplit_once('/').is_some_and(|(_, name)| fnmatch(pattern, name))
+}
+
+fn fnmatch(pattern: &str, text: &str) -> bool {
+    let (Ok(pattern), Ok(text)) = (CString::new(pattern), CString::new(text)) else { return false };
+    // SAFETY: both texts end with a null.
+    unsafe { libc::fnmatch(pattern.as_ptr(), text.as_ptr(), 0) == 0 }
 }

@@ -83,8 +83,9 @@ impl Files {
 
     /// Returns the disk of a machine, at this true time.
     pub fn disk_at(&mut self, host: Host, now: u64) -> io::Result<&mut Mirror> {
-        let missing = || io::Error::other("the node has an ordinary disk, not a lossy one");
-        let disk = self.disks.get_mut(&host).ok_or_else(missing)?;
+        let Some(disk) = self.disks.get_mut(&host) else {
+            return Err(io::Error::other("the node has an ordinary disk, not a lossy one"));
+        };
         disk.set_time(Duration::from_nanos(now))?;
         Ok(disk)
     }
@@ -102,25 +103,21 @@ impl Files {
 
     /// Records that a program can change a file through memory from now on.
     pub fn map(&mut self, file: FileId) -> io::Result<()> {
-        let found = self
-            .disks
-            .iter_mut()
-            .find_map(|(host, disk)| Some((self.roots[host].0.join(disk.path_of(file)?), disk)));
-        found.map_or(Ok(()), |(path, disk)| disk.map(file, &path))
+        for (host, disk) in &mut self.disks {
+            if let Some(path) = disk.path_of(file) {
+                return disk.map(file, &self.roots[host].0.join(path));
+            }
+        }
+        Ok(())
     }
 
-    /// Returns the machine with the disk that a sync of this one concerns: that of a file, or with `None` its
-    /// own.
+    /// Returns the machine whose disk a sync by `host` concerns: the owner of `file`, or without a file
+    /// `host` itself.
     fn synced(&mut self, host: Host, file: Option<FileId>) -> Option<Host> {
         match file {
             Some(file) => self.disk_of(file).map(|(owner, _)| owner),
-            None => {
-                if self.disks.contains_key(&host) {
-                    Some(host)
-                } else {
-                    None
-                }
-            }
+            None if self.disks.contains_key(&host) => Some(host),
+            None => None,
         }
     }
 
@@ -131,9 +128,8 @@ impl Files {
         is_data_only: bool,
         now: u64,
     ) -> io::Result<Option<PendingSync>> {
-        self.synced(host, file)
-            .map(|owner| self.disk_at(owner, now)?.begin_sync(file, is_data_only))
-            .transpose()
+        let Some(owner) = self.synced(host, file) else { return Ok(None) };
+        self.disk_at(owner, now)?.begin_sync(file, is_data_only).map(Some)
     }
 
     /// Ends a sync. Returns whether it has succeeded.
@@ -152,8 +148,12 @@ impl Files {
         let disk = self.disk_at(owner, now)?;
         let fails = disk.faults.fail_syncs && owner == host && can_fail;
         disk.counters.syncs += 1;
-        disk.counters.errors += u64::from(fails);
-        if fails { Ok(false) } else { disk.finish_sync(sync).map(|()| true) }
+        if fails {
+            disk.counters.errors += 1;
+            return Ok(false);
+        }
+        disk.finish_sync(sync)?;
+        Ok(true)
     }
 
     /// Returns the disk that has a file, with its machine.

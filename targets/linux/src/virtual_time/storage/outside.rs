@@ -200,7 +200,7 @@ impl OutsideFiles {
     }
 
     fn note_rename(&mut self, from: &Place, to: &Place) {
-        let Some((source, target)) = path_of(from).zip(path_of(to)) else { return };
+        let (Some(source), Some(target)) = (path_of(from), path_of(to)) else { return };
         let Some(mut moved) = self.written.remove(&source) else { return };
         moved.is_old |= to.before.as_ref().is_some_and(|replaced| self.is_old(replaced));
         if self.follows(&target) {
@@ -248,11 +248,11 @@ impl OutsideFiles {
         let mut suspects = Vec::new();
         for (path, written) in &self.written {
             let shown = self.shown(path);
-            let stays = match shown.strip_prefix(DEFINITION_LABEL).ok().zip(self.project.as_ref()) {
-                Some((below, project)) => {
+            let stays = match (shown.strip_prefix(DEFINITION_LABEL), &self.project) {
+                (Ok(below), Some(project)) => {
                     !layout.shared.iter().any(|shared| project.join(below).starts_with(shared))
                 }
-                None => false,
+                _ => false,
             };
             if stays || written.is_read_again || written.is_live && !uses_its_disk {
                 suspects.push(OutsideFile {

@@ -168,7 +168,9 @@ impl Channel {
     /// Lets the program read the end of the stream. Returns whether that is new.
     pub fn end_stream(&mut self) -> bool {
         let is_new = !std::mem::replace(&mut self.has_ended_stream, true);
-        let _closed = self.end.as_ref().filter(|_| is_new).map(|end| end.shutdown(Shutdown::Write));
+        if is_new && let Some(end) = &self.end {
+            let _closed = end.shutdown(Shutdown::Write);
+        }
         is_new
     }
 
@@ -177,7 +179,9 @@ impl Channel {
         // Afterwards, `close` could not leave the byte that it needs for an error.
         self.fill(1);
         self.has_ended_writes = true;
-        let _closed = self.end.as_ref().map(|end| end.shutdown(Shutdown::Read));
+        if let Some(end) = &self.end {
+            let _closed = end.shutdown(Shutdown::Read);
+        }
     }
 
     /// Returns whether `POLLHUP` means that the program has closed its end. The end of both directions looks
@@ -198,7 +202,11 @@ impl Channel {
     /// Undoes [`Channel::block_writes`].
     pub fn allow_writes(&mut self) {
         let mut filler = vec![0; std::mem::take(&mut self.filler)];
-        let _closed = self.end.as_ref().filter(|_| !filler.is_empty()).map(|end| receive(end, &mut filler));
+        if !filler.is_empty()
+            && let Some(end) = &self.end
+        {
+            let _closed = receive(end, &mut filler);
+        }
     }
 
     /// Closes the supervisor's end. `poll` reports that to the program, with or without an error.
@@ -209,7 +217,9 @@ impl Channel {
         } else {
             self.allow_writes();
         }
-        (self.end, self.has_ended_stream, self.has_ended_writes) = (None, true, true);
+        self.end = None;
+        self.has_ended_stream = true;
+        self.has_ended_writes = true;
     }
 }
 

@@ -34,6 +34,11 @@ fn load(offset: u32) -> sock_filter {
     statement(BPF_LD | BPF_W | BPF_ABS, offset)
 }
 
+/// Loads the lower half of the argument at this place.
+fn argument(place: u32) -> sock_filter {
+    load(ARGUMENTS + 8 * place)
+}
+
 /// Returns the instruction that skips the next one unless a test holds.
 fn only_if(test: u32, value: u32) -> sock_filter {
     sock_filter { jf: 1, ..statement(BPF_JMP | test, value) }
@@ -60,7 +65,6 @@ fn search(ranges: &[(u32, Stops)]) -> Vec<sock_filter> {
         return [choice, lower, search(upper)].concat();
     };
 
-    let argument = |place| load(ARGUMENTS + 8 * place);
     match *rule {
         Stops::Never => vec![ALLOW],
         Stops::Always => vec![STOP],

@@ -39,12 +39,12 @@ static SEARCHED: Mutex<BTreeMap<[u64; 4], Vec<Patch>>> = Mutex::new(BTreeMap::ne
 /// Puts breakpoints into the code of a program that was just executed, and into that of its loader.
 pub fn prepare_program(tracee: Tracee) {
     for Mapping { range, offset, path, .. } in
-        tracee.mappings().into_iter().filter(|it| it.is_code && it.inode != 0)
+        tracee.mappings().into_iter().filter(|mapping| mapping.is_code && mapping.inode != 0)
     {
         let by_path = File::open(format!("/proc/{}/root{path}", tracee.0));
         // Only the program itself can be without a name.
         let file = by_path.or_else(|_| File::open(format!("/proc/{}/exe", tracee.0)));
-        for file in file {
+        if let Ok(file) = file {
             prepare(tracee, range.clone(), offset, &file);
         }
     }
@@ -57,8 +57,9 @@ pub fn prepare(tracee: Tracee, range: Range<u64>, offset: u64, file: &File) {
     let mut searched = SEARCHED.lock().unwrap_or_else(PoisonError::into_inner);
 
     for (place, bytes) in searched.entry(key).or_insert_with(|| search_file(file, status.len())) {
-        let address = place.checked_sub(offset).map(|distance| range.start + distance);
-        for address in address.filter(|address| range.contains(address)) {
+        let Some(distance) = place.checked_sub(offset) else { continue };
+        let address = range.start + distance;
+        if range.contains(&address) {
             tracee.change_code(address, bytes);
         }
     }
@@ -94,8 +95,10 @@ fn search(code: &[u8], range: Range<usize>) -> Vec<Patch> {
                 break;
             }
             place = found as usize - code.as_ptr() as usize;
-            if code[place - 1] == 0x0f {
-                patches.extend(patch_at(code, place));
+            if code[place - 1] == 0x0f
+                && let Some(patch) = patch_at(code, place)
+            {
+                patches.push(patch);
             }
             place += 1;
         }
@@ -112,17 +115,18 @@ fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
     let begin = place.saturating_sub(CONTEXT);
     let around = &code[begin..code.len().min(place + CONTEXT)];
     let all: Vec<Instruction> = Decoder::with_ip(64, around, begin as u64, 0).into_iter().collect();
-    let index = all.iter().position(|it| it.next_ip() > place as u64)?;
+    let index = all.iter().position(|instruction| instruction.next_ip() > place as u64)?;
     let before = &all[index.saturating_sub(8)..index];
-    let own = &all[index];
+    let candidate = &all[index];
     let after = &all[index + 1..];
     // Code that repeats itself can keep a decoder out of step, but not one from each offset.
-    let agrees = |skipped: usize| {
-        let decoder = Decoder::with_ip(64, &around[skipped..], (begin + skipped) as u64, 0);
-        decoder.into_iter().any(|it| it.ip() == own.ip())
-    };
-    if begin > 0 && !(1..8).all(agrees) {
-        return None;
+    if begin > 0 {
+        for skipped in 1..8 {
+            let decoder = Decoder::with_ip(64, &around[skipped..], (begin + skipped) as u64, 0);
+            if !decoder.into_iter().any(|instruction| instruction.ip() == candidate.ip()) {
+                return None;
+            }
+        }
     }
 
     // Code in assembly language can have a table on one side. The first and the last instructions may be cut.
@@ -132,16 +136,11 @@ fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
         return None;
     }
 
-    let chooses_leaf = |it: &Instruction| {
-        (it.mnemonic(), it.op0_register()) == (Mnemonic::Mov, Register::EAX)
-            && it.try_immediate(1).is_ok_and(|leaf| LEAVES.contains(&leaf))
-    };
-    let uses_carry = |it: &&Instruction| (it.rflags_read() | it.rflags_modified()) & RflagsBits::CF != 0;
-    let is_tested =
-        after.iter().take(6).find(uses_carry).is_some_and(|it| it.rflags_read() == RflagsBits::CF);
-    let register = own.op0_register();
+    let next_with_carry = after.iter().take(6).find(|instruction| uses_carry(instruction));
+    let is_tested = next_with_carry.is_some_and(|instruction| instruction.rflags_read() == RflagsBits::CF);
+    let register = candidate.op0_register();
 
-    let mut bytes = match own.mnemonic() {
+    let mut bytes = match candidate.mnemonic() {
         Mnemonic::Cpuid if sides_with_code == 2 || before.iter().any(chooses_leaf) => {
             vec![BREAKPOINT, IDENTITY]
         }
@@ -150,8 +149,19 @@ fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
         }
         _ => return None,
     };
-    bytes.resize(own.len(), NOP);
-    Some((own.ip(), bytes))
+    bytes.resize(candidate.len(), NOP);
+    Some((candidate.ip(), bytes))
+}
+
+/// Returns whether an instruction chooses a leaf of `cpuid` that has the processor's id.
+fn chooses_leaf(instruction: &Instruction) -> bool {
+    instruction.mnemonic() == Mnemonic::Mov
+        && instruction.op0_register() == Register::EAX
+        && instruction.try_immediate(1).is_ok_and(|leaf| LEAVES.contains(&leaf))
+}
+
+fn uses_carry(instruction: &Instruction) -> bool {
+    (instruction.rflags_read() | instruction.rflags_modified()) & RflagsBits::CF != 0
 }
 
 /// Returns whether compilers produce such an instruction. A fifth of those in random bytes are not.
@@ -183,7 +193,8 @@ pub fn emulate_replaced(tracee: Tracee, random: impl FnOnce() -> u64) -> bool {
                 4 => random() & 0xffff_ffff,
                 _ => random(),
             };
-            (registers.eflags, registers.rip) = (registers.eflags & !FLAGS | CARRY, registers.rip + 2);
+            registers.eflags = registers.eflags & !FLAGS | CARRY;
+            registers.rip += 2;
         }
         _ => return false,
     }
@@ -220,9 +231,12 @@ fn general(registers: &mut Registers, number: u8) -> &mut u64 {
 pub fn emulate_counter(tracee: Tracee, now: u64) -> bool {
     let registers = tracee.registers();
     let mut code = [0; 3];
-    let (length, rcx) = match tracee.read(registers.rip, &mut code).then_some(code) {
-        Some([0x0f, 0x31, _]) => (2, registers.rcx),
-        Some([0x0f, 0x01, 0xf9]) => (3, 0),
+    if !tracee.read(registers.rip, &mut code) {
+        return false;
+    }
+    let (length, rcx) = match code {
+        [0x0f, 0x31, _] => (2, registers.rcx),
+        [0x0f, 0x01, 0xf9] => (3, 0),
         _ => return false,
     };
     let count = now.wrapping_mul(2);

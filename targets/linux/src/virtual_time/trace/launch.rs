@@ -66,6 +66,12 @@ pub enum Refusal {
     Other(String),
 }
 
+impl Refusal {
+    fn of_io(error: io::Error) -> Refusal {
+        Refusal::Other(error.to_string())
+    }
+}
+
 /// What is done for a node before its first process starts.
 struct Boot {
     /// The namespaces that the node has already.
@@ -84,7 +90,7 @@ impl Boot {
         Ok(Some(Boot {
             namespaces: kept.namespaces.iter().flatten().chain(&kept.ipc).map(File::as_raw_fd).collect(),
             has_ipc: kept.ipc.is_some(),
-            steps: node_view::boot(&kept, layout, (name, *address), directory, sources)?,
+            steps: node_view::boot(&kept, layout, name, *address, directory, sources)?,
             seal: node_view::seal(),
         }))
     }
@@ -152,13 +158,15 @@ impl Recipe {
         };
 
         let data = (OsString::from(DATA_VARIABLE), OsString::from(directory));
-        let variables = program.environment.iter().chain(interior.is_none().then_some(&data));
-        let variables = variables.map(|(name, value)| text([&**name, value].join(OsStr::new("="))));
+        let mut variables = program.environment.clone();
+        if interior.is_none() {
+            variables.push(data);
+        }
+        let variables = variables.iter().map(|(name, value)| text([&**name, value].join(OsStr::new("="))));
         let texts: [Vec<CString>; 2] = [
             program.command.iter().map(text).collect::<Result<_, _>>()?,
             variables.collect::<Result<_, _>>()?,
         ];
-        let pointers = |texts: &[CString]| texts.iter().map(|it| it.as_ptr()).chain([null()]).collect();
         Ok(Recipe {
             boot: interior.map_or(Ok(None), Boot::of)?,
             steps,
@@ -199,8 +207,8 @@ impl Recipe {
             libc::read(self.gate, [0u8].as_mut_ptr().cast(), 1);
 
             // Their descriptors are closed below, and only then can a failure be reported.
-            let has_entered =
-                self.boot.iter().flat_map(|it| &it.namespaces).all(|it| libc::setns(*it, 0) == 0);
+            let namespaces = self.boot.as_ref().map_or(&[][..], |boot| &boot.namespaces);
+            let has_entered = namespaces.iter().all(|namespace| libc::setns(*namespace, 0) == 0);
             let copies =
                 self.descriptors.map(|descriptor| libc::fcntl(descriptor, libc::F_DUPFD, REPORT + 1));
             for (copy, descriptor) in copies.into_iter().zip(0..) {
@@ -215,11 +223,13 @@ impl Recipe {
             }
 
             libc::umask(0);
-            self.boot.iter().for_each(Boot::run);
-            for steps in self.steps.iter() {
+            if let Some(boot) = &self.boot {
+                boot.run();
+            }
+            if let Some(steps) = &self.steps {
                 self.isolate(steps);
             }
-            for boot in self.boot.iter() {
+            if let Some(boot) = &self.boot {
                 take(&boot.seal);
             }
 
@@ -227,8 +237,11 @@ impl Recipe {
                 self.execute();
             }
             // Programs in containers write their logs to the output of process 1.
-            for descriptor in (0..=REPORT).filter(|it| self.boot.is_none() || ![1, 2].contains(it)) {
-                libc::close(descriptor);
+            for descriptor in 0..=REPORT {
+                let is_output = descriptor == libc::STDOUT_FILENO || descriptor == libc::STDERR_FILENO;
+                if self.boot.is_none() || !is_output {
+                    libc::close(descriptor);
+                }
             }
             // The kernel then reaps the program, and orphans.
             libc::signal(libc::SIGCHLD, libc::SIG_IGN);
@@ -245,13 +258,13 @@ impl Recipe {
         unsafe {
             libc::sethostname(self.host_name.as_ptr().cast(), self.host_name.len());
             let mut loopback: libc::ifreq = std::mem::zeroed();
-            (loopback.ifr_name[0], loopback.ifr_name[1]) = (b'l' as c_char, b'o' as c_char);
+            loopback.ifr_name[..2].copy_from_slice(&b"lo".map(|letter| letter as c_char));
             loopback.ifr_ifru.ifru_flags = libc::IFF_UP as i16;
             let socket = libc::socket(libc::AF_INET, libc::SOCK_DGRAM, 0);
             libc::ioctl(socket, libc::SIOCSIFFLAGS as _, &loopback);
             // No packet has this address. It is for programs that list those of their machine.
             if let Some(address) = self.address {
-                (loopback.ifr_name[2], loopback.ifr_name[3]) = (b':' as c_char, b'1' as c_char);
+                loopback.ifr_name[..4].copy_from_slice(&b"lo:1".map(|letter| letter as c_char));
                 loopback.ifr_ifru.ifru_addr =
                     libc::sockaddr { sa_family: libc::AF_INET as u16, sa_data: [0; 14] };
                 let octets = address.octets().map(|octet| octet as c_char);
@@ -305,6 +318,11 @@ fn text(text: impl AsRef<OsStr>) -> io::Result<CString> {
     CString::new(text.as_ref().as_bytes()).map_err(io::Error::other)
 }
 
+/// Returns a list for execve(2), which ends with a null.
+fn pointers(texts: &[CString]) -> Vec<*const c_char> {
+    texts.iter().map(|text| text.as_ptr()).chain([null()]).collect()
+}
+
 fn take(steps: &Steps) {
     steps.take(report).unwrap_or_else(|path| fail(path));
 }
@@ -333,7 +351,10 @@ fn report(what: &CStr) {
 /// Returns the last failure that a child has reported, which has stopped or ended.
 pub fn failure(report: &mut PipeReader) -> Option<String> {
     let mut bytes = [0; 3 * libc::PATH_MAX as usize];
-    let length = super::streams::has_data(report).then(|| report.read(&mut bytes).ok())??;
+    if !super::streams::has_data(report) {
+        return None;
+    }
+    let length = report.read(&mut bytes).ok()?;
     let (error, what) = bytes[..length].rsplit(|byte| *byte == 0).next()?.split_first()?;
     Some(format!("{}: {}", String::from_utf8_lossy(what), io::Error::from_raw_os_error((*error).into())))
 }
@@ -372,6 +393,19 @@ fn end(child: Tracee) {
     child.reap();
 }
 
+/// Maps a user and a group of this machine to the id `inside` in the new user namespace of a child.
+fn map_ids(child: Tracee, inside: u32, user: u32, group: u32) -> io::Result<()> {
+    fs::write(format!("/proc/{}/setgroups", child.0), "deny")?;
+    fs::write(format!("/proc/{}/uid_map", child.0), format!("{inside} {user} 1"))?;
+    fs::write(format!("/proc/{}/gid_map", child.0), format!("{inside} {group} 1"))
+}
+
+/// Traces a child that waits at its gate, and lets it go on.
+fn trace_and_release(child: Tracee, opener: &mut impl Write) -> Result<(), Refusal> {
+    child.seize().map_err(|error| Refusal::Other(format!("ptrace is forbidden here ({error})")))?;
+    opener.write_all(&[0]).map_err(Refusal::of_io)
+}
+
 /// Starts a program with these standard streams. It stands before its first instruction of preparation.
 pub fn start(
     program: &Program,
@@ -380,16 +414,16 @@ pub fn start(
     streams: [RawFd; 3],
     is_isolated: bool,
 ) -> Result<Started, Refusal> {
-    let other = |error: io::Error| Refusal::Other(error.to_string());
     let refused = if is_isolated { Refusal::Namespaces } else { Refusal::Other };
-    let (gate, mut opener) = pipe().map_err(other)?;
-    let (mut report, reporter) = pipe().map_err(other)?;
+    let (gate, mut opener) = pipe().map_err(Refusal::of_io)?;
+    let (mut report, reporter) = pipe().map_err(Refusal::of_io)?;
     let descriptors = [streams[0], streams[1], streams[2], reporter.as_raw_fd()];
-    let recipe =
-        Recipe::new(program, interior, filter, is_isolated, descriptors, gate.as_raw_fd()).map_err(other)?;
+    let recipe = Recipe::new(program, interior, filter, is_isolated, descriptors, gate.as_raw_fd())
+        .map_err(Refusal::of_io)?;
+
     // SAFETY: these calls cannot fail, and involve no memory.
     let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
-    let inside = if interior.is_some_and(|it| it.sources.is_empty()) { USER } else { 0 };
+    let inside = if interior.is_some_and(|interior| interior.sources.is_empty()) { USER } else { 0 };
     let flags = recipe.new_namespaces(user == 0);
     // SAFETY: like fork(2). The child has a copy of the memory, makes only system calls, and never returns.
     let first = match unsafe { libc::syscall(libc::SYS_clone, flags | libc::SIGCHLD, 0, 0, 0, 0) } {
@@ -397,22 +431,17 @@ pub fn start(
         ..0 => return Err(refused(format!("clone: {}", io::Error::last_os_error()))),
         pid => Tracee(pid as i32),
     };
-    let maps = [
-        ("setgroups", "deny".to_owned()),
-        ("uid_map", format!("{inside} {user} 1")),
-        ("gid_map", format!("{inside} {group} 1")),
-    ];
-    let map = |(name, text): &(&str, String)| fs::write(format!("/proc/{}/{name}", first.0), text);
-    let mapped = maps
-        .iter()
-        .filter(|_| flags & libc::CLONE_NEWUSER != 0)
-        .try_for_each(map)
-        .map_err(|error| refused(format!("uid_map: {error}")));
-    let forbidden = |error| Refusal::Other(format!("ptrace is forbidden here ({error})"));
-    mapped
-        .and_then(|()| first.seize().map_err(forbidden))
-        .and_then(|()| opener.write_all(&[0]).map_err(other))
-        .inspect_err(|_| end(first))?;
+
+    if flags & libc::CLONE_NEWUSER != 0
+        && let Err(error) = map_ids(first, inside, user, group)
+    {
+        end(first);
+        return Err(refused(format!("uid_map: {error}")));
+    }
+    if let Err(refusal) = trace_and_release(first, &mut opener) {
+        end(first);
+        return Err(refusal);
+    }
 
     let init = match interior.and_then(|interior| interior.node) {
         Some((_, kept)) => await_boot(first, &mut kept.borrow_mut(), &mut report)

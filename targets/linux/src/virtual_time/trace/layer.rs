@@ -27,8 +27,9 @@ impl Layer {
     /// `used` are paths that the node probably uses. They need not exist.
     pub fn new(used: &[PathBuf]) -> io::Result<Layer> {
         let used = used.iter().cloned().chain(USUAL.map(PathBuf::from)).chain(std::env::home_dir());
-        let real = used.filter_map(|path| path.ancestors().find(|it| it.is_dir())?.canonicalize().ok());
-        let used = real.flat_map(|path| Vec::from_iter(path.ancestors().map(Path::to_owned))).collect();
+        let real =
+            used.filter_map(|path| path.ancestors().find(|ancestor| ancestor.is_dir())?.canonicalize().ok());
+        let used = real.flat_map(|path| path.ancestors().map(Path::to_owned).collect::<Vec<_>>()).collect();
         Ok(Layer { mount_points: mount_points(&fs::read("/proc/thread-self/mountinfo")?), used, overlays: 0 })
     }
 
@@ -37,11 +38,14 @@ impl Layer {
     pub fn cover_entries(
         &mut self,
         steps: &mut Steps,
-        (source, target): (&Path, &Path),
+        source: &Path,
+        target: &Path,
         store: &str,
         wanted: &dyn Fn(&Path) -> bool,
     ) {
-        for entry in fs::read_dir(source).into_iter().flatten().flatten().filter(|it| wanted(&it.path())) {
+        for entry in
+            fs::read_dir(source).into_iter().flatten().flatten().filter(|entry| wanted(&entry.path()))
+        {
             let source = entry.path();
             let target = target.join(entry.file_name());
             match entry.file_type() {
@@ -52,7 +56,7 @@ impl Layer {
                 }
                 // Sockets and named pipes are left out: they would lead out of the test.
                 _ => {
-                    for to in fs::read_link(source) {
+                    if let Ok(to) = fs::read_link(source) {
                         steps.link(&target, to);
                     }
                 }
@@ -71,7 +75,7 @@ impl Layer {
         } else if !mounts.any(|point| point != source) {
             self.overlay(steps, source, target, store);
         } else if fs::read_dir(source).is_ok() {
-            self.cover_entries(steps, (source, target), store, &|_| true);
+            self.cover_entries(steps, source, target, store, &|_| true);
         } else {
             steps.read_only(source, target);
         }
@@ -79,30 +83,38 @@ impl Layer {
 
     fn overlay(&mut self, steps: &mut Steps, source: &Path, target: &Path, store: &str) {
         let upper = format!("{store}/{}", self.overlays);
-        let mode = |path: &Path| path.metadata().map_or(0o755, |it| it.mode() & 0o1777 | 0o700);
         self.overlays += 1;
 
         // The kernel cannot copy a directory of another user into the layer, which it must before anything
         // below that changes.
-        steps.directory(&upper, mode(source));
-        for (path, below) in self.used.iter().filter_map(|it| Some((it, it.strip_prefix(source).ok()?))) {
-            steps.directory(Path::new(&upper).join(below), mode(path));
+        steps.directory(&upper, mode_in_layer(source));
+        for path in &self.used {
+            if let Ok(below) = path.strip_prefix(source) {
+                steps.directory(Path::new(&upper).join(below), mode_in_layer(path));
+            }
         }
         steps.overlay(source, target, &upper);
     }
 }
 
+/// Returns the mode for the copy of a directory: the original one, with all rights for the owner.
+fn mode_in_layer(directory: &Path) -> u32 {
+    directory.metadata().map_or(0o755, |found| found.mode() & 0o1777 | 0o700)
+}
+
+/// Decodes a path in `mountinfo`, in which a backslash and three octal digits stand for a byte.
+fn unescaped(field: &[u8]) -> PathBuf {
+    let mut parts = field.split(|byte| *byte == b'\\');
+    let mut path = parts.next().unwrap_or_default().to_vec();
+    for (digits, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
+        path.push(digits.iter().fold(0, |byte, digit| byte << 3 | digit & 7));
+        path.extend(rest);
+    }
+    PathBuf::from(OsString::from_vec(path))
+}
+
 /// Returns the mount points in the text of `/proc/PID/mountinfo`.
 fn mount_points(table: &[u8]) -> Vec<PathBuf> {
-    let unescaped = |field: &[u8]| {
-        let mut parts = field.split(|byte| *byte == b'\\');
-        let mut path = parts.next().unwrap_or_default().to_vec();
-        for (digits, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
-            path.push(digits.iter().fold(0, |byte, digit| byte << 3 | digit & 7));
-            path.extend(rest);
-        }
-        PathBuf::from(OsString::from_vec(path))
-    };
     let lines = table.split(|byte| *byte == b'\n');
     lines.filter_map(|line| line.split(|byte| *byte == b' ').nth(4)).map(unescaped).collect()
 }

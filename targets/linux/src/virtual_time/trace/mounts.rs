@@ -98,17 +98,18 @@ impl Steps {
     /// that is read-only for lack of an overlay. In both cases `errno` has the cause.
     pub fn take(&self, without_overlay: fn(&CStr)) -> Result<(), &CStr> {
         let mut without_overlay = Some(without_overlay);
-        self.0.iter().try_for_each(|(path, change)| {
-            if change.make(path, &mut without_overlay) { Ok(()) } else { Err(&**path) }
-        })
+        for (path, change) in &self.0 {
+            if !change.make(path, &mut without_overlay) {
+                return Err(path);
+            }
+        }
+        Ok(())
     }
 }
 
 impl Change {
     /// Returns whether it has succeeded.
     fn make(&self, path: &CStr, without_overlay: &mut Option<fn(&CStr)>) -> bool {
-        let exists = |result: c_int| result >= 0 || errno() == libc::EEXIST;
-
         // SAFETY: all texts end with a null, and the buffer is live.
         unsafe {
             match self {
@@ -131,7 +132,7 @@ impl Change {
                         if mount(c"overlay", path, 0, options) {
                             return true;
                         }
-                        for report in without_overlay.take() {
+                        if let Some(report) = without_overlay.take() {
                             report(source);
                         }
                     }
@@ -146,6 +147,11 @@ impl Change {
             }
         }
     }
+}
+
+/// Returns whether a file exists after the call that was to create it has returned `result`.
+fn exists(result: c_int) -> bool {
+    result >= 0 || errno() == libc::EEXIST
 }
 
 fn errno() -> c_int {

@@ -78,7 +78,8 @@ pub fn seal() -> Steps {
 pub fn boot(
     installation: &Installation,
     layout: &Layout,
-    (name, address): (&str, Ipv4Addr),
+    name: &str,
+    address: Ipv4Addr,
     directory: &Path,
     sources: &[PathBuf],
 ) -> io::Result<Steps> {
@@ -116,9 +117,11 @@ pub fn boot(
     for (file, contents) in others {
         let own = Path::new(STAGE).join(file);
         root.steps.file(&own, &contents);
-        replaced.extend(in_etc(file).map(|usual| (own, usual)));
+        if let Some(usual) = in_etc(file) {
+            replaced.push((own, usual));
+        }
     }
-    for (own, usual) in replaced.iter() {
+    for (own, usual) in &replaced {
         root.bind(own, usual);
     }
     Ok(root.steps)
@@ -128,6 +131,21 @@ pub fn boot(
 /// out of it.
 fn in_etc(file: &str) -> Option<PathBuf> {
     Path::new("/etc").join(file).canonicalize().ok()
+}
+
+fn gets_layer(path: &Path) -> bool {
+    !SPECIAL.map(Path::new).contains(&path)
+}
+
+/// Returns where a path of the run directory `run` is while the root is built.
+fn staged_in_run(run: &Path, path: &Path) -> PathBuf {
+    staged(RUN).join(path.strip_prefix(run).unwrap_or(Path::new("")))
+}
+
+/// Returns whether a directory is named like a node, such as `n3`.
+fn is_node_name(name: &std::ffi::OsStr) -> bool {
+    let number = name.to_str().and_then(|name| name.strip_prefix('n'));
+    number.is_some_and(|number| number.parse::<u16>().is_ok())
 }
 
 /// The plan for the root of a node.
@@ -151,8 +169,7 @@ impl Root<'_> {
             steps.directory(staged(path), 0o755);
         }
         steps.read_only("/sys", staged("/sys"));
-        let is_ordinary = |path: &Path| !SPECIAL.map(Path::new).contains(&path);
-        self.layer.cover_entries(steps, (Path::new("/"), Path::new(ROOT)), STAGE, &is_ordinary);
+        self.layer.cover_entries(steps, Path::new("/"), Path::new(ROOT), STAGE, &gets_layer);
 
         // As a mount point, it cannot be replaced by a link.
         let devices = staged("/dev");
@@ -182,10 +199,11 @@ impl Root<'_> {
             steps.mount("tmpfs", path, 0, "");
         }
 
-        let is_visible =
-            |path: &Path| path != Path::new(OWN) && self.layout.visible.iter().any(|it| it.starts_with(path));
+        let visible = &self.layout.visible;
         for path in VOLATILE {
-            self.layer.cover_entries(steps, (Path::new(path), &staged(path)), VOLATILE_LAYER, &is_visible);
+            self.layer.cover_entries(steps, Path::new(path), &staged(path), VOLATILE_LAYER, &|entry| {
+                entry != Path::new(OWN) && visible.iter().any(|used| used.starts_with(entry))
+            });
         }
 
         // Packages create directories such as /run/postgresql at each boot, and their servers expect them.
@@ -204,27 +222,35 @@ impl Root<'_> {
     /// Adds the directories in which changes are real. `own` is that of the node.
     fn share(&mut self, own: &Path) -> io::Result<()> {
         let Layout { run, project, shared, .. } = self.layout;
-        let in_place = project.iter().chain(shared).filter(|it| Layout::can_share(it)).map(|it| (it, &**it));
-        for (source, path) in in_place.chain(project.iter().map(|it| (it, Path::new(PROJECT)))) {
-            self.bind(source, path);
-            // The store is usually beside the definition.
-            if let Ok(below) = run.strip_prefix(source) {
-                self.steps.read_only(run, staged(path).join(below));
+        for directory in project.iter().chain(shared) {
+            if Layout::can_share(directory) {
+                self.share_directory(directory, directory);
             }
+        }
+        if let Some(project) = project {
+            self.share_directory(project, Path::new(PROJECT));
         }
 
         // Nodes may exchange files in the directory above theirs.
         let all = own.parent().filter(|all| all.starts_with(run)).unwrap_or(own);
-        let inside = |path: &Path| staged(RUN).join(path.strip_prefix(run).unwrap_or(Path::new("")));
-        self.steps.read_only(run, inside(run));
-        self.steps.bind(all, inside(all));
+        self.steps.read_only(run, staged_in_run(run, run));
+        self.steps.bind(all, staged_in_run(run, all));
         for entry in fs::read_dir(all)?.flatten().filter(|entry| entry.path() != own) {
-            let name = entry.file_name();
-            if name.to_str().and_then(|it| it.strip_prefix('n')).is_some_and(|it| it.parse::<u16>().is_ok()) {
-                self.steps.read_only(entry.path(), inside(&entry.path()));
+            if is_node_name(&entry.file_name()) {
+                self.steps.read_only(entry.path(), staged_in_run(run, &entry.path()));
             }
         }
         Ok(())
+    }
+
+    /// Lets `source` appear at `path` for writing, except for the run directory if that is below it.
+    fn share_directory(&mut self, source: &Path, path: &Path) {
+        self.bind(source, path);
+        // The store is usually beside the definition.
+        let run = &self.layout.run;
+        if let Ok(below) = run.strip_prefix(source) {
+            self.steps.read_only(run, staged(path).join(below));
+        }
     }
 
     /// Lets `source` appear at `path`, unless it still does.

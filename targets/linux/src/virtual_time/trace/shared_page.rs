@@ -13,28 +13,32 @@ pub const SIZE: u64 = 4096;
 #[derive(Debug)]
 pub struct SharedPage(*mut libc::c_void);
 
+/// Lets a thread with the registers `original` make a system call, and returns its result.
+fn call(tracee: Tracee, original: &Registers, number: i64, arguments: [u64; 5]) -> io::Result<u64> {
+    let [rdi, rsi, rdx, r10, r8] = arguments;
+    let changed = Registers { rax: number as u64, rdi, rsi, rdx, r10, r8, r9: 0, ..*original };
+    let result = tracee.inject(original, &changed);
+    u64::try_from(result).map_err(|_| io::Error::from_raw_os_error(-result as i32))
+}
+
 impl SharedPage {
     /// Maps a new page here, and at `address` in the process with this handle. Its thread stands outside of
     /// any system call, and `name` is the address of a text in its memory.
     pub fn map(tracee: Tracee, process: &OwnedFd, address: u64, name: u64) -> io::Result<SharedPage> {
         let original = tracee.registers();
-        let call = |number: i64, [rdi, rsi, rdx, r10, r8]: [u64; 5]| {
-            let changed = Registers { rax: number as u64, rdi, rsi, rdx, r10, r8, r9: 0, ..original };
-            let result = tracee.inject(&original, &changed);
-            u64::try_from(result).map_err(|_| io::Error::from_raw_os_error(-result as i32))
-        };
-
-        let number = call(libc::SYS_memfd_create, [name, 0, 0, 0, 0])?;
+        let number = call(tracee, &original, libc::SYS_memfd_create, [name, 0, 0, 0, 0])?;
         let file = File::from(borrow(process, number as i32)?);
         file.set_len(SIZE)?;
 
         let access = libc::PROT_READ | libc::PROT_WRITE;
         let flags = libc::MAP_SHARED;
         call(
+            tracee,
+            &original,
             libc::SYS_mmap,
             [address, SIZE, access as u64, (flags | libc::MAP_FIXED_NOREPLACE) as u64, number],
         )?;
-        call(libc::SYS_close, [number, 0, 0, 0, 0])?;
+        call(tracee, &original, libc::SYS_close, [number, 0, 0, 0, 0])?;
 
         // SAFETY: a new mapping at an address of the kernel's choice affects no other memory.
         let here =

@@ -44,18 +44,34 @@ pub fn examine(tracee: Tracee, longest: usize, rng: &mut Rng) -> Finding {
     let blocked = tracee.blocked_signals();
     tracee.block_signals(blocked & !(1 << (libc::SIGTRAP - 1)));
 
-    let finding = round(tracee, longest).and_then(|states| {
-        // Equal registers can stand for different memory.
-        let mut sorted: Vec<(&State, usize)> = states.iter().zip(0..).collect();
-        sorted.sort_unstable();
-        let unique = sorted.chunk_by(|one, other| one.0 == other.0).filter(|equal| equal.len() == 1);
-        for _ in 0..rng.pick(&Vec::from_iter(unique)).ok_or(Finding::Works)?[0].1 {
-            step(tracee)?;
-        }
-        Ok(Finding::Spins(states.len()))
-    });
+    let finding = match step_to_chosen_state(tracee, longest, rng) {
+        Ok(length) => Finding::Spins(length),
+        Err(other) => other,
+    };
     tracee.block_signals(blocked);
-    finding.unwrap_or_else(|other| other)
+    finding
+}
+
+/// Steps a thread through one round of its loop, and on to a state that `rng` chooses. Returns the length of
+/// the loop.
+fn step_to_chosen_state(tracee: Tracee, longest: usize, rng: &mut Rng) -> Result<usize, Finding> {
+    let states = round(tracee, longest)?;
+
+    // Equal registers can stand for different memory, so only a state that occurs once may be chosen.
+    let mut sorted: Vec<(&State, usize)> = states.iter().zip(0..).collect();
+    sorted.sort_unstable();
+    let mut unique = Vec::new();
+    for equal in sorted.chunk_by(|(one, _), (other, _)| one == other) {
+        if let [(_, steps)] = equal {
+            unique.push(*steps);
+        }
+    }
+
+    let steps = *rng.pick(&unique).ok_or(Finding::Works)?;
+    for _ in 0..steps {
+        step(tracee)?;
+    }
+    Ok(states.len())
 }
 
 /// Steps a thread until everything is as it was. Returns the states on the way.
@@ -65,14 +81,13 @@ fn round(tracee: Tracee, longest: usize) -> Result<Vec<State>, Finding> {
     let mut states = Vec::new();
     let mut overwritten = BTreeMap::new();
     let mut factory = InstructionInfoFactory::new();
-    let read = |(address, length): (u64, usize)| tracee.bytes(address, length);
 
     while states.len() < longest && !RESTARTS.contains(&(registers.rax as i64)) {
         let code = tracee.code(registers.rip, 15);
         let instruction = Decoder::with_ip(64, &code, registers.rip, 0).decode();
-        for place in written(&mut factory, &instruction, &registers).ok_or(Finding::Works)? {
-            // Places may overlap, so each byte is kept by itself.
-            for (address, byte) in (place.0..).zip(read(place).ok_or(Finding::Works)?) {
+        for (begin, length) in written(&mut factory, &instruction, &registers).ok_or(Finding::Works)? {
+            // The ranges may overlap, so each byte is kept by itself.
+            for (address, byte) in (begin..).zip(tracee.bytes(begin, length).ok_or(Finding::Works)?) {
                 overwritten.entry(address).or_insert(byte);
             }
         }
@@ -81,9 +96,8 @@ fn round(tracee: Tracee, longest: usize) -> Result<Vec<State>, Finding> {
         step(tracee)?;
         registers = tracee.registers();
 
-        let is_restored = |(address, byte): (&u64, &u8)| read((*address, 1)) == Some(vec![*byte]);
         if state(&registers) == states[0]
-            && overwritten.iter().all(is_restored)
+            && overwritten.iter().all(|(address, byte)| tracee.bytes(*address, 1) == Some(vec![*byte]))
             && tracee.vector_registers() == vectors
         {
             return Ok(states);
@@ -135,23 +149,28 @@ fn written(
         return None;
     }
 
-    let value = |register: Register, _, _| match register {
+    let mut ranges = Vec::new();
+    for memory in factory.info(instruction).used_memory() {
+        if matches!(memory.access(), OpAccess::Read | OpAccess::CondRead | OpAccess::NoMemAccess) {
+            continue;
+        }
+        let address = memory.virtual_address(0, |register, _, _| value_in_address(registers, register))?;
+        let length = memory.memory_size().size();
+        if length == 0 {
+            return None;
+        }
+        ranges.push((address, length));
+    }
+    Some(ranges)
+}
+
+/// Returns what a register adds to an address; `None` if that is unknown.
+fn value_in_address(registers: &Registers, register: Register) -> Option<u64> {
+    match register {
         Register::FS => Some(registers.fs_base),
         Register::GS => Some(registers.gs_base),
         _ if register.is_segment_register() => Some(0),
-        _ => {
-            if register.is_gpr64() {
-                Some(state(registers)[register.number()])
-            } else {
-                None
-            }
-        }
-    };
-    let is_read = |access| matches!(access, OpAccess::Read | OpAccess::CondRead | OpAccess::NoMemAccess);
-    let writes = factory.info(instruction).used_memory().iter().filter(|memory| !is_read(memory.access()));
-    writes
-        .map(|memory| {
-            memory.virtual_address(0, value).zip(Some(memory.memory_size().size()).filter(|size| *size > 0))
-        })
-        .collect()
+        _ if register.is_gpr64() => Some(state(registers)[register.number()]),
+        _ => None,
+    }
 }

@@ -166,11 +166,15 @@ impl Streams {
 
     /// Passes on as much input as the pipe takes.
     pub fn flush(&mut self) {
-        if let Some(input) = self.input.as_mut().filter(|_| !self.unsent.is_empty()) {
+        if let Some(input) = &mut self.input
+            && !self.unsent.is_empty()
+        {
             let written = input.write(self.unsent.make_contiguous());
             self.unsent.drain(..written.unwrap_or(0));
         }
-        self.input.take_if(|_| self.is_closing && self.unsent.is_empty());
+        if self.is_closing && self.unsent.is_empty() {
+            self.input = None;
+        }
     }
 
     /// Returns what to poll to learn whether there is output.

@@ -70,6 +70,26 @@ pub struct Mapping {
     pub path: String,
 }
 
+impl Mapping {
+    fn parse(line: &str) -> Option<Mapping> {
+        let mut fields = line.splitn(6, ' ');
+        let (begin, end) = fields.next()?.split_once('-')?;
+        let access = fields.next()?;
+        Some(Mapping {
+            range: hex(begin)?..hex(end)?,
+            is_code: access.contains('x'),
+            is_shared: access.ends_with('s'),
+            offset: hex(fields.next()?)?,
+            inode: fields.nth(1)?.parse().ok()?,
+            path: fields.next().unwrap_or_default().trim_start().to_owned(),
+        })
+    }
+}
+
+fn hex(digits: &str) -> Option<u64> {
+    u64::from_str_radix(digits, 16).ok()
+}
+
 /// `siginfo_t`, which begins with the signal, the error and the code.
 pub type SignalInfo = [i32; 32];
 
@@ -106,7 +126,7 @@ impl Tracee {
         // SAFETY: `status` is a live integer.
         if unsafe { libc::waitpid(self.0, &raw mut status, libc::__WALL) } < 0 {
             let is_interrupted = io::Error::last_os_error().kind() == io::ErrorKind::Interrupted;
-            return (!is_interrupted).then_some(Stop::Gone(libc::SIGKILL));
+            return if is_interrupted { None } else { Some(Stop::Gone(libc::SIGKILL)) };
         }
         Some(Stop::of(status))
     }
@@ -149,7 +169,11 @@ impl Tracee {
 
     /// Waits for a stop that is certain to come soon.
     pub fn wait(self) -> Stop {
-        std::iter::repeat_with(|| self.next_stop()).flatten().next().unwrap_or(Stop::Gone(0))
+        loop {
+            if let Some(stop) = self.next_stop() {
+                return stop;
+            }
+        }
     }
 
     /// Waits for the end of a thread that is exiting or was killed.
@@ -182,7 +206,8 @@ impl Tracee {
         unsafe { libc::syscall(libc::SYS_tgkill, leader.0, self.0, signal) };
     }
 
-    /// Lets `change` edit the signal that the thread is about to receive. That returns whether it has.
+    /// Lets `change` edit the signal that the thread is about to receive. `change` returns whether it has
+    /// edited it.
     pub fn change_signal(self, change: impl FnOnce(&mut SignalInfo) -> bool) {
         let mut info = [0; 32];
         self.request(libc::PTRACE_GETSIGINFO, 0, (&raw mut info).expose_provenance() as u64);
@@ -229,7 +254,7 @@ impl Tracee {
         result < 0 || info[2] == libc::PTRACE_EVENT_EXIT << 8 | libc::SIGTRAP
     }
 
-    /// Returns the real processor time of the process that this thread leads, in nanoseconds.
+    /// Returns the real CPU time of the process that this thread leads, in nanoseconds.
     pub fn processor_time(self) -> u64 {
         // This is what clock_getcpuclockid(3) computes.
         crate::clock::read_host(!self.0 << 3 | 2) as u64
@@ -355,7 +380,9 @@ impl Tracee {
         let mut path = Vec::new();
         while path.len() < libc::PATH_MAX as usize {
             let piece = &mut [0; PIECE as usize][..(PIECE - address % PIECE) as usize];
-            self.read(address, piece).then_some(())?;
+            if !self.read(address, piece) {
+                return None;
+            }
             if let Ok(last) = CStr::from_bytes_until_nul(piece) {
                 path.extend_from_slice(last.to_bytes());
                 return Some(OsString::from_vec(path).into());
@@ -373,21 +400,7 @@ impl Tracee {
     }
 
     pub fn mappings(self) -> Vec<Mapping> {
-        let hex = |digits: &str| u64::from_str_radix(digits, 16).ok();
-        let parse = |line: &str| {
-            let mut fields = line.splitn(6, ' ');
-            let (begin, end) = fields.next()?.split_once('-')?;
-            let access = fields.next()?;
-            Some(Mapping {
-                range: hex(begin)?..hex(end)?,
-                is_code: access.contains('x'),
-                is_shared: access.ends_with('s'),
-                offset: hex(fields.next()?)?,
-                inode: fields.nth(1)?.parse().ok()?,
-                path: fields.next().unwrap_or_default().trim_start().to_owned(),
-            })
-        };
-        self.file("maps").lines().filter_map(parse).collect()
+        self.file("maps").lines().filter_map(Mapping::parse).collect()
     }
 
     /// Returns the shared mapping that contains an address.

@@ -31,6 +31,12 @@ pub struct Tracer {
 
 extern "C" fn ignore(_: i32) {}
 
+/// Claims a processor for as long as the returned socket exists; `None` if another supervisor has it.
+fn claim_processor(number: usize) -> Option<UnixDatagram> {
+    let name = SocketAddr::from_abstract_name(format!("tribunal-processor-{number}")).ok()?;
+    UnixDatagram::bind_addr(&name).ok()
+}
+
 impl Tracer {
     pub fn new() -> io::Result<Tracer> {
         // SAFETY: all structs consist of integers and are live; the handler does nothing.
@@ -38,9 +44,11 @@ impl Tracer {
             let mut action: libc::sigaction = zeroed();
             let mut event: libc::sigevent = zeroed();
             action.sa_sigaction = ignore as extern "C" fn(i32) as usize;
-            (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, libc::SIGRTMIN() + 7);
+            event.sigev_notify = libc::SIGEV_THREAD_ID;
+            event.sigev_signo = libc::SIGRTMIN() + 7;
             event.sigev_notify_thread_id = libc::gettid();
             libc::sigaction(event.sigev_signo, &action, std::ptr::null_mut());
+
             let mut timer = zeroed();
             let tick = libc::timespec { tv_sec: 0, tv_nsec: TICK };
             if libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer) < 0 {
@@ -52,6 +60,7 @@ impl Tracer {
                 &libc::itimerspec { it_interval: tick, it_value: tick },
                 std::ptr::null_mut(),
             );
+
             // Waking a thread on another processor takes several times as long.
             let mut processors: libc::cpu_set_t = zeroed();
             let mut only: libc::cpu_set_t = zeroed();
@@ -60,11 +69,7 @@ impl Tracer {
             let count = libc::CPU_SETSIZE as usize;
             let mut allowed =
                 (current..count).chain(0..current).filter(|number| libc::CPU_ISSET(*number, &processors));
-            let claim = |number: usize| {
-                let name = SocketAddr::from_abstract_name(format!("tribunal-processor-{number}")).ok()?;
-                Some((number, UnixDatagram::bind_addr(&name).ok()?))
-            };
-            let (free, claim) = allowed.find_map(claim).unzip();
+            let (free, claim) = allowed.find_map(|number| Some((number, claim_processor(number)?))).unzip();
             libc::CPU_SET(free.unwrap_or(current).min(count - 1), &mut only);
             libc::sched_setaffinity(0, size_of_val(&only), &only);
             Ok(Tracer { timer, processors, _claim: claim, killed: RefCell::default() })
@@ -72,7 +77,9 @@ impl Tracer {
     }
 
     pub fn reap(&self) {
-        self.killed.take().into_iter().for_each(Tracee::reap);
+        for tracee in self.killed.take() {
+            tracee.reap();
+        }
     }
 }
 

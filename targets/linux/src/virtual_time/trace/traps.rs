@@ -28,16 +28,19 @@ pub fn can_have_one(code: &[u8]) -> bool {
 pub fn insert(tracee: Tracee, mut entries: Vec<(u64, &[u8])>) {
     entries.retain(|(_, code)| can_have_one(code));
     entries.sort_unstable_by_key(|(address, _)| *address);
-    let open = || File::options().write(true).open(format!("/proc/{}/mem", tracee.0)).ok();
-    let Some(memory) = entries.first().and_then(|_| open()) else { return };
+    if entries.is_empty() {
+        return;
+    }
+    let Ok(memory) = File::options().write(true).open(format!("/proc/{}/mem", tracee.0)) else { return };
 
     for near in entries.chunk_by(|one, next| next.0 - one.0 < PAGE) {
         let begin = near[0].0;
         let mut bytes = tracee.code(begin, (near[near.len() - 1].0 - begin) as usize + COMPARED);
         for (address, code) in near {
-            let found = bytes.get_mut((address - begin) as usize..);
-            for it in found.filter(|it| it.starts_with(&code[..code.len().min(COMPARED)])) {
-                it[0] = BREAKPOINT;
+            if let Some(found) = bytes.get_mut((address - begin) as usize..)
+                && found.starts_with(&code[..code.len().min(COMPARED)])
+            {
+                found[0] = BREAKPOINT;
             }
         }
         let _unmapped = memory.write_all_at(&bytes, begin);

@@ -178,6 +178,11 @@ fn image() -> &'static [u8] {
     unsafe { std::slice::from_raw_parts(begin.cast(), end.addr() - begin.addr()) }
 }
 
+/// Returns a word of a program's memory, or 0 if it cannot be read.
+fn word_at(tracee: Tracee, address: u64) -> u64 {
+    tracee.words(address).map_or(0, |[word]| word)
+}
+
 /// Gives a process that has just executed a program this vDSO, and replaces the random bytes that it got from
 /// the kernel. Returns the page with its clocks.
 pub fn install(tracee: Tracee, process: &OwnedFd, rng: &mut Rng) -> Result<SharedPage, String> {
@@ -187,9 +192,8 @@ pub fn install(tracee: Tracee, process: &OwnedFd, rng: &mut Rng) -> Result<Share
     }
     // The stack has the number of arguments, the arguments and the environment, each list with a null, and
     // the auxiliary vector.
-    let word = |address: u64| tracee.words(address).map_or(0, |[word]| word);
-    let environment = (registers.rsp + 8 * (word(registers.rsp) + 2)..).step_by(8);
-    let vector = environment.into_iter().find(|address| word(*address) == 0).unwrap_or_default() + 8;
+    let mut environment = (registers.rsp + 8 * (word_at(tracee, registers.rsp) + 2)..).step_by(8);
+    let vector = environment.find(|address| word_at(tracee, *address) == 0).unwrap_or_default() + 8;
     for entry in (vector..).step_by(16) {
         match tracee.words(entry).unwrap_or_default() {
             [libc::AT_NULL, _] => break,

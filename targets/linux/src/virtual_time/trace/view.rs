@@ -26,6 +26,12 @@ fn staged(path: &Path) -> PathBuf {
     Path::new(STAGE).join(path.strip_prefix("/tmp").unwrap_or(path))
 }
 
+/// Returns the entry of `/tmp` that contains a path; `None` for a path outside `/tmp`.
+fn entry_of_tmp(path: &Path) -> Option<PathBuf> {
+    let name = path.strip_prefix("/tmp").ok()?.components().next()?;
+    Some(Path::new("/tmp").join(name))
+}
+
 /// Lets a file or directory of this machine appear at a new path.
 fn add(steps: &mut Steps, source: &Path, path: &Path) {
     steps.mount_point(source, path);
@@ -45,12 +51,12 @@ pub fn of_program(program: &Program) -> Steps {
     with_own_tmp(program, DATA, |steps| add(steps, &program.data, &staged(Path::new(DATA))))
 }
 
-/// Returns those for the controller of a world.
+/// Returns the steps that make the view of the controller of a world.
 pub fn of_controller(program: &Program, layout: &Layout, name: &str, address: Ipv4Addr) -> Steps {
     with_own_tmp(program, OWN, |steps| {
         fixed_paths(steps, layout, &staged);
         steps.bind(&layout.run, staged(Path::new(RUN)));
-        for project in layout.project.iter() {
+        if let Some(project) = &layout.project {
             steps.bind(project, staged(Path::new(PROJECT)));
         }
 
@@ -72,9 +78,7 @@ pub fn of_controller(program: &Program, layout: &Layout, name: &str, address: Ip
 fn with_own_tmp(program: &Program, own: &str, fill: impl FnOnce(&mut Steps)) -> Steps {
     let mut steps = stage();
 
-    let below_tmp =
-        |path: &PathBuf| Some(Path::new("/tmp").join(path.strip_prefix("/tmp").ok()?.components().next()?));
-    let visible: BTreeSet<PathBuf> = program.visible.iter().filter_map(below_tmp).collect();
+    let visible: BTreeSet<PathBuf> = program.visible.iter().filter_map(|path| entry_of_tmp(path)).collect();
     for path in visible.iter().filter(|path| path.exists() && *path != Path::new(own)) {
         add(&mut steps, path, &staged(path));
     }
@@ -116,7 +120,9 @@ pub fn fixed_paths(steps: &mut Steps, layout: &Layout, staged: &dyn Fn(&Path) ->
     for (imitation, real) in imitations.into_iter().zip(project.ancestors()).skip(1) {
         for entry in fs::read_dir(real).into_iter().flatten().flatten() {
             // What else is in `/tmp` comes and goes, and the machine cannot see it.
-            if real != Path::new("/tmp") || layout.shared.iter().any(|it| it.starts_with(entry.path())) {
+            if real != Path::new("/tmp")
+                || layout.shared.iter().any(|shared| shared.starts_with(entry.path()))
+            {
                 steps.link(staged(imitation).join(entry.file_name()), entry.path());
             }
         }

@@ -12,10 +12,11 @@ impl World {
 
     /// Restarts a machine if it has just reached the chosen call.
     pub(super) fn interrupt_first_start(&mut self, host: Host) -> Result<(), String> {
-        let is_hit = self.shared.borrow().first_start.hit.as_ref().is_some_and(|it| it.0 == host);
-        let Some(state) = self.hosts.get_mut(&host).filter(|it| is_hit && it.is_first_program) else {
+        let is_hit = matches!(self.shared.borrow().first_start.hit, Some((hit, _)) if hit == host);
+        let Some(state) = self.hosts.get_mut(&host) else { return Ok(()) };
+        if !is_hit || !state.is_first_program {
             return Ok(());
-        };
+        }
         let Some((start, number)) = state.start.take() else { return Ok(()) };
         let waiter = state.waiter.take();
         self.end_program(host, libc::SIGKILL);
@@ -23,7 +24,8 @@ impl World {
         // The controller knows the program by its process id, which follows from this number.
         let next = std::mem::replace(&mut self.starts, number);
         self.start_node(start)?;
-        (self.starts, self.wake(host).waiter) = (next, waiter);
+        self.starts = next;
+        self.wake(host).waiter = waiter;
         Ok(())
     }
 }

@@ -110,6 +110,11 @@ impl HostState {
     }
 }
 
+/// Describes a machine's clocks at the true time `now`. Faults shift only the time of day.
+fn shifts(clock: ClockOffset, now: i64) -> ClockShifts {
+    ClockShifts { wall: clock.shift(now), monotonic: ClockOffset::default().shift(now) }
+}
+
 impl World {
     /// Starts the controller, which does nothing before [`World::advance`]. All random choices come from
     /// `rng`.
@@ -124,23 +129,25 @@ impl World {
         }
         let mut world = World::new(layout, CONTROLLER, Supervisor::new()?, rng)?;
         world.shared.borrow_mut().places = Places::new(world.layout.watch.clone());
-        world.start_program(CONTROLLER, ("controller".to_owned(), None), command, Vec::new())?;
+        world.start_program(CONTROLLER, "controller".to_owned(), None, command, Vec::new())?;
         world.shared.borrow_mut().network.add_containers(&world.layout.containers);
         if let Some(failures) = world.layout.requests.clone() {
             let network = &mut world.shared.borrow_mut().network;
-            (network.witness, network.failures) = (Some(Default::default()), failures);
+            network.witness = Some(Default::default());
+            network.failures = failures;
         }
         world.shared.borrow_mut().first_start.calls_left =
-            world.layout.watch.as_ref().map_or(0, |it| it.kill_at_first_start);
+            world.layout.watch.as_ref().map_or(0, |watch| watch.kill_at_first_start);
         world.start_bystanders()?;
         Ok(world)
     }
 
     /// Starts the containers that the controller does not know.
     fn start_bystanders(&mut self) -> Result<(), String> {
-        for (host, container) in
-            self.layout.containers.machines.clone().into_iter().filter(|it| it.1.is_bystander)
-        {
+        for (host, container) in self.layout.containers.machines.clone() {
+            if !container.is_bystander {
+                continue;
+            }
             let directory = self.layout.run.join(&container.directory);
             let log =
                 std::fs::create_dir_all(&directory).and_then(|()| File::create(directory.join("output.log")));
@@ -150,7 +157,7 @@ impl World {
                 File::create(directory.join(containers::JOB)).map_err(|error| error.to_string())?;
             }
             let command = [PROGRAM, "supervise", ""].map(OsString::from).to_vec();
-            self.start_program(host, (container.name, Some(&directory)), command, Vec::new())?;
+            self.start_program(host, container.name, Some(&directory), command, Vec::new())?;
             self.wake(host).log = Some(log);
         }
         Ok(())
@@ -187,13 +194,17 @@ impl World {
 
     /// Returns a directory that is read-only for nodes because it cannot have a layer, and the error.
     pub fn without_layer(&self) -> Option<String> {
-        self.installations.values().find_map(|it| it.borrow().without_layer.clone())
+        self.installations.values().find_map(|installation| installation.borrow().without_layer.clone())
     }
 
     /// Returns a sentence for each difference from Linux that a program has met.
     pub fn differences(&self) -> Vec<String> {
-        let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
-        self.differences.iter().map(|(what, names)| format!("on {}, {what}", list(names))).collect()
+        let mut sentences = Vec::new();
+        for (what, machines) in &self.differences {
+            let names: Vec<&str> = machines.iter().map(String::as_str).collect();
+            sentences.push(format!("on {}, {what}", names.join(", ")));
+        }
+        sentences
     }
 
     /// Returns the files outside the data directories that the run must name.
@@ -222,7 +233,7 @@ impl World {
 
     /// Sends a signal to the first process of the controller.
     pub fn signal(&mut self, signal: i32) {
-        for sandbox in self.wake(CONTROLLER).sandbox.iter_mut() {
+        if let Some(sandbox) = &mut self.wake(CONTROLLER).sandbox {
             sandbox.signal_first(signal);
         }
     }
@@ -240,7 +251,7 @@ impl World {
             }
 
             let (due, host) =
-                self.hosts.iter().map(|(host, it)| (it.next_run(), *host)).min().unwrap_or((NEVER, 0));
+                self.hosts.iter().map(|(host, state)| (state.next_run(), *host)).min().unwrap_or((NEVER, 0));
             let arrival = self.shared.borrow().network.due();
             if arrival.min(due) == NEVER {
                 return Err("all programs wait for each other".to_owned());
@@ -257,7 +268,9 @@ impl World {
                 self.interrupt_first_start(host)?;
             }
             let woken = std::mem::take(&mut self.shared.borrow_mut().network.woken);
-            woken.into_iter().for_each(|host| _ = self.wake(host));
+            for host in woken {
+                self.wake(host);
+            }
 
             if let Some(status) = self.hosts[&self.main].exit {
                 return Ok(Some(ExitStatus::from_raw(status)));
@@ -267,7 +280,8 @@ impl World {
     }
 
     fn report_hits(&mut self) {
-        if let Some(waiter) = self.awaiting_hits.take_if(|_| !self.shared.borrow().places.hits.is_empty()) {
+        let has_hits = !self.shared.borrow().places.hits.is_empty();
+        if has_hits && let Some(waiter) = self.awaiting_hits.take() {
             let hits = std::mem::take(&mut self.shared.borrow_mut().places.hits);
             self.answer(CONTROLLER, waiter, &Ok(Answer::PlaceHits(hits)));
         }
@@ -277,7 +291,7 @@ impl World {
     fn wake(&mut self, host: Host) -> &mut HostState {
         let state = self.hosts.entry(host).or_default();
         state.due = state.due.min(self.now);
-        for sandbox in state.sandbox.iter_mut() {
+        if let Some(sandbox) = &mut state.sandbox {
             sandbox.is_stirred = true;
         }
         state
@@ -286,10 +300,10 @@ impl World {
     /// Runs the program of a machine until all its threads wait.
     fn run(&mut self, host: Host, of_main: &mut Output) -> Result<(), String> {
         let now = self.now;
-        let Some(state @ HostState { sandbox: Some(_), .. }) = self.hosts.get_mut(&host) else {
-            return Ok(());
-        };
+        let Some(state) = self.hosts.get_mut(&host) else { return Ok(()) };
         let Some(sandbox) = &mut state.sandbox else { return Ok(()) };
+        debug_assert!(!state.is_off && !state.is_paused, "a machine runs that is paused or has no power");
+        debug_assert!(now >= state.earliest, "a machine runs before its start, or while it is held");
 
         let monotonic =
             state.booted.map_or(UPTIME * (u64::from(host) + 1) + now, |booted| BOOT + now - booted);
@@ -297,16 +311,19 @@ impl World {
         let wall_offset = (self.layout.epoch + now - monotonic + 97 * u64::from(host))
             .saturating_add_signed(state.clock.ahead(now as i64));
         let delays = if now < self.harsh_until { Delays::HARSH } else { Delays::USUAL };
-        sandbox.scheduler.order.delays = (host != CONTROLLER).then_some(delays);
+        sandbox.scheduler.order.delays = if host == CONTROLLER { None } else { Some(delays) };
 
-        let mut own = Output::default();
+        let mut of_node = Output::default();
         let result = sandbox
-            .run(Clocks { monotonic, wall_offset }, if host == self.main { of_main } else { &mut own })?;
+            .run(Clocks { monotonic, wall_offset }, if host == self.main { of_main } else { &mut of_node })?;
         if let Some(log) = &mut state.log {
-            log.write_all(&own.data).map_err(|error| format!("cannot write its log: {error}"))?;
+            log.write_all(&of_node.data).map_err(|error| format!("cannot write its log: {error}"))?;
         }
-        self.inexact =
-            self.inexact.take().or_else(|| Some(format!("on {}, {}", state.name, sandbox.inexact()?)));
+        if self.inexact.is_none()
+            && let Some(why) = sandbox.inexact()
+        {
+            self.inexact = Some(format!("on {}, {why}", state.name));
+        }
         self.shared.borrow_mut().network.woken.remove(&host);
 
         for difference in sandbox.take_differences() {
@@ -343,7 +360,7 @@ impl World {
                 request if host == CONTROLLER => self.execute(request, thread),
                 _ => Err("only the controller may request this".to_owned()),
             });
-            for answer in answer.transpose() {
+            if let Some(answer) = answer.transpose() {
                 self.answer(host, thread, &answer);
             }
         }
@@ -356,7 +373,7 @@ impl World {
             self.shared.borrow_mut().first_start.calls_left = 0;
         }
         let answer = serde_json::to_vec(answer).unwrap_or_default();
-        for sandbox in self.wake(host).sandbox.iter_mut() {
+        if let Some(sandbox) = &mut self.wake(host).sandbox {
             sandbox.answer(thread, &answer);
         }
     }
@@ -365,7 +382,8 @@ impl World {
     fn start_program(
         &mut self,
         host: Host,
-        (name, directory): (String, Option<&Path>),
+        name: String,
+        directory: Option<&Path>,
         command: Vec<OsString>,
         variables: Vec<(OsString, OsString)>,
     ) -> Result<i32, String> {
@@ -381,17 +399,21 @@ impl World {
         let visible = self.layout.visible.clone();
         let program = Program { command, environment, data, visible, pid };
 
-        let released = self.shared.borrow_mut().files.disks.get_mut(&host).map(|disk| disk.release_layers());
-        released.transpose().map_err(|error| format!("cannot simulate its disk: {error}"))?;
+        if let Some(disk) = self.shared.borrow_mut().files.disks.get_mut(&host) {
+            disk.release_layers().map_err(|error| format!("cannot simulate its disk: {error}"))?;
+        }
+
         let has_disks = !self.shared.borrow().files.disks.is_empty() || host == CONTROLLER;
         let is_rehearsal = self.main != CONTROLLER;
         let is_first_program = !self.installations.contains_key(&host);
         let interior = Interior {
             layout: &self.layout,
             name: &name,
-            address: container.and_then(|it| it.addresses.first().copied()).unwrap_or(address_of(host)),
+            address: container
+                .and_then(|container| container.addresses.first().copied())
+                .unwrap_or(address_of(host)),
             node: directory.map(|directory| (directory, &*self.installations.entry(host).or_default())),
-            sources: container.map_or(&[], |it| &it.sources),
+            sources: container.map_or(&[], |container| &container.sources),
             joins_output: host != CONTROLLER,
         };
         let processors = if host == CONTROLLER { 1 } else { self.layout.processors.clamp(1, 64) };
@@ -408,13 +430,13 @@ impl World {
         );
         let HostState { clock, boots, booted, .. } = *self.hosts.entry(host).or_default();
         machine.boots = boots;
-        machine.is_bystander = container.is_some_and(|it| it.is_bystander);
+        machine.is_bystander = container.is_some_and(|container| container.is_bystander);
         machine.has_places &= !machine.is_bystander;
         let sandbox = self.supervisor.spawn_inside(&program, Some(&interior), machine, &rng)?;
         self.shared.borrow_mut().network.set_power(host, true);
 
         let earliest = (self.now + rng.below(LONGEST_START)).next_multiple_of(RESOLUTION);
-        let booted = booted.or((boots > 0).then_some(earliest));
+        let booted = if booted.is_none() && boots > 0 { Some(earliest) } else { booted };
         *self.wake(host) = HostState {
             name,
             sandbox: Some(sandbox),
@@ -445,8 +467,9 @@ impl World {
                 serde_json::to_string(container).map_err(|error| error.to_string())?.into(),
             );
             // The processes of a definition inherit those of their image.
-            let inherited = container.environment.iter().filter(|_| container.command.is_empty());
-            all.extend(inherited.map(|(name, value)| (name.into(), value.into())));
+            if container.command.is_empty() {
+                all.extend(container.environment.iter().map(|(name, value)| (name.into(), value.into())));
+            }
         }
         Ok(all.into_iter().collect())
     }
@@ -457,11 +480,12 @@ impl World {
         let Some(sandbox) = state.sandbox.take() else { return };
         sandbox.machine.unmount_layers();
         drop(sandbox);
-        (state.exit, state.log) = (Some(status), None);
+        state.exit = Some(status);
+        state.log = None;
 
         let waiter = state.waiter.take();
         self.shared.borrow_mut().network.collect();
-        for waiter in waiter {
+        if let Some(waiter) = waiter {
             self.answer(CONTROLLER, waiter, &Ok(Answer::Exited(status)));
         }
     }
@@ -472,7 +496,7 @@ impl World {
             Request::Start { .. } => self.start_node(request)?,
             Request::Wait(host) => {
                 let state = self.hosts.entry(host).or_default();
-                state.waiter = state.exit.is_none().then_some(thread);
+                state.waiter = if state.exit.is_none() { Some(thread) } else { None };
                 return Ok(state.exit.map(Answer::Exited));
             }
             Request::AwaitHits => {
@@ -495,7 +519,8 @@ impl World {
             Request::CutPower(host, _) => {
                 self.installations.entry(host).or_default().get_mut().cut_power();
                 if let Some(state) = self.hosts.get_mut(&host).filter(|state| state.sandbox.is_none()) {
-                    (state.boots, state.booted) = (state.boots + 1, None);
+                    state.boots += 1;
+                    state.booted = None;
                 }
                 self.shared.borrow_mut().execute(request)?
             }
@@ -510,7 +535,9 @@ impl World {
                 Answer::Done
             }
             Request::PauseThread(host) => {
-                self.wake(host).sandbox.iter_mut().for_each(Sandbox::pause_thread);
+                if let Some(sandbox) = &mut self.wake(host).sandbox {
+                    sandbox.pause_thread();
+                }
                 Answer::Done
             }
             Request::PausedThread(host) => Answer::Thread(
@@ -539,9 +566,10 @@ impl World {
         let log = log.map_err(|error| format!("cannot open its log: {error}"))?;
 
         self.follow_files(host, &name, &path);
-        let pid = self.start_program(host, (name, path.parent()), command, environment)?;
+        let pid = self.start_program(host, name, path.parent(), command, environment)?;
         let state = self.wake(host);
-        (state.log, state.start) = (Some(log), Some((request, number)));
+        state.log = Some(log);
+        state.start = Some((request, number));
         Ok(Answer::Started(pid))
     }
 
@@ -559,14 +587,14 @@ impl World {
         match signal {
             libc::SIGKILL => self.end_program(host, libc::SIGKILL),
             libc::SIGSTOP | libc::SIGCONT => self.wake(host).is_paused = signal == libc::SIGSTOP,
-            // An engine signals only the entry point.
-            _ if self.layout.containers.machines.get(&host).is_some_and(|it| !it.command.is_empty()) => {
-                for sandbox in self.wake(host).sandbox.iter_mut() {
-                    sandbox.signal_first(signal);
-                }
-            }
             _ => {
-                for sandbox in self.wake(host).sandbox.iter_mut() {
+                let container = self.layout.containers.machines.get(&host);
+                let has_entry_point = container.is_some_and(|container| !container.command.is_empty());
+                let Some(sandbox) = &mut self.wake(host).sandbox else { return };
+                // An engine signals only the entry point.
+                if has_entry_point {
+                    sandbox.signal_first(signal);
+                } else {
                     sandbox.signal(signal);
                 }
             }
@@ -576,10 +604,15 @@ impl World {
     /// Lets all paused threads go on, and returns their number.
     fn resume_threads(&mut self) -> usize {
         let hosts: Vec<_> = self.hosts.keys().copied().collect();
-        hosts
-            .into_iter()
-            .filter(|host| self.wake(*host).sandbox.as_mut().is_some_and(Sandbox::resume_thread))
-            .count()
+        let mut resumed = 0;
+        for host in hosts {
+            if let Some(sandbox) = &mut self.wake(host).sandbox
+                && sandbox.resume_thread()
+            {
+                resumed += 1;
+            }
+        }
+        resumed
     }
 
     /// Returns the path that a file of the run has outside.
@@ -592,28 +625,25 @@ impl World {
     fn change_clock(&mut self, host: Host, change: ClockChange) -> Result<Answer, String> {
         let now = self.now as i64;
         let state = self.wake(host);
-        let shifts = |clock: ClockOffset| ClockShifts {
-            wall: clock.shift(now),
-            monotonic: ClockOffset::default().shift(now),
-        };
 
         // A new program has had the wrong time from its beginning. The controller sets it again, and compares
         // it with the true one.
         let before = if state.was_clock_set { state.clock } else { ClockOffset::default() };
         state.clock = state.clock.changed(now, change, false).map_err(|error| error.to_string())?;
         state.was_clock_set = true;
-        Ok(Answer::Clocks(shifts(before), shifts(state.clock)))
+        Ok(Answer::Clocks(shifts(before, now), shifts(state.clock, now)))
     }
 
     fn reseed(&mut self, rng: Rng) {
         for (host, state) in &mut self.hosts {
-            for sandbox in state.sandbox.iter_mut() {
+            if let Some(sandbox) = &mut state.sandbox {
                 sandbox.reseed_all(&rng.split(&host.to_string()));
             }
         }
         let shared = &mut *self.shared.borrow_mut();
         shared.network.reseed(rng.split("network"));
         shared.crash_points.rng = rng.split("crash points");
-        (shared.files.rng, self.rng) = (rng.split("disks"), rng);
+        shared.files.rng = rng.split("disks");
+        self.rng = rng;
     }
 }

@@ -50,6 +50,11 @@ fn root_of(process: Tracee) -> PathBuf {
     format!("/proc/{}/root", process.0).into()
 }
 
+/// Returns whether the machine with this root has something at a path.
+fn exists(root: &Path, path: &Path) -> bool {
+    below(root, path).symlink_metadata().is_ok()
+}
+
 impl World {
     /// Accepts the request of a thread. Returns the answer, unless that comes from [`World::continue_setup`].
     pub(super) fn begin_setup(
@@ -67,7 +72,7 @@ impl World {
 
         let Layout { project, shared, epoch, setups, .. } = &self.layout;
         let key = hash((host, &setup, project, shared, epoch));
-        let cache = setups.as_deref().and_then(|it| Cache::open(it).ok());
+        let cache = setups.as_deref().and_then(|path| Cache::open(path).ok());
         self.pending_setup = Some(PendingSetup { host, thread, setup, waited, key, cache, rehearsal: None });
         None
     }
@@ -77,7 +82,10 @@ impl World {
         let host = pending.host;
         let thread = pending.thread;
         let answer = match self.find_record(&mut pending) {
-            Ok(None) => return self.pending_setup = Some(pending),
+            Ok(None) => {
+                self.pending_setup = Some(pending);
+                return;
+            }
             Ok(Some(record)) => self.apply(&pending, record),
             Err(error) => Err(error),
         };
@@ -85,12 +93,14 @@ impl World {
         self.answer(host, thread, &answer.map_err(|error| error.to_string()));
     }
 
-    /// Returns `None` if that needs more time.
+    /// Returns the record of a setup; `None` if finding or making it needs more time.
     fn find_record(&mut self, pending: &mut PendingSetup) -> io::Result<Option<Record>> {
         let root = root_of(pending.thread);
         if let Some(rehearsal) = &mut pending.rehearsal {
             let record = rehearsal.advance(&pending.setup, &root);
-            if let Some((record, cache)) = record.as_ref().zip(pending.cache.take_if(|_| record.is_some())) {
+            if let Some(record) = &record
+                && let Some(cache) = pending.cache.take()
+            {
                 let _rehearsed_again = cache.add(pending.key, record);
             }
             return Ok(record);
@@ -141,11 +151,13 @@ impl World {
         }
 
         let command = ["/usr/bin/env".into()].into_iter().chain(setup.command.clone()).collect();
-        let node = (self.hosts[host].name.clone(), Some(&*directory));
-        world.start_program(*host, node, command, setup.environment.clone()).map_err(io::Error::other)?;
+        let name = self.hosts[host].name.clone();
+        world
+            .start_program(*host, name, Some(&directory), command, setup.environment.clone())
+            .map_err(io::Error::other)?;
 
         given.add(root, &setup.node_directory)?;
-        for entry in given.entries.iter_mut() {
+        for entry in &mut given.entries {
             entry.modified = self.time_of_day(Duration::ZERO);
         }
         if let Some(sandbox) = &mut world.wake(*host).sandbox {
@@ -177,12 +189,16 @@ impl World {
             let file = id_of(&below(&root, &entry.path).symlink_metadata()?);
             files.appearances.create(file, (self.layout.epoch + self.now) as i64);
         }
-        files.disks.get_mut(&pending.host).map_or(Ok(()), |disk| disk.adopt_all())?;
-        for log in state.log.iter_mut() {
+        if let Some(disk) = files.disks.get_mut(&pending.host) {
+            disk.adopt_all()?;
+        }
+        if let Some(log) = &mut state.log {
             log.write_all(&made.output)?;
         }
 
-        self.inexact = self.inexact.take().or(made.inexact.clone());
+        if self.inexact.is_none() {
+            self.inexact.clone_from(&made.inexact);
+        }
         for difference in &made.differences {
             self.differences.entry(difference.clone()).or_default().insert(state.name.clone());
         }
@@ -207,7 +223,7 @@ impl Rehearsal {
         let own_root = root_of(sandbox.init);
         let is_over = has_succeeded && sandbox.scheduler.processes.is_empty() && footprint.objects == 0;
         let files =
-            if is_over { self.new_files(&footprint, &setup.node_directory, [root, &own_root]) } else { None };
+            if is_over { self.new_files(&footprint, &setup.node_directory, root, &own_root) } else { None };
 
         Some(Record {
             inputs: footprint
@@ -227,19 +243,18 @@ impl Rehearsal {
 
     /// Returns the files that turn the root `before` into the root `after`; `None` if that takes more than
     /// writing them.
-    fn new_files(&self, footprint: &Footprint, own: &Path, [before, after]: [&Path; 2]) -> Option<Archive> {
-        let exists = |root: &Path, path: &Path| below(root, path).symlink_metadata().is_ok();
+    fn new_files(&self, footprint: &Footprint, own: &Path, before: &Path, after: &Path) -> Option<Archive> {
         let temporary: Vec<_> = footprint.changed.iter().filter(|path| !path.starts_with(own)).collect();
-        if temporary.iter().any(|it| exists(before, it))
-            || !self.given.entries.iter().all(|it| it.is_still_in(after))
+        if temporary.iter().any(|path| exists(before, path))
+            || !self.given.entries.iter().all(|entry| entry.is_still_in(after))
         {
             return None;
         }
 
         let mut files = Archive::default();
         let topmost =
-            temporary.into_iter().filter(|it| it.parent().is_some_and(|parent| exists(before, parent)));
-        for path in topmost.map(PathBuf::as_path).filter(|it| exists(after, it)).chain([own]) {
+            temporary.into_iter().filter(|path| path.parent().is_some_and(|parent| exists(before, parent)));
+        for path in topmost.map(PathBuf::as_path).filter(|path| exists(after, path)).chain([own]) {
             files.add(after, path).ok()?;
         }
 
@@ -247,8 +262,8 @@ impl Rehearsal {
         files.entries.retain(|entry| !given.contains(&entry.path) || footprint.changed.contains(&entry.path));
         let real = self.begun..=SystemTime::now();
         let end = self.world.time_of_day(self.world.elapsed());
-        for it in files.entries.iter_mut().filter(|it| real.contains(&it.modified)) {
-            it.modified = end;
+        for entry in files.entries.iter_mut().filter(|entry| real.contains(&entry.modified)) {
+            entry.modified = end;
         }
         Some(files)
     }

@@ -8,6 +8,7 @@ use crate::virtual_time::containers::LAYER;
 use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
 use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::storage::{OutsideFiles, Stamp, Writer};
+use crate::virtual_time::trace::tracee::Tracee;
 use history::internal::Access;
 use std::fs::{self, Metadata};
 use std::io::{self, Seek};
@@ -55,16 +56,19 @@ impl Call<'_> {
         if self.thread.leader == self.scheduler.first { Writer::Tribunal } else { Writer::Node }
     }
 
-    /// Makes a change by `execute` unless the disk refuses it, and returns the result of that.
+    /// Lets `execute` make a change unless the disk refuses it. Returns the result of `execute`.
     fn change(
         &mut self,
         mut change: Change,
         execute: impl FnOnce(&Self) -> Result<u64, i32>,
     ) -> Result<u64, i32> {
-        let disk = self.shared.files.disks.get_mut(&self.machine.host);
-        disk.map_or(Ok(()), |disk| disk.release_renamed(&change))
-            .map_err(|error| self.give_up("simulate its disk", &error))?;
-        self.shared.files.refusal(self.machine.host, &change).map_or(Ok(()), Err)?;
+        if let Some(disk) = self.shared.files.disks.get_mut(&self.machine.host) {
+            disk.release_renamed(&change).map_err(|error| self.give_up("simulate its disk", &error))?;
+        }
+        if let Some(error) = self.shared.files.refusal(self.machine.host, &change) {
+            return Err(error);
+        }
+
         let result = execute(self)?;
         if let Change::Write { range, .. } = &mut change {
             range.end = range.start + result;
@@ -79,27 +83,19 @@ impl Call<'_> {
         recorded.map(|()| result).map_err(|error| self.give_up("simulate its disk", &error))
     }
 
-    /// Lets the disk of a container `act` on a file, if that is in one of its layers.
+    /// Lets the disk of a container `act` on a file, if the file is in one of the container's layers.
     pub(super) fn in_layer(
         &mut self,
         file: &Descriptor,
         act: impl FnOnce(&mut Mirror) -> io::Result<()>,
     ) -> Result<(), i32> {
         let host = self.machine.host;
-        let tracee = self.tracee.0;
-        let is_layer = || {
-            let about = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.file.as_raw_fd())).ok()?;
-            let id = about.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim();
-            let mounts = fs::read_to_string(format!("/proc/{tracee}/mountinfo")).ok()?;
-            Some(
-                mounts
-                    .lines()
-                    .find(|line| line.split(' ').next() == Some(id))?
-                    .contains(&format!(" - overlay {LAYER} ")),
-            )
-        };
         let is_in_layer = self.machine.profile.has_users
-            && *self.machine.layers.entry(file.id.0).or_insert_with(|| is_layer() == Some(true));
+            && *self
+                .machine
+                .layers
+                .entry(file.id.0)
+                .or_insert_with(|| is_on_layer_mount(self.tracee, file) == Some(true));
         if !is_in_layer || !self.shared.files.disks.contains_key(&host) {
             return Ok(());
         }
@@ -109,8 +105,20 @@ impl Call<'_> {
 
     /// Executes a call that makes this change. Without one it changes nothing, or fails.
     pub(super) fn make(&mut self, change: Option<Change>) -> Outcome {
-        change.map(|change| self.change(change, Call::execute)).transpose().map(|_| Step::Execute)
+        if let Some(change) = change {
+            self.change(change, Call::execute)?;
+        }
+        Ok(Step::Execute)
     }
+}
+
+/// Returns whether a file is on one of the overlay mounts of a container; `None` if its mount is unknown.
+fn is_on_layer_mount(tracee: Tracee, file: &Descriptor) -> Option<bool> {
+    let about = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.file.as_raw_fd())).ok()?;
+    let mount_id = about.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim();
+    let mounts = fs::read_to_string(format!("/proc/{}/mountinfo", tracee.0)).ok()?;
+    let mount = mounts.lines().find(|line| line.split(' ').next() == Some(mount_id))?;
+    Some(mount.contains(&format!(" - overlay {LAYER} ")))
 }
 
 impl FileWrite<'_> {
@@ -213,6 +221,10 @@ pub fn fallocate(call: &mut Call<'_>, number: i32, mode: i32, offset: u64, lengt
 
     let range = offset..offset.saturating_add(length);
     let extends = mode & libc::FALLOC_FL_KEEP_SIZE == 0;
-    let file = descriptor.file.metadata().ok().filter(|_| descriptor.kind == Kind::File);
-    call.make(file.map(|file| Change::Allocate { file, range, zeroes: mode & ZEROING != 0, extends }))
+    match descriptor.file.metadata() {
+        Ok(file) if descriptor.kind == Kind::File => {
+            call.make(Some(Change::Allocate { file, range, zeroes: mode & ZEROING != 0, extends }))
+        }
+        _ => Ok(Step::Execute),
+    }
 }

@@ -5,13 +5,14 @@ use crate::virtual_time::calls::system::{RELEASE, VERSION};
 use crate::virtual_time::calls::time::TICK;
 use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require, result_of};
 use crate::virtual_time::schedule::clock::SECOND;
+use crate::virtual_time::trace::tracee::Tracee;
 use crate::virtual_time::trace::vdso::ZEROS;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The files of a process that are the kernel's. All others are made here, or absent.
-const OWN: [&str; 16] = [
+const FROM_KERNEL: [&str; 16] = [
     "exe",
     "maps",
     "fd",
@@ -67,20 +68,19 @@ pub fn open(call: &mut Call<'_>, directory: i32, path: &Path, flags: i32) -> Opt
         return hosts_in_new_order(call, path).map(|text| provide(call, &text, flags));
     }
     let base = if path.is_relative() && directory != libc::AT_FDCWD {
-        Some(format!("/proc/{}/fd/{directory}", call.tracee.0))
+        std::fs::read_link(format!("/proc/{}/fd/{directory}", call.tracee.0)).unwrap_or_default()
     } else {
-        None
+        PathBuf::new()
     };
-    let path = base.and_then(|base| std::fs::read_link(base).ok()).unwrap_or_default().join(path);
+    let path = base.join(path);
     let path = path.to_str().filter(|path| path.starts_with("/proc/") || path.starts_with("/sys/"))?;
 
     let parts: Vec<&str> = path.split('/').filter(|part| !["", "."].contains(part)).collect();
-    let is_process = |name: &str| name.ends_with("self") || name.parse::<u32>().is_ok();
     let text = match parts[..] {
         ["proc"] | ["proc", "sys", "kernel", "hostname"] => return None,
         ["proc", process] if is_process(process) => return None,
         ["proc", _, "task", process, name, ..] | ["proc", process, name, ..] if is_process(process) => {
-            if OWN.contains(&name) {
+            if FROM_KERNEL.contains(&name) {
                 return None;
             }
             of_process(call, process, name)
@@ -88,6 +88,11 @@ pub fn open(call: &mut Call<'_>, directory: i32, path: &Path, flags: i32) -> Opt
         _ => of_machine(call, &parts.join("/")),
     };
     Some(text.ok_or(libc::ENOENT).and_then(|text| provide(call, &(text + "\n"), flags)))
+}
+
+/// Returns whether an entry of `/proc` names a process or a thread.
+fn is_process(name: &str) -> bool {
+    name.ends_with("self") || name.parse::<u32>().is_ok()
 }
 
 /// Returns the names of a container with the replicas in another order, as the name server of an engine gives
@@ -115,9 +120,8 @@ fn provide(call: &mut Call<'_>, text: &str, flags: i32) -> Outcome {
 fn of_machine(call: &mut Call<'_>, path: &str) -> Option<String> {
     let processors = call.machine.profile.processors;
     let uptime = call.scheduler.shown;
-    let each = |line: &dyn Fn(u32) -> String| (0..processors).map(line).collect::<Vec<_>>().join("\n");
     Some(match path {
-        "proc/cpuinfo" => each(&|number| {
+        "proc/cpuinfo" => per_processor(processors, |number| {
             format!(
                 "processor\t: {number}\nmodel name\t: virtual\ncpu MHz\t\t: 2000.000\nphysical id\t: 0\ncore id\t\t: {number}\ncpu cores\t: {processors}\n"
             )
@@ -125,19 +129,20 @@ fn of_machine(call: &mut Call<'_>, path: &str) -> Option<String> {
         "proc/stat" => {
             let idle = " 0".repeat(10);
             let booted = call.scheduler.clocks.wall_offset / SECOND;
-            format!("cpu {idle}\n{}\nbtime {booted}", each(&|number| format!("cpu{number}{idle}")))
+            format!(
+                "cpu {idle}\n{}\nbtime {booted}",
+                per_processor(processors, |number| format!("cpu{number}{idle}"))
+            )
         }
         "proc/uptime" => format!("{}.{:02} 0.00", uptime / SECOND, uptime % SECOND / TICK),
         "proc/version" => format!("Linux version {RELEASE} {VERSION}"),
         "proc/sys/kernel/random/uuid" => uuid(u128::from_ne_bytes(*call.random_bytes(16).first_chunk()?)),
         "proc/sys/kernel/random/boot_id" => {
-            let half = |which| {
-                call.shared
-                    .files
-                    .appearances
-                    .hash(format!("{which} {} {}", call.machine.host, call.machine.boots).as_bytes())
-            };
-            uuid(u128::from(half(0)) << 64 | u128::from(half(1)))
+            let [high, low] = [0, 1].map(|half| {
+                let name = format!("{half} {} {}", call.machine.host, call.machine.boots);
+                call.shared.files.appearances.hash(name.as_bytes())
+            });
+            uuid(u128::from(high) << 64 | u128::from(low))
         }
         _ if matches!(
             path.strip_prefix("sys/devices/system/cpu/"),
@@ -154,6 +159,22 @@ fn of_machine(call: &mut Call<'_>, path: &str) -> Option<String> {
     })
 }
 
+/// Joins the lines that `describe` returns for each processor.
+fn per_processor(processors: u32, describe: impl Fn(u32) -> String) -> String {
+    (0..processors).map(describe).collect::<Vec<_>>().join("\n")
+}
+
+/// Opens the kernel's file `/proc/ID/NAME` as the sandbox of `tracee` sees it.
+fn open_real(tracee: Tracee, id: i32, name: &str) -> Option<File> {
+    File::open(format!("/proc/{}/root/proc/{id}/{name}", tracee.0)).ok()
+}
+
+fn read_text(file: &File) -> Option<String> {
+    let mut bytes = [0; 8 << 10];
+    let length = file.read_at(&mut bytes, 0).ok()?;
+    Some(String::from_utf8_lossy(&bytes[..length]).into_owned())
+}
+
 /// Returns a UUID of version 4.
 fn uuid(bits: u128) -> String {
     let digits = format!("{:032x}", bits & !(0xf << 76 | 3 << 62) | 4 << 76 | 2 << 62);
@@ -163,21 +184,19 @@ fn uuid(bits: u128) -> String {
 /// Returns a file of the process or thread with this name in `/proc`. Ids, names and signals are true, and
 /// sizes constant.
 fn of_process(call: &mut Call<'_>, process: &str, name: &str) -> Option<String> {
-    let own = if process == "self" { call.scheduler.process(call.thread.leader).id } else { call.thread.id };
-    let id = process.parse().unwrap_or(own);
+    let caller =
+        if process == "self" { call.scheduler.process(call.thread.leader).id } else { call.thread.id };
+    let id = process.parse().unwrap_or(caller);
     let tracee = call.tracee;
-    let real = |name| File::open(format!("/proc/{}/root/proc/{id}/{name}", tracee.0)).ok();
-    let text = |file: &File| {
-        let mut bytes = [0; 8 << 10];
-        file.read_at(&mut bytes, 0).ok().map(|length| String::from_utf8_lossy(&bytes[..length]).into_owned())
-    };
 
     let kept =
         if process == "self" { &mut call.scheduler.process(call.thread.leader).stat } else { &mut None };
-    *kept = kept.take().or_else(|| real("stat"));
-    let stat = text(kept.as_ref()?)?;
-    let (head, fields) =
-        stat.rsplit_once(") ").map(|(head, rest)| (head, rest.split(' ').collect::<Vec<_>>()))?;
+    if kept.is_none() {
+        *kept = open_real(tracee, id, "stat");
+    }
+    let stat = read_text(kept.as_ref()?)?;
+    let (head, rest) = stat.rsplit_once(") ")?;
+    let fields: Vec<&str> = rest.split(' ').collect();
     let state = match call.scheduler.threads.iter().find(|thread| thread.id == id) {
         _ if fields[0] == "Z" => "Z (zombie)",
         _ if id == call.thread.id => "R (running)",
@@ -189,20 +208,20 @@ fn of_process(call: &mut Call<'_>, process: &str, name: &str) -> Option<String> 
         "stat" => {
             let lineage = fields.get(1..4)?.join(" ");
             let threads = fields.get(17)?;
-            let zeros = |count| " 0".repeat(count);
             format!(
                 "{head}) {} {lineage} 0 -1{} 20 0 {threads} 0 0 4096000 1000{} 17{}",
                 &state[..1],
-                zeros(9),
-                zeros(13),
-                zeros(14)
+                " 0".repeat(9),
+                " 0".repeat(13),
+                " 0".repeat(14)
             )
         }
         "status" => {
-            let status = text(&real("status")?)?;
-            let lines = status.lines().filter(|line| STATUS.iter().any(|name| line.starts_with(name)));
+            let status = read_text(&open_real(tracee, id, "status")?)?;
+            let lines: Vec<&str> =
+                status.lines().filter(|line| STATUS.iter().any(|name| line.starts_with(name))).collect();
             let sizes = "TracerPid:\t0\nVmSize:\t4000 kB\nVmHWM:\t4000 kB\nVmRSS:\t4000 kB";
-            format!("{}\nState:\t{state}\n{sizes}", Vec::from_iter(lines).join("\n"))
+            format!("{}\nState:\t{state}\n{sizes}", lines.join("\n"))
         }
         "statm" => "1000 1000 0 0 0 1000 0".to_owned(),
         "mountinfo" => "1 1 0:1 / / rw - ext4 /dev/root rw".to_owned(),

@@ -18,6 +18,12 @@ const LENGTH: usize = 16;
 const KIND: usize = 18;
 const NAME: usize = 19;
 
+/// An entry of a directory, as `linux_dirent64`, with the position that the seed gives it.
+struct Placed<'e> {
+    position: u64,
+    entry: &'e mut Vec<u8>,
+}
+
 pub fn getdents64(call: &mut Call<'_>, number: i32, buffer: u64, room: u32) -> Outcome {
     list(call, number, buffer, room, |_| {})
 }
@@ -41,22 +47,26 @@ fn list(call: &mut Call<'_>, number: i32, buffer: u64, room: u32, convert: fn(&m
     let mut entries = read_all(file).map_err(number_of)?;
     let mut placed: Vec<_> = entries
         .iter_mut()
-        .map(|entry| match name(entry) {
-            b"." => (0, entry),
-            b".." => (1, entry),
-            other => (2 + appearances.hash(other) % (END - 2), entry),
+        .map(|entry| {
+            let position = match name(entry) {
+                b"." => 0,
+                b".." => 1,
+                other => 2 + appearances.hash(other) % (END - 2),
+            };
+            Placed { position, entry }
         })
         .collect();
-    placed.retain(|(own, _)| *own >= position);
-    placed.sort_unstable_by(|one, other| one.0.cmp(&other.0).then_with(|| name(one.1).cmp(name(other.1))));
+    placed.retain(|placed| placed.position >= position);
+    placed.sort_unstable_by(|one, other| {
+        (one.position, name(one.entry)).cmp(&(other.position, name(other.entry)))
+    });
 
     // Entries with one position must be returned together.
     let mut bytes = Vec::new();
-    let mut groups = placed.chunk_by_mut(|one, other| one.0 == other.0).peekable();
-    let size = |group: &[(u64, &mut Vec<u8>)]| group.iter().map(|(_, entry)| entry.len()).sum::<usize>();
-    while let Some(group) = groups.next_if(|group| bytes.len() + size(group) <= room as usize) {
-        position = groups.peek().map_or(END, |next| next[0].0);
-        for (_, entry) in group {
+    let mut groups = placed.chunk_by_mut(|one, other| one.position == other.position).peekable();
+    while let Some(group) = groups.next_if(|group| bytes.len() + total_size(group) <= room as usize) {
+        position = groups.peek().map_or(END, |next| next[0].position);
+        for Placed { entry, .. } in group {
             let (_, inode) = appearances.id((directory.id.0, u64::from_ne_bytes(entry.as_chunks().0[0])));
             entry[..LENGTH].copy_from_slice([inode, position].map(u64::to_ne_bytes).as_flattened());
             convert(entry);
@@ -67,6 +77,10 @@ fn list(call: &mut Call<'_>, number: i32, buffer: u64, room: u32, convert: fn(&m
     file.seek(SeekFrom::Start(position)).map_err(number_of)?;
     require(!bytes.is_empty() || groups.peek().is_none(), libc::EINVAL)?;
     call.write(buffer, &bytes).map(|()| Step::Return(bytes.len() as i64))
+}
+
+fn total_size(group: &[Placed<'_>]) -> usize {
+    group.iter().map(|placed| placed.entry.len()).sum()
 }
 
 fn name(entry: &[u8]) -> &[u8] {

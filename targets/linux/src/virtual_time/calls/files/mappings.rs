@@ -33,8 +33,8 @@ pub fn mmap(
 
     if !is_shared {
         instructions::prepare(call.tracee, address..address + length, offset, &descriptor.file);
-        for it in call.scheduler.process(call.thread.leader).program.iter_mut() {
-            it.has_new_code = true;
+        if let Some(program) = &mut call.scheduler.process(call.thread.leader).program {
+            program.has_new_code = true;
         }
     } else if let Some((_, disk)) = call.shared.files.disk_of(descriptor.id) {
         if access & libc::PROT_WRITE == 0 {
@@ -46,13 +46,14 @@ pub fn mmap(
     Ok(Step::Execute)
 }
 
-/// Handles a call that makes memory writable. It may be that of another process, or no longer mapped, which
-/// only costs time.
+/// Handles a call that makes memory writable. A recorded mapping may belong to another process, or be gone.
+/// Following its file then only costs time.
 pub fn mprotect(call: &mut Call<'_>, address: u64, length: u64) -> Outcome {
     let before_end = call.machine.protected.range(..(address.saturating_add(length), (0, 0)));
-    for key in Vec::from_iter(before_end.filter(|(_, end)| **end > address).map(|(key, _)| *key)) {
-        call.machine.protected.remove(&key);
-        call.shared.files.map(key.1).map_err(|error| call.give_up("simulate its disk", &error))?;
+    let overlapping: Vec<_> = before_end.filter(|(_, end)| **end > address).map(|(key, _)| *key).collect();
+    for (begin, file) in overlapping {
+        call.machine.protected.remove(&(begin, file));
+        call.shared.files.map(file).map_err(|error| call.give_up("simulate its disk", &error))?;
     }
     Ok(Step::Execute)
 }

@@ -12,8 +12,9 @@ use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 
-/// Opens the pipe with this handle, which has the path at `path` in the descriptor `directory`.
-pub fn open(call: &mut Call<'_>, handle: &File, (directory, path): (i32, u64), flags: i32) -> Outcome {
+/// Opens the pipe with this handle. The program has named it by the path at the address `path`, relative to
+/// the descriptor `directory`.
+pub fn open(call: &mut Call<'_>, handle: &File, directory: i32, path: u64, flags: i32) -> Outcome {
     // `/dev/stdin` leads to a pipe without a name, which never waits.
     let is_named = path_of(handle).read_link().is_ok_and(|path| path.is_absolute());
     call.machine.has_named_pipes |= is_named;

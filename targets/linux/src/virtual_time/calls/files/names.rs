@@ -60,11 +60,15 @@ pub fn linkat(
     new: u64,
     flags: i32,
 ) -> Outcome {
-    let unfollowed =
-        (flags & libc::AT_SYMLINK_FOLLOW == 0).then(|| call.place_at(old_directory, old)?.before).flatten();
+    let unfollowed = if flags & libc::AT_SYMLINK_FOLLOW == 0 {
+        call.place_at(old_directory, old).and_then(|place| place.before)
+    } else {
+        None
+    };
     let file = unfollowed.or_else(|| call.file_at(old_directory, old));
     let to = free_place(call, new_directory, new);
-    call.make(file.zip(to).map(|(file, to)| Change::Link { file, to }))
+    let (Some(file), Some(to)) = (file, to) else { return Ok(Step::Execute) };
+    call.make(Some(Change::Link { file, to }))
 }
 
 /// Also handles `rmdir`.
@@ -93,15 +97,21 @@ pub fn renameat2(
     new: u64,
     flags: u32,
 ) -> Outcome {
-    let Some((from, to)) = call.place_at(old_directory, old).zip(call.place_at(new_directory, new)) else {
+    let from = call.place_at(old_directory, old);
+    let to = call.place_at(new_directory, new);
+    let (Some(from), Some(to)) = (from, to) else {
         return Ok(Step::Execute);
     };
-    let subject =
-        |files: &Files| Some(Path::new(&files.relative(to.directory)?).join(&to.name).display().to_string());
-    if call.waited.is_none() && call.reaches(Access::Rename, subject) {
+    if call.waited.is_none() && call.reaches(Access::Rename, |files| path_on_disk(files, &to)) {
         return Ok(Step::Wait(Waiting::CrashPoint));
     }
 
     let occupied = if flags & libc::RENAME_EXCHANGE == 0 { Occupied::Replace } else { Occupied::Exchange };
     call.make(Some(Change::Rename { from, to, occupied }))
+}
+
+/// Returns the path of an entry below the data directory of its node; `None` for other entries.
+fn path_on_disk(files: &Files, place: &Place) -> Option<String> {
+    let directory = files.relative(place.directory)?;
+    Some(Path::new(&directory).join(&place.name).display().to_string())
 }

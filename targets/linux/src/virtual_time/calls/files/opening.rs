@@ -25,15 +25,16 @@ pub fn openat2(call: &mut Call<'_>, directory: i32, path: u64, how: u64) -> Outc
     if resolve & libc::RESOLVE_IN_ROOT != 0 {
         text = text.strip_prefix("/").unwrap_or(&text).to_owned();
     }
-    open_path(call, directory, (path, text), flags as i32)
+    open_path(call, directory, path, text, flags as i32)
 }
 
 pub fn openat(call: &mut Call<'_>, directory: i32, path: u64, flags: i32) -> Outcome {
     let Some(text) = call.tracee.path(path) else { return Ok(Step::Execute) };
-    open_path(call, directory, (path, text), flags)
+    open_path(call, directory, path, text, flags)
 }
 
-fn open_path(call: &mut Call<'_>, directory: i32, (address, path): (u64, PathBuf), flags: i32) -> Outcome {
+/// Opens `path`, which the program has at `address`.
+fn open_path(call: &mut Call<'_>, directory: i32, address: u64, path: PathBuf, flags: i32) -> Outcome {
     if let Some(outcome) = constant_files::open(call, directory, &path, flags) {
         return outcome;
     }
@@ -46,20 +47,17 @@ fn open_path(call: &mut Call<'_>, directory: i32, (address, path): (u64, PathBuf
     let change = match call.find(directory, &path).and_then(|handle| Some((handle.metadata().ok()?, handle)))
     {
         Some((file, handle)) if file.file_type().is_fifo() => {
-            return named_pipes::open(call, &handle, (directory, address), flags);
+            return named_pipes::open(call, &handle, directory, address, flags);
         }
         // The mounted disk has no such files either, and programs do without them.
         Some((directory, _)) if is_nameless && call.shared.files.disk_of(id_of(&directory)).is_some() => {
             return Err(libc::EOPNOTSUPP);
         }
         Some(_) if is_nameless => return create_nameless(call),
-        Some((file, _)) => {
-            if file.is_file() && flags & libc::O_TRUNC != 0 {
-                Some(Change::Resize { file, length: 0 })
-            } else {
-                None
-            }
+        Some((file, _)) if file.is_file() && flags & libc::O_TRUNC != 0 => {
+            Some(Change::Resize { file, length: 0 })
         }
+        Some(_) => None,
         None if flags & libc::O_CREAT == 0 => None,
         None => place_of_new(call, directory, path).map(Change::Create),
     };

@@ -39,8 +39,9 @@ pub fn stat(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
     }
 
     (*device, *inode) = disguise(call, (*device, *inode), *mode as u32, &TIMES_OF_STAT, times);
-    if let Some([own_user, own_group]) = call.owner_of_files() {
-        (*mode, *group) = (*mode & LOW | own_user << 32, own_group);
+    if let Some([shown_user, shown_group]) = call.owner_of_files() {
+        *mode = *mode & LOW | shown_user << 32;
+        *group = shown_group;
     }
     call.write_words(result, words).map(|()| Step::Execute)
 }
@@ -62,11 +63,14 @@ pub fn statx(
     let [_, _, links, mode, inode, _, _, _, times @ .., _, device, mount] = &mut words;
 
     let real = (libc::makedev(*device as u32, (*device >> 32) as u32), *inode);
-    let shown = disguise(call, real, (*mode >> 32) as u32, &TIMES_OF_STATX, times);
-    (*device, *inode, *mount) =
-        (u64::from(libc::major(shown.0)) | u64::from(libc::minor(shown.0)) << 32, shown.1, shown.0);
+    let (shown_device, shown_inode) = disguise(call, real, (*mode >> 32) as u32, &TIMES_OF_STATX, times);
+    *device = u64::from(libc::major(shown_device)) | u64::from(libc::minor(shown_device)) << 32;
+    *inode = shown_inode;
+    *mount = shown_device;
     if let Some([user, group]) = call.owner_of_files() {
-        (*links, *mode) = (*links & LOW | user << 32, *mode & !LOW | group);
+        // The user shares its word with the number of links, and the group with the mode.
+        *links = *links & LOW | user << 32;
+        *mode = *mode & !LOW | group;
     }
     call.write_words(result, words).map(|()| Step::Execute)
 }

@@ -67,9 +67,10 @@ pub fn msync(call: &mut Call<'_>, address: u64, _length: u64, flags: i32) -> Out
         file
     } else {
         let is_sync = flags & !libc::MS_INVALIDATE == libc::MS_SYNC && address.is_multiple_of(4096);
-        let Some(mapping) = is_sync.then(|| call.tracee.shared_mapping(address)).flatten() else {
+        if !is_sync {
             return Ok(Step::Execute);
-        };
+        }
+        let Some(mapping) = call.tracee.shared_mapping(address) else { return Ok(Step::Execute) };
         // The name by which it was mapped may be gone.
         Some(call.shared.files.with_inode(mapping.inode))
     };
@@ -104,7 +105,9 @@ pub fn duration(call: &mut Call<'_>, file: Option<FileId>) -> u64 {
 
     let disk = files.disks.get_mut(&call.machine.host).filter(|disk| file.is_none_or(|file| disk.has(file)));
     let Some(disk) = disk else { return time };
-    disk.counters.delayed_syncs += u64::from(!disk.faults.sync_delay.is_zero());
+    if !disk.faults.sync_delay.is_zero() {
+        disk.counters.delayed_syncs += 1;
+    }
     time + disk.faults.sync_delay.as_nanos() as u64
 }
 

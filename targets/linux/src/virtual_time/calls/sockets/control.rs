@@ -7,8 +7,27 @@ use crate::virtual_time::schedule::clock::SECOND;
 use libc::{EINVAL, IPPROTO_IP, IPPROTO_IPV6, SOL_SOCKET};
 use std::net::IpAddr;
 
-/// The level, the type and the data of a message.
-pub type Message = (i32, i32, Vec<u8>);
+/// A control message, with the fields of its `cmsghdr`.
+pub struct Message {
+    level: i32,
+    kind: i32,
+    data: Vec<u8>,
+}
+
+/// Collects the messages that a socket has requested.
+struct Requested<'s> {
+    socket: &'s Socket,
+    messages: Vec<Message>,
+}
+
+impl Requested<'_> {
+    /// Adds a message of this `kind` if the socket has set `option`.
+    fn offer(&mut self, level: i32, option: i32, kind: i32, parts: &[&[u8]]) {
+        if self.socket.option(level, option) != 0 {
+            self.messages.push(Message { level, kind, data: parts.concat() });
+        }
+    }
+}
 
 /// The size of `cmsghdr`, and the offset of `msg_controllen` in `msghdr`.
 const HEADER: usize = 16;
@@ -21,14 +40,9 @@ const DEVICE: [u8; 4] = 1i32.to_ne_bytes();
 /// Returns the messages that the options of a socket request, in the order of Linux. `arrived` is a time of
 /// day.
 pub fn requested(socket: &Socket, datagram: &Datagram, arrived: u64) -> Vec<Message> {
-    let mut messages = Vec::new();
-    let mut offer = |level, option, kind, parts: &[&[u8]]| {
-        if socket.option(level, option) != 0 {
-            messages.push((level, kind, parts.concat()));
-        }
-    };
+    let mut all = Requested { socket, messages: Vec::new() };
     for (name, unit) in [(libc::SO_TIMESTAMP, 1_000), (libc::SO_TIMESTAMPNS, 1)] {
-        offer(
+        all.offer(
             SOL_SOCKET,
             name,
             name,
@@ -36,29 +50,30 @@ pub fn requested(socket: &Socket, datagram: &Datagram, arrived: u64) -> Vec<Mess
         );
     }
 
-    let [hops, class] = [datagram.hop_limit, datagram.traffic_class].map(|it| i32::from(it).to_ne_bytes());
+    let hops = i32::from(datagram.hop_limit).to_ne_bytes();
+    let class = i32::from(datagram.traffic_class).to_ne_bytes();
     let receiver = addresses::encode(datagram.to, false);
     match datagram.to.ip() {
         IpAddr::V4(ip) => {
-            offer(
+            all.offer(
                 IPPROTO_IPV6,
                 libc::IPV6_RECVPKTINFO,
                 libc::IPV6_PKTINFO,
                 &[&ip.to_ipv6_mapped().octets(), &DEVICE],
             );
-            offer(IPPROTO_IP, libc::IP_PKTINFO, libc::IP_PKTINFO, &[&DEVICE, &ip.octets(), &ip.octets()]);
-            offer(IPPROTO_IP, libc::IP_RECVTTL, libc::IP_TTL, &[&hops]);
-            offer(IPPROTO_IP, libc::IP_RECVTOS, libc::IP_TOS, &[&[datagram.traffic_class]]);
-            offer(IPPROTO_IP, libc::IP_RECVORIGDSTADDR, libc::IP_ORIGDSTADDR, &[&receiver]);
+            all.offer(IPPROTO_IP, libc::IP_PKTINFO, libc::IP_PKTINFO, &[&DEVICE, &ip.octets(), &ip.octets()]);
+            all.offer(IPPROTO_IP, libc::IP_RECVTTL, libc::IP_TTL, &[&hops]);
+            all.offer(IPPROTO_IP, libc::IP_RECVTOS, libc::IP_TOS, &[&[datagram.traffic_class]]);
+            all.offer(IPPROTO_IP, libc::IP_RECVORIGDSTADDR, libc::IP_ORIGDSTADDR, &[&receiver]);
         }
         IpAddr::V6(ip) => {
-            offer(IPPROTO_IPV6, libc::IPV6_RECVPKTINFO, libc::IPV6_PKTINFO, &[&ip.octets(), &DEVICE]);
-            offer(IPPROTO_IPV6, libc::IPV6_RECVHOPLIMIT, libc::IPV6_HOPLIMIT, &[&hops]);
-            offer(IPPROTO_IPV6, libc::IPV6_RECVTCLASS, libc::IPV6_TCLASS, &[&class]);
-            offer(IPPROTO_IPV6, libc::IPV6_RECVORIGDSTADDR, libc::IPV6_ORIGDSTADDR, &[&receiver]);
+            all.offer(IPPROTO_IPV6, libc::IPV6_RECVPKTINFO, libc::IPV6_PKTINFO, &[&ip.octets(), &DEVICE]);
+            all.offer(IPPROTO_IPV6, libc::IPV6_RECVHOPLIMIT, libc::IPV6_HOPLIMIT, &[&hops]);
+            all.offer(IPPROTO_IPV6, libc::IPV6_RECVTCLASS, libc::IPV6_TCLASS, &[&class]);
+            all.offer(IPPROTO_IPV6, libc::IPV6_RECVORIGDSTADDR, libc::IPV6_ORIGDSTADDR, &[&receiver]);
         }
     }
-    messages
+    all.messages
 }
 
 /// Writes as much of the messages as fits into the buffer of the `msghdr` at `header`. Returns `MSG_CTRUNC`
@@ -72,7 +87,7 @@ pub fn write(
     let mut bytes = Vec::new();
     let mut flags = 0;
     let room = if address == 0 { 0 } else { room as usize };
-    for (level, kind, data) in messages {
+    for Message { level, kind, data } in messages {
         let length = (HEADER + data.len()).min(room - bytes.len());
         if length < HEADER + data.len() {
             flags = libc::MSG_CTRUNC;

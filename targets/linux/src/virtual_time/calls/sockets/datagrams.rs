@@ -18,10 +18,11 @@ pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcom
     let socket = call.shared.network.existing(id)?;
     let Role::Datagrams(queue) = &mut socket.role else { return Ok(Step::Execute) };
     let Some(datagram) = (if is_peek { queue.front().cloned() } else { queue.pop_front() }) else {
-        return match socket.has_ended_reading() && transfer.may_wait() {
-            true => describe(call, transfer, &[], &[], 0).map(|()| Step::Return(0)),
-            false => transfer.wait(call, libc::POLLIN, 0),
-        };
+        if socket.has_ended_reading() && transfer.may_wait() {
+            describe(call, transfer, &[], &[], 0)?;
+            return Ok(Step::Return(0));
+        }
+        return transfer.wait(call, libc::POLLIN, 0);
     };
     if !is_peek {
         take_token(&transfer.descriptor.file);
@@ -59,7 +60,7 @@ pub fn send(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
         call.note_difference("MSG_MORE does not join datagrams in the simulator");
     }
     let [name, length] = transfer.name;
-    let to = (name != 0).then(|| call.address_for(id, name, length)).transpose()?;
+    let to = if name != 0 { Some(call.address_for(id, name, length)?) } else { None };
     let envelope = Envelope { to, ..control::read(call, transfer.control)? };
     let bytes = transfer.gather(call, 0)?;
     let datagram = call.shared.network.datagram(id, &envelope, bytes)?;

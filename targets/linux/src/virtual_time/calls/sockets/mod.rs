@@ -28,8 +28,10 @@ impl Call<'_> {
     /// Returns the socket of the network that a transfer uses, if it does.
     pub(super) fn socket_of(&mut self, transfer: &Transfer) -> Option<SocketId> {
         let network = &mut self.shared.network;
-        let id =
-            network.find(transfer.descriptor.id.1).filter(|_| transfer.descriptor.kind == Kind::Socket)?;
+        if transfer.descriptor.kind != Kind::Socket {
+            return None;
+        }
+        let id = network.find(transfer.descriptor.id.1)?;
         let process = &self.scheduler.process(self.thread.leader).handle;
         network.socket(id)?.channel.as_mut()?.seen_as(process, transfer.number);
 
@@ -76,8 +78,8 @@ impl Call<'_> {
         self.fitting(id, addresses::read(self.tracee, address, length)?.ok_or(libc::EAFNOSUPPORT)?)
     }
 
-    /// Returns an address in its own form if it is mapped from IPv4, and fails if a socket takes none of its
-    /// family.
+    /// Returns an address, as one of IPv4 if it is mapped from IPv4. Fails if the socket takes no address of
+    /// that family.
     fn fitting(&mut self, id: SocketId, address: SocketAddr) -> Result<SocketAddr, i32> {
         let socket = self.shared.network.existing(id)?;
         require(socket.is_ipv6 || address.is_ipv4(), libc::EAFNOSUPPORT)?;
@@ -199,12 +201,15 @@ pub fn accept4(call: &mut Call<'_>, number: i32, address: u64, length: u64, flag
         queue.pop_front();
         take_token(&end.descriptor.file);
         // The buffer has no room for the tokens of a long queue.
-        if !queue.is_empty() && !streams::has_unread(&end.descriptor.file) {
-            listener.channel.iter().for_each(Channel::add_token);
+        if !queue.is_empty()
+            && !streams::has_unread(&end.descriptor.file)
+            && let Some(channel) = &listener.channel
+        {
+            channel.add_token();
         }
     }
 
-    if let Some((peer, is_ipv6)) = call.shared.network.get(next).and_then(|it| Some((it.peer?, it.is_ipv6))) {
+    if let Some(&Socket { peer: Some(peer), is_ipv6, .. }) = call.shared.network.get(next) {
         let _invalid = addresses::write(
             call.tracee,
             &addresses::encode(call.shared.network.as_fixed(peer), is_ipv6),
@@ -216,7 +221,8 @@ pub fn accept4(call: &mut Call<'_>, number: i32, address: u64, length: u64, flag
 }
 
 pub fn getsockname(call: &mut Call<'_>, number: i32, address: u64, length: u64) -> Outcome {
-    let Some(socket) = call.socket(number)?.1.and_then(|id| call.shared.network.get(id)) else {
+    let (_, id) = call.socket(number)?;
+    let Some(socket) = id.and_then(|id| call.shared.network.get(id)) else {
         return Ok(Step::Execute);
     };
     let name = addresses::encode(call.shared.network.as_fixed(socket.local), socket.is_ipv6);
@@ -224,11 +230,12 @@ pub fn getsockname(call: &mut Call<'_>, number: i32, address: u64, length: u64) 
 }
 
 pub fn getpeername(call: &mut Call<'_>, number: i32, address: u64, length: u64) -> Outcome {
-    let Some(socket) = call.socket(number)?.1.and_then(|id| call.shared.network.get(id)) else {
+    let (_, id) = call.socket(number)?;
+    let Some(socket) = id.and_then(|id| call.shared.network.get(id)) else {
         return Ok(Step::Execute);
     };
     let peer = match &socket.role {
-        Role::Stream(stream) => socket.peer.filter(|_| stream.connection.is_open()),
+        Role::Stream(stream) if stream.connection.is_open() => socket.peer,
         Role::Datagrams(_) => socket.peer,
         _ => None,
     };

@@ -4,8 +4,10 @@
 use super::addresses;
 use crate::virtual_time::calls::{Call, Outcome, Step, require, result_of};
 use crate::virtual_time::network::{Role, Socket};
-use crate::virtual_time::trace::{channel, streams};
+use crate::virtual_time::trace::channel::{self, Channel};
+use crate::virtual_time::trace::streams;
 use libc::{EINVAL, ENOPROTOOPT, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET};
+use std::ops::RangeInclusive;
 
 /// The options that mean the same for the Unix socket which the program really has.
 pub(super) const OF_KERNEL: [i32; 3] = [libc::SO_RCVTIMEO, libc::SO_SNDTIMEO, libc::SO_OOBINLINE];
@@ -39,6 +41,16 @@ fn has_level(socket: &Socket, level: i32) -> bool {
     [SOL_SOCKET, IPPROTO_IP, protocol].contains(&level) || level == IPPROTO_IPV6 && socket.is_ipv6
 }
 
+/// Returns the value of an option, or fails if it is outside `allowed`.
+fn within(number: i32, allowed: RangeInclusive<i32>) -> Result<i32, i32> {
+    if allowed.contains(&number) { Ok(number) } else { Err(EINVAL) }
+}
+
+/// Returns the bytes of an option that is an integer.
+fn integer(value: i32) -> Vec<u8> {
+    value.to_ne_bytes().to_vec()
+}
+
 /// Returns the value that Linux keeps when an option is set to this one.
 fn kept(option: (i32, i32), value: Vec<u8>) -> Result<Vec<u8>, i32> {
     let number = match value[..] {
@@ -46,7 +58,6 @@ fn kept(option: (i32, i32), value: Vec<u8>) -> Result<Vec<u8>, i32> {
         [byte, ..] if option.0 == IPPROTO_IP => Ok(byte.into()),
         _ => Err(EINVAL),
     };
-    let within = |least, most| number.ok().filter(|it| (least..=most).contains(it)).ok_or(EINVAL);
 
     let number = match option {
         (SOL_SOCKET, libc::SO_TYPE | libc::SO_PROTOCOL | libc::SO_DOMAIN | libc::SO_ERROR)
@@ -61,13 +72,13 @@ fn kept(option: (i32, i32), value: Vec<u8>) -> Result<Vec<u8>, i32> {
         }
         (SOL_SOCKET, libc::SO_RCVLOWAT) => (number? as u32).clamp(1, i32::MAX as u32) as i32,
         (SOL_SOCKET, libc::SO_LINGER) if value.len() < 8 => return Err(EINVAL),
-        (IPPROTO_TCP, libc::TCP_KEEPIDLE | libc::TCP_KEEPINTVL) => within(1, 32_767)?,
-        (IPPROTO_TCP, libc::TCP_KEEPCNT | libc::TCP_SYNCNT) => within(1, 127)?,
-        (IPPROTO_TCP, libc::TCP_USER_TIMEOUT) => within(0, i32::MAX)?,
+        (IPPROTO_TCP, libc::TCP_KEEPIDLE | libc::TCP_KEEPINTVL) => within(number?, 1..=32_767)?,
+        (IPPROTO_TCP, libc::TCP_KEEPCNT | libc::TCP_SYNCNT) => within(number?, 1..=127)?,
+        (IPPROTO_TCP, libc::TCP_USER_TIMEOUT) => within(number?, 0..=i32::MAX)?,
         (IPPROTO_IP, libc::IP_TTL) | (IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS) if number == Ok(-1) => 64,
-        (IPPROTO_IP, libc::IP_TTL) => within(1, 255)?,
+        (IPPROTO_IP, libc::IP_TTL) => within(number?, 1..=255)?,
         (IPPROTO_IP, libc::IP_TOS) => number? & 0xff,
-        (IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS | libc::IPV6_TCLASS) => within(-1, 255)?.max(0),
+        (IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS | libc::IPV6_TCLASS) => within(number?, -1..=255)?.max(0),
         _ => return Ok(value),
     };
     Ok(number.to_ne_bytes().into())
@@ -91,7 +102,9 @@ pub fn setsockopt(
         (SOL_SOCKET, name) if OF_KERNEL.contains(&name) => {
             channel::set_option(&end.descriptor.file, name, &value)?
         }
-        (SOL_SOCKET, libc::SO_RCVLOWAT) => _ = call.shared.network.take_back_output(id, &end.descriptor.file),
+        (SOL_SOCKET, libc::SO_RCVLOWAT) => {
+            call.shared.network.take_back_output(id, &end.descriptor.file);
+        }
         (IPPROTO_IPV6, libc::IPV6_V6ONLY) => require(!call.shared.network.has_port(id), EINVAL)?,
         (IPPROTO_IP, libc::IP_ADD_MEMBERSHIP) | (IPPROTO_IPV6, libc::IPV6_ADD_MEMBERSHIP) => {
             call.note_difference("a socket has joined a group, but the simulated network has no multicast");
@@ -117,30 +130,34 @@ pub fn getsockopt(
     if id.is_none() && (level, name) == (SOL_SOCKET, libc::SO_PEERCRED) && call.machine.profile.has_users {
         return crate::virtual_time::calls::users::of_peer(call, address, length);
     }
-    let Some(id) = id.filter(|_| level != SOL_SOCKET || !OF_KERNEL.contains(&name)) else {
+    let Some(id) = id else { return Ok(Step::Execute) };
+    if level == SOL_SOCKET && OF_KERNEL.contains(&name) {
         return Ok(Step::Execute);
-    };
+    }
+
     let option = (level, name);
     let error = if option == (SOL_SOCKET, libc::SO_ERROR) { call.take_error(id, &end) } else { 0 };
     let socket = call.shared.network.existing(id)?;
     require(has_level(socket, level), if socket.is_ipv6 { ENOPROTOOPT } else { libc::EOPNOTSUPP })?;
     require(!REFUSED.contains(&option), ENOPROTOOPT)?;
 
-    let number = |number: i32| number.to_ne_bytes().to_vec();
-    let either = |condition, yes, no| number(if condition { yes } else { no });
     let mut value = match option {
-        (SOL_SOCKET, libc::SO_ERROR) => number(error),
-        (SOL_SOCKET, libc::SO_TYPE) => either(socket.is_datagram(), libc::SOCK_DGRAM, libc::SOCK_STREAM),
-        (SOL_SOCKET, libc::SO_PROTOCOL) => either(socket.is_datagram(), IPPROTO_UDP, IPPROTO_TCP),
-        (SOL_SOCKET, libc::SO_DOMAIN) => either(socket.is_ipv6, libc::AF_INET6, libc::AF_INET),
-        (SOL_SOCKET, libc::SO_ACCEPTCONN) => either(matches!(socket.role, Role::Listening { .. }), 1, 0),
-        (SOL_SOCKET, libc::SO_PEERCRED) => [0, -1, -1].map(number).concat(),
+        (SOL_SOCKET, libc::SO_ERROR) => integer(error),
+        (SOL_SOCKET, libc::SO_TYPE) => {
+            integer(if socket.is_datagram() { libc::SOCK_DGRAM } else { libc::SOCK_STREAM })
+        }
+        (SOL_SOCKET, libc::SO_PROTOCOL) => {
+            integer(if socket.is_datagram() { IPPROTO_UDP } else { IPPROTO_TCP })
+        }
+        (SOL_SOCKET, libc::SO_DOMAIN) => integer(if socket.is_ipv6 { libc::AF_INET6 } else { libc::AF_INET }),
+        (SOL_SOCKET, libc::SO_ACCEPTCONN) => integer(matches!(socket.role, Role::Listening { .. }).into()),
+        (SOL_SOCKET, libc::SO_PEERCRED) => [0, -1, -1].map(integer).concat(),
         (IPPROTO_TCP, libc::TCP_INFO) => [vec![state(socket)], vec![0; INFO_LENGTH - 1]].concat(),
         _ if socket.options.contains_key(&option) => socket.options[&option].clone(),
         (SOL_SOCKET, libc::SO_LINGER) => vec![0; 8],
         (IPPROTO_TCP, libc::TCP_CONGESTION) => format!("{:\0<16}", "cubic").into(),
         (IPPROTO_IP, libc::IP_OPTIONS) | (SOL_SOCKET, libc::SO_BINDTODEVICE) => Vec::new(),
-        (level, name) => number(socket.option(level, name)),
+        (level, name) => integer(socket.option(level, name)),
     };
 
     value.truncate(call.tracee.integer(length).unwrap_or(0) as usize);
@@ -169,7 +186,7 @@ pub fn count_queued(call: &mut Call<'_>, number: i32, is_input: bool, address: u
             streams::unread(&end.descriptor.file) + stream.connection.unread.len()
         }
         Role::Stream(stream) => {
-            stream.connection.unacknowledged() + socket.channel.as_ref().map_or(0, |it| it.written())
+            stream.connection.unacknowledged() + socket.channel.as_ref().map_or(0, Channel::written)
         }
         _ => 0,
     };
@@ -179,10 +196,12 @@ pub fn count_queued(call: &mut Call<'_>, number: i32, is_input: bool, address: u
 /// Handles the requests for the addresses of a device, which the kernel answers only on a socket of IPv4.
 pub fn describe_device(call: &mut Call<'_>, number: i32, request: i32, address: u64) -> Outcome {
     let Ok((_, Some(_))) = call.socket(number) else { return Ok(Step::Execute) };
-    let first = |number, arguments: &[u64]| call.system_call.precede_with(number, arguments);
+    let system_call = call.system_call;
 
-    let real = result_of(first(libc::SYS_socket, &[libc::AF_INET as u64, libc::SOCK_DGRAM as u64, 0]))?;
-    let result = first(libc::SYS_ioctl, &[real, request as u64, address]);
-    first(libc::SYS_close, &[real]);
+    let real = result_of(
+        system_call.precede_with(libc::SYS_socket, &[libc::AF_INET as u64, libc::SOCK_DGRAM as u64, 0]),
+    )?;
+    let result = system_call.precede_with(libc::SYS_ioctl, &[real, request as u64, address]);
+    system_call.precede_with(libc::SYS_close, &[real]);
     Ok(Step::Return(result))
 }

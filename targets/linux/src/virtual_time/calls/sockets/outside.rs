@@ -39,8 +39,9 @@ impl Call<'_> {
     pub(super) fn bind_own(&mut self, name: [u64; 2]) -> Outcome {
         // The program can follow links for the supervisor only before its call.
         let path = self.socket_path(name).unwrap_or_default();
-        let directory = path.parent().and_then(|it| self.find(libc::AT_FDCWD, it));
-        if let Some((directory, name)) = directory.zip(path.file_name())
+        let directory = path.parent().and_then(|parent| self.find(libc::AT_FDCWD, parent));
+        if let Some(directory) = directory
+            && let Some(name) = path.file_name()
             && self.execute().is_ok()
         {
             let path = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd())).join(name);
@@ -58,8 +59,12 @@ impl Call<'_> {
     pub(in super::super) fn stay_inside(&mut self, name: [u64; 2]) -> Result<(), i32> {
         let Some((path, file)) = self.socket_file(name) else { return Ok(()) };
         let allowed = std::env::var_os(ALLOWED).unwrap_or_default();
-        let is_it = |path: PathBuf| path.metadata().is_ok_and(|it| id_of(&it) == id_of(&file));
-        if self.shared.own_sockets.contains(&id_of(&file)) || std::env::split_paths(&allowed).any(is_it) {
+        let socket = id_of(&file);
+        if self.shared.own_sockets.contains(&socket) {
+            return Ok(());
+        }
+        let mut allowed_files = std::env::split_paths(&allowed).filter_map(|path| path.metadata().ok());
+        if allowed_files.any(|allowed| id_of(&allowed) == socket) {
             return Ok(());
         }
 

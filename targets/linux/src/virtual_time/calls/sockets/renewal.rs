@@ -1,5 +1,5 @@
-//! Lets a program use a TCP socket again after its end. Its channel cannot be revived, so a new one takes the
-//! place of that.
+//! Lets a program use a TCP socket again after its end. The old channel cannot be revived, so a new one
+//! replaces it.
 
 use crate::virtual_time::calls::Call;
 use crate::virtual_time::calls::transfer::Transfer;
@@ -12,12 +12,10 @@ impl Call<'_> {
     /// stay spent.
     pub(super) fn renewed_socket(&mut self, number: i32) -> Result<(Transfer, Option<SocketId>), i32> {
         let (end, id) = self.socket(number)?;
-        let is_spent = |socket: &Socket| matches!(socket.role, Role::Fresh) && socket.has_ended_writing();
-        let Some(id) =
-            id.filter(|id| self.waited.is_none() && self.shared.network.get(*id).is_some_and(is_spent))
-        else {
-            return Ok((end, id));
-        };
+        let Some(id) = id else { return Ok((end, None)) };
+        if self.waited.is_some() || !self.shared.network.get(id).is_some_and(is_spent) {
+            return Ok((end, Some(id)));
+        }
 
         let (mut channel, new) = self.open_channel(end.descriptor.flags() & libc::SOCK_NONBLOCK)?;
         self.system_call.enter_again();
@@ -29,34 +27,50 @@ impl Call<'_> {
         self.socket(number)
     }
 
-    /// Gives a descriptor the number of another, with the flag of that and its places in sets of `epoll`.
+    /// Moves the descriptor `new` to the number `old`. It takes over the close-on-exec flag and the `epoll`
+    /// registrations of the descriptor that it replaces.
     fn move_descriptor(&self, new: u64, old: u64) -> Result<(), i32> {
-        let first = |call, arguments: &[u64]| self.system_call.precede_with(call, arguments);
+        let call = self.system_call;
         let registrations = registrations(self.tracee, old);
-        let is_inherited = first(libc::SYS_fcntl, &[old, libc::F_GETFD as u64]) == 0;
-        first(libc::SYS_dup3, &[new, old, if is_inherited { 0 } else { libc::O_CLOEXEC as u64 }]);
-        first(libc::SYS_close, &[new]);
+        let is_inherited = call.precede_with(libc::SYS_fcntl, &[old, libc::F_GETFD as u64]) == 0;
+        call.precede_with(libc::SYS_dup3, &[new, old, if is_inherited { 0 } else { libc::O_CLOEXEC as u64 }]);
+        call.precede_with(libc::SYS_close, &[new]);
 
         for (set, event) in registrations {
             self.write(SCRATCH, &event)?;
-            first(libc::SYS_epoll_ctl, &[set, libc::EPOLL_CTL_ADD as u64, old, SCRATCH]);
+            call.precede_with(libc::SYS_epoll_ctl, &[set, libc::EPOLL_CTL_ADD as u64, old, SCRATCH]);
         }
         Ok(())
     }
 }
 
+/// Returns whether a socket has lost its connection, and its channel with it.
+fn is_spent(socket: &Socket) -> bool {
+    matches!(socket.role, Role::Fresh) && socket.has_ended_writing()
+}
+
 /// Returns each set of `epoll` that has a descriptor, with its `epoll_event` there (proc_pid_fdinfo(5)).
 fn registrations(tracee: Tracee, number: u64) -> Vec<(u64, Vec<u8>)> {
-    let event = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+    let entries = std::fs::read_dir(format!("/proc/{}/fdinfo", tracee.0)).into_iter().flatten().flatten();
+    let sets = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u64>().ok());
+    let mut registrations = Vec::new();
+    for set in sets {
+        let info = tracee.file(&format!("fdinfo/{set}"));
+        if let Some(event) = info.lines().find_map(|line| registered_event(line, number)) {
+            registrations.push((set, event));
+        }
+    }
+    registrations
+}
+
+/// Returns the `epoll_event` in a line of `fdinfo`, if the line concerns the descriptor `number`.
+fn registered_event(line: &str, number: u64) -> Option<Vec<u8>> {
+    match line.split_whitespace().collect::<Vec<_>>()[..] {
         ["tfd:", watched, "events:", events, "data:", data, ..] if watched.parse() == Ok(number) => {
             let events = u32::from_str_radix(events, 16).ok()?;
             let data = u64::from_str_radix(data, 16).ok()?;
             Some([&events.to_ne_bytes()[..], &data.to_ne_bytes()].concat())
         }
         _ => None,
-    };
-    let entries = std::fs::read_dir(format!("/proc/{}/fdinfo", tracee.0)).into_iter().flatten().flatten();
-    let sets = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u64>().ok());
-    sets.filter_map(|set| Some((set, tracee.file(&format!("fdinfo/{set}")).lines().find_map(event)?)))
-        .collect()
+    }
 }

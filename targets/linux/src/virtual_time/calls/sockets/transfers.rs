@@ -1,7 +1,7 @@
 //! Sends and receives on the connections of the network.
 //!
-//! The supervisor takes the bytes that a program sends. The kernel gives it those that it receives, unless
-//! TCP would answer in another way than a Unix socket.
+//! The supervisor takes the bytes that a program sends. The kernel delivers the bytes that the program
+//! receives, unless TCP would answer in another way than a Unix socket.
 
 use super::datagrams;
 use crate::virtual_time::calls::transfer::Transfer;
@@ -47,26 +47,32 @@ fn receive_past_channel(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) 
 
     let unread = &mut stream.connection.unread;
     let bytes: Vec<_> = unread.iter().take(transfer.length() - before).copied().collect();
-    unread.drain(..if is_peek { 0 } else { bytes.len() });
+    if !is_peek {
+        unread.drain(..bytes.len());
+    }
     if !transfer.has(MSG_TRUNC) {
         transfer.scatter(call, before, &bytes)?;
     }
 
     let done = before + bytes.len();
     let most = settings.receive_buffer / 2;
-    let enough = transfer.length().min(match transfer.has(MSG_WAITALL) {
-        true if is_peek => most,
-        true => usize::MAX,
-        false => settings.low_water,
-    });
+    let wanted = if !transfer.has(MSG_WAITALL) {
+        settings.low_water
+    } else if is_peek {
+        most
+    } else {
+        usize::MAX
+    };
+    let enough = transfer.length().min(wanted);
     // What has arrived before an error can still be read. After the end of the stream, the error is only for
     // writers.
     if done == 0 && enough > 0 && !has_peer_ended {
         call.fail_with_error(id, transfer)?;
     }
-    let outcome = match done >= enough || has_ended || has_peer_ended {
-        true => Ok(Step::Return(done as i64)),
-        false => transfer.wait(call, POLLIN, done),
+    let outcome = if done >= enough || has_ended || has_peer_ended {
+        Ok(Step::Return(done as i64))
+    } else {
+        transfer.wait(call, POLLIN, done)
     };
 
     let awaited = if matches!(outcome, Ok(Step::Wait(_))) {
@@ -74,7 +80,7 @@ fn receive_past_channel(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) 
     } else {
         None
     };
-    for stream in call.shared.network.existing(id)?.stream() {
+    if let Some(stream) = call.shared.network.existing(id)?.stream() {
         stream.awaited = awaited;
     }
     call.shared.network.serve(id);
@@ -111,10 +117,11 @@ pub fn send(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
     let is_datagram = call.shared.network.existing(id)?.is_datagram();
     let step =
         if is_datagram { datagrams::send(call, id, transfer) } else { send_bytes(call, id, transfer) }?;
-    if transfer.has(MSG_OOB) && matches!(step, Step::Return(1..)) {
-        for connection in call.shared.network.take_all_input(id) {
-            connection.mark_urgent();
-        }
+    if transfer.has(MSG_OOB)
+        && matches!(step, Step::Return(1..))
+        && let Some(connection) = call.shared.network.take_all_input(id)
+    {
+        connection.mark_urgent();
     }
     call.shared.network.deliver_locally(id);
     Ok(step)
@@ -141,8 +148,11 @@ fn send_bytes(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome
 pub fn before_sending(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Result<Option<Step>, i32> {
     let network = &call.shared.network;
     let socket = network.get(id).ok_or(libc::EBADF)?;
-    let peer = socket.peer.filter(|_| call.waited.is_none() && network.other_machine(socket).is_some());
-    if peer.is_some_and(|peer| call.reaches(Access::Send, |_| Some(peer.to_string()))) {
+    if let Some(peer) = socket.peer
+        && call.waited.is_none()
+        && network.other_machine(socket).is_some()
+        && call.reaches(Access::Send, |_| Some(peer.to_string()))
+    {
         return Ok(Some(Step::Wait(Waiting::CrashPoint)));
     }
 
